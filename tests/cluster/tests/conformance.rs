@@ -64,7 +64,16 @@ fn run(tests: &Path, cluster: &Cluster, gateway: &str) {
 /// Returns the executable of the conformance tests, and builds it if necessary.
 fn conformance_tests() -> PathBuf {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let output = Command::new(cargo)
+    let mut command = Command::new(cargo);
+    // Cargo sets these variables for each test. The build script of ring depends on them, so a nested cargo
+    // that inherits them compiles ring and all its dependents again.
+    for (name, _) in std::env::vars_os() {
+        let name = name.to_string_lossy();
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&*name);
+        }
+    }
+    let output = command
         .args([
             "test",
             "--release",
