@@ -1,5 +1,5 @@
-//! ACLs that requests set: finds the accounts that an ACL names, and rejects ACLs that the bucket does not
-//! allow.
+//! Handling of the ACLs in requests: resolves their grantees to accounts, and rejects ACLs that the bucket
+//! does not allow.
 
 use cairn_client::Identities as ClusterIdentities;
 use cairn_iam::acl::{Acl, CannedAcl, Grant};
@@ -28,13 +28,14 @@ pub(crate) enum RequestedAcl {
     Canned(CannedAcl),
     /// List of grants, from headers or a document.
     Explicit {
-        /// Owner of the bucket or object according to the document.
+        /// Owner of the bucket or object, as stated in the ACL document; `None` if the grants come from
+        /// headers.
         owner: Option<String>,
         acl: Acl,
     },
 }
 
-/// Settings in a request for a new object, with all grantees resolved to accounts.
+/// ACL, tags and lock that a request specifies for a new object, with all grantees resolved to accounts.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestedSettings {
     pub(crate) acl: RequestedAcl,
@@ -44,7 +45,7 @@ pub(crate) struct RequestedSettings {
 }
 
 impl RequestedSettings {
-    /// Checks the retention, and finds the accounts that the ACL names.
+    /// Checks that the retention ends in the future, and resolves the ACL's grantees to accounts.
     ///
     /// # Errors
     /// `InvalidArgument` if the retention ends before `now`; errors of `RequestedAcl::resolve`.
@@ -65,11 +66,11 @@ impl RequestedSettings {
 }
 
 impl RequestedAcl {
-    /// Finds the accounts that a request's ACL names.
+    /// Resolves the grantees in a request's ACL to accounts.
     ///
     /// # Errors
-    /// `InvalidArgument` or `UnresolvableGrantByEmailAddress` if an account is unknown, or the metadata is
-    /// unavailable.
+    /// `InvalidArgument` or `UnresolvableGrantByEmailAddress` if an account is unknown. Also fails if the
+    /// metadata is unavailable.
     pub(crate) async fn resolve(
         identities: &Identities,
         input: AclInput,
@@ -88,10 +89,10 @@ impl RequestedAcl {
         })
     }
 
-    /// Returns the ACL for a bucket of this owner; `None` if the request has none.
+    /// Returns the ACL to store for a bucket that belongs to `owner`; `None` if the request has no ACL.
     ///
     /// # Errors
-    /// `AccessDenied` if the document names another owner.
+    /// `AccessDenied` if the ACL document names a different owner.
     pub(crate) fn for_bucket(&self, owner: &CanonicalId) -> Result<Option<Acl>, S3Error> {
         match self {
             Self::Absent => Ok(None),
@@ -103,11 +104,11 @@ impl RequestedAcl {
         }
     }
 
-    /// Returns the ACL for an object of this owner; `None` if the request has none.
+    /// Returns the ACL to store for an object that belongs to `owner`; `None` if the request has no ACL.
     ///
     /// # Errors
-    /// `InvalidArgument` if the canned ACL is for buckets only. `AccessDenied` if the document names another
-    /// owner.
+    /// `InvalidArgument` if the canned ACL is for buckets only. `AccessDenied` if the ACL document names a
+    /// different owner.
     pub(crate) fn for_object(
         &self,
         owner: &CanonicalId,
@@ -212,7 +213,7 @@ pub(crate) fn acl_error(refusal: AclRefusal) -> ApiError {
     code.into()
 }
 
-/// Checks the owner in an ACL document: S3 rejects a document that names another owner.
+/// Returns `acl` unless the ACL document claims an owner other than the actual `owner`, which S3 rejects.
 fn with_owner(claimed: Option<&str>, owner: &CanonicalId, acl: &Acl) -> Result<Acl, S3Error> {
     match claimed {
         Some(claimed) if claimed != owner.as_str() => Err(Code::AccessDenied.into()),
@@ -220,7 +221,8 @@ fn with_owner(claimed: Option<&str>, owner: &CanonicalId, acl: &Acl) -> Result<A
     }
 }
 
-/// Resolves the grantees with the cached identities; if that fails, with newly fetched ones.
+/// Resolves grantees to accounts. Tries the cached users first; if that fails, fetches the users and tries
+/// again.
 async fn resolve_acl(
     identities: &Identities,
     grants: &[NamedGrant],

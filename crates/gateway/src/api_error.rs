@@ -1,4 +1,4 @@
-//! Errors of requests: the only place that maps errors of the cluster to S3 error codes.
+//! Errors that a request can fail with. This is the only place that maps cluster errors to S3 error codes.
 
 use std::panic::AssertUnwindSafe;
 
@@ -39,12 +39,12 @@ pub struct ApiError {
     pub delete_marker: Option<Box<DeleteMarkerInfo>>,
 }
 
-/// Properties of a delete marker that the error response contains.
+/// Details of a delete marker, for the headers of an error response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeleteMarkerInfo {
     version: NamedVersion,
     last_modified: Timestamp,
-    /// Whether the request named the marker's version.
+    /// Whether the request addressed the delete marker by its version id.
     is_named: bool,
 }
 
@@ -62,7 +62,7 @@ impl DeleteMarkerInfo {
     }
 }
 
-/// Reason of a temporary error, for clients and monitoring.
+/// Cause of a temporary error, in a form that clients and monitoring can match on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnavailableReason {
     /// A metadata group has no leader, or no metadata node is reachable.
@@ -210,7 +210,8 @@ impl ApiError {
         })
     }
 
-    /// Adds the name of the request's condition to a `PreconditionFailed` that names none yet.
+    /// Adds the name of the failed condition, such as `If-Match`, to a `PreconditionFailed` error that has no
+    /// details yet.
     #[must_use]
     pub(crate) fn with_condition(mut self, condition: Option<&'static str>) -> Self {
         if let Some(condition) = condition
@@ -222,7 +223,7 @@ impl ApiError {
         self
     }
 
-    /// Adds the name of the missing bucket, key or version of a copy source.
+    /// Adds the name of the bucket, key or version to an error about a missing copy source.
     #[must_use]
     pub fn with_copy_source(mut self, source: &CopySource) -> Self {
         // Delete marker headers would describe the request's target, not the copy source, so they are
@@ -271,7 +272,7 @@ impl ApiError {
     }
 }
 
-/// Names in a request that an error may refer to.
+/// Bucket, key, version and upload that a request addresses, for the details of an error response.
 struct ResourceNames<'a> {
     bucket: Option<&'a BucketName>,
     key: Option<&'a ObjectKey>,
@@ -457,7 +458,8 @@ impl From<Refusal> for ApiError {
             Refusal::MetadataDiskFull => {
                 return Self::metadata_disk_full();
             }
-            // This is not the client's fault. If the request is repeated, it starts from the new state.
+            // These refusals are not the client's fault, so they are temporary errors. A retry starts from
+            // the current state.
             Refusal::BlobCondemned { .. }
             | Refusal::RequestTooOld { .. }
             | Refusal::RequestTooNew { .. }

@@ -42,8 +42,8 @@ pub(crate) use bucket_access::{BucketAccess, SettingsRetries, upload_key};
 use context::RequestEnvironment;
 pub(crate) use permission_check::PermissionCheck;
 
-/// Object ownership in buckets without ownership controls. This does not apply to new buckets in the AWS
-/// dialect, where `CreateBucket` always stores ownership controls.
+/// Object ownership that applies if a bucket has no ownership controls. New buckets in the AWS dialect do not
+/// use this default, because `CreateBucket` always stores ownership controls there.
 ///
 /// Source: AWS, `DeleteBucketOwnershipControls`.
 const DEFAULT_OWNERSHIP: Ownership = Ownership::ObjectWriter;
@@ -53,27 +53,28 @@ const DEFAULT_OWNERSHIP: Ownership = Ownership::ObjectWriter;
 pub(crate) struct RequestCaller {
     /// Account that signed the request; `None` for an anonymous caller.
     identity: Option<Identity>,
-    /// Names that match the caller in the `Principal` of a policy.
+    /// Names by which the `Principal` element of a policy can refer to the caller.
     names: UserNames,
     /// Canned ACL in the headers. If it is `bucket-owner-full-control` and the bucket's object ownership is
     /// `BucketOwnerPreferred`, a new object belongs to the bucket owner.
     canned_acl: Option<CannedAcl>,
     /// Whether the caller accepts the charges of a requester-pays bucket (`x-amz-request-payer`).
     accepts_charges: bool,
-    /// Values of the condition keys of policies.
+    /// Values of the policy condition keys for this request.
     conditions: Context,
 }
 
-/// Result of the authorization before an operation. The operation may have to authorize more: see
-/// `AuthorizationStage::WithinOperation`.
+/// Request that has passed the authorization checks that run before its operation. Some operations check
+/// further permissions themselves: see `AuthorizationStage::WithinOperation`.
 #[derive(Debug)]
 pub(crate) struct AuthorizedRequest {
     pub(crate) caller: Arc<RequestCaller>,
-    /// Access to the bucket that the request addresses; `None` for `ListBuckets` and `CreateBucket`.
+    /// Permission checker for the bucket that the request addresses; `None` for `ListBuckets` and
+    /// `CreateBucket`.
     pub(crate) bucket: Option<Arc<BucketAccess>>,
 }
 
-/// Moment at which an operation is authorized, and the rules that decide.
+/// Point at which an operation is authorized, and whether cached bucket rules may be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AuthorizationStage {
     /// Before the operation, with cached rules.
@@ -154,8 +155,8 @@ impl RequestCaller {
         self.identity.as_ref().map(|identity| &identity.id)
     }
 
-    /// Authorizes an action to which no bucket's rules apply: creating a bucket, or listing the caller's
-    /// buckets.
+    /// Authorizes an action that does not depend on an existing bucket: creating a bucket, or listing the
+    /// caller's buckets.
     ///
     /// # Errors
     /// `AccessDenied`.
@@ -175,7 +176,7 @@ impl RequestCaller {
         }
     }
 
-    /// Returns the caller as input of a permission decision.
+    /// Converts the caller to the form that the IAM function `decide` takes.
     fn requester(&self) -> Requester<'_> {
         match &self.identity {
             None => Requester::Anonymous,
@@ -193,7 +194,7 @@ impl RequestCaller {
     }
 }
 
-/// Authorizes requests with the rules of buckets. Cloning shares the cache of rules.
+/// Authorizes each request against the rules of its bucket. Clones share the cache of rules.
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
     dialect: Dialect,
@@ -209,8 +210,9 @@ impl Authorizer {
         }
     }
 
-    /// Authorizes a request as far as that is possible before its operation reads an object or a document.
-    /// Also checks the bucket's tenant and expected owner, and the payment in requester-pays buckets.
+    /// Runs the authorization checks that need neither the object nor the request's body. Also checks the
+    /// bucket's tenant and expected owner, and that the caller accepts the charges of a requester-pays
+    /// bucket.
     ///
     /// # Errors
     /// `AccessDenied`, `NoSuchBucket`, or the metadata is unavailable.
@@ -283,7 +285,8 @@ impl Authorizer {
         caller.authorize(route.operation.row().action, Resource::Service)
     }
 
-    /// Creates the caller's access to a bucket, with cached rules if possible. Checks no permission yet.
+    /// Creates a `BucketAccess` for the caller, using the bucket's cached rules if there are any. Does not
+    /// check any permission yet.
     ///
     /// # Errors
     /// `NoSuchBucket`, or the metadata is unavailable.

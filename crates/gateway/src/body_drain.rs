@@ -16,12 +16,12 @@ use hyper::body::Incoming;
 
 use crate::listen::{DRAIN_IDLE_TIMEOUT, DRAIN_LEN_MAX, DRAIN_TIMEOUT};
 
-/// Request body whose unread rest is drained by a background task after the body is dropped.
+/// Request body that, when dropped, starts a background task to read and discard any remaining bytes.
 #[derive(Debug)]
 pub(crate) struct DrainedBody {
-    /// `None` only during the drop.
+    /// Wrapped body; `None` once `drop` has taken it.
     body: Option<Incoming>,
-    /// `None` if the connection drains the body itself.
+    /// Spawner for the draining task; `None` if the connection drains the body itself.
     tasks: Option<Tasks>,
 }
 
@@ -62,7 +62,7 @@ impl Drop for DrainedBody {
     }
 }
 
-/// Reads and discards the rest of a body, up to the limits for drained bodies.
+/// Reads and discards the rest of a body. Gives up after `DRAIN_LEN_MAX` bytes or a timeout.
 async fn drain(mut body: Incoming) {
     let read = async {
         let mut left = DRAIN_LEN_MAX;
@@ -75,7 +75,7 @@ async fn drain(mut body: Incoming) {
             }
         }
     };
-    // The result does not matter: the draining is over in any case.
+    // Draining is best effort, so a timeout is ignored.
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, read).await;
 }
 

@@ -5,7 +5,7 @@ use http::{HeaderValue, Response, StatusCode};
 
 use crate::authorize::AuthorizedRequest;
 
-/// Operations from whose responses SDKs learn the region of a bucket.
+/// Operations that SDKs use to discover the region of a bucket.
 const REGION_PROBES: [Operation; 3] = [
     Operation::HeadBucket,
     Operation::ListObjects,

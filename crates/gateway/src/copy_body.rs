@@ -8,21 +8,22 @@ use cairn_runtime::CpuPool;
 use cairn_s3::checksum::Hasher;
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 
-/// Maximum length of a chunk that is hashed without the CPU pool: SHA-256 takes some 200 µs for it.
+/// Maximum length of a chunk that is hashed inline instead of on the CPU pool. SHA-256 takes about 200 µs for
+/// this length.
 const INLINE_HASH_LEN: usize = 64 * 1024;
 
-/// Bytes of the copy source, and the checksum of the bytes read so far.
+/// Reader for a copy source that computes a checksum of the bytes as they pass through.
 pub(crate) struct CopyBody {
     source: CopySource,
     cpu: CpuPool,
-    /// `None` after the last byte.
+    /// Running checksum; `None` once the last byte has been read.
     hasher: Option<Hasher>,
-    /// `None` before the last byte.
+    /// Final checksum; `None` until the last byte has been read.
     checksum: Option<ObjectChecksum>,
 }
 
 impl CopyBody {
-    /// Creates a body that computes a checksum of this algorithm.
+    /// Wraps `source` to compute its checksum with `algorithm`.
     pub(crate) fn new(source: CopySource, algorithm: ChecksumAlgorithm, cpu: CpuPool) -> Self {
         Self {
             source,

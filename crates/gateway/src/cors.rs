@@ -1,4 +1,4 @@
-//! Cross-origin requests of web pages (CORS), by the rules of buckets.
+//! Cross-origin resource sharing (CORS): applies a bucket's CORS rules to requests from web pages.
 
 use cairn_s3::code::Code;
 use cairn_s3::cors::{Rules, actual, preflight};
@@ -16,7 +16,8 @@ use crate::request_engine::RequestEngine;
 use crate::response_body::ResponseBody;
 
 impl Gateway {
-    /// Responds to a preflight request: a browser's unsigned inquiry whether a web page may send a request.
+    /// Responds to a preflight request, the unsigned `OPTIONS` request with which a browser checks whether a
+    /// web page may send its actual request.
     ///
     /// # Errors
     /// `BadRequest` for a malformed preflight request, `AccessForbidden`, or the metadata is unavailable.

@@ -1,8 +1,8 @@
-//! Responses to operations that may take longer than clients wait for a response.
+//! Responses to slow operations, which may outlast the client's read timeout.
 //!
-//! A copy of gigabytes has no result until it is committed, and clients disconnect after a minute without
-//! data. As in S3, such a response begins early, with status 200 and spaces; the XML document at its end
-//! contains the result or an error.
+//! Copying gigabytes produces no result until the commit, and clients disconnect after a minute without data.
+//! So the gateway does what S3 does: it sends status 200 early, then spaces to keep the connection alive, and
+//! finally an XML document with the result or an error.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -15,13 +15,15 @@ use http::{HeaderMap, HeaderValue, Response};
 use crate::api_error::{ApiError, catch_panic};
 use crate::response_body::{ResponseBody, StreamError};
 
-/// Work that is done within this time gets a normal response, with an error status if it failed.
+/// Time after which the response begins although the operation is still running. An operation that finishes
+/// sooner gets a normal response, with an error status if it failed.
 const EARLY_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Interval of the spaces that keep the connection open: well below the timeouts of clients and proxies.
+/// Interval at which spaces are sent to keep the connection open. It is well below the timeouts of clients
+/// and proxies.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Result of successful work.
+/// Parts of the response to a slow operation that has succeeded.
 #[derive(Debug)]
 pub(crate) struct CompletedWork {
     /// Log index of the commit (`x-cairn-index`).
@@ -32,11 +34,11 @@ pub(crate) struct CompletedWork {
     pub(crate) headers: HeaderMap,
 }
 
-/// Work whose result is the response. Boxed, because the future is large and becomes part of the response
+/// Future that performs a slow operation. It is boxed because it is large and becomes part of the response
 /// body.
 pub(crate) type Work = Pin<Box<dyn Future<Output = Result<CompletedWork, ApiError>> + Send>>;
 
-/// State of the stream that is the body of an early response.
+/// State of the body stream of a response that began before its operation finished.
 enum StreamState<R> {
     Start(Work, R),
     Working(Work, R),

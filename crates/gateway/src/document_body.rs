@@ -1,4 +1,5 @@
-//! Reception of request bodies that are parsed as a whole, within the memory budget of documents.
+//! Receives documents: request bodies, such as XML, that are buffered and parsed as a whole. All documents
+//! share one memory budget.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -23,11 +24,12 @@ const DOCUMENT_MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Memory for a document and its parsed form, in multiples of the document's length.
 const DOCUMENT_MEMORY_FACTOR: usize = 4;
 
-/// Maximum time for receiving a document, in multiples of the idle timeout. With the default of 30 s that is
-/// ten minutes, so the largest document has to arrive at 7 KiB/s or more.
+/// Maximum time for receiving a document, in multiples of the idle timeout. The default idle timeout of 30 s
+/// gives ten minutes, so the largest document has to arrive at 7 KiB/s or more.
 const DOCUMENT_IDLE_TIMEOUTS: u32 = 20;
 
-/// Maximum length of a body with its chunk headers and trailers, in multiples of the longest document.
+/// Allowance for aws-chunked encoding: with its chunk headers and trailers, a body may be this many times as
+/// long as the document's size limit.
 const ENCODING_FACTOR: usize = 2;
 
 /// Number of body bytes that are verified at a time before the task yields to other tasks.
@@ -39,7 +41,7 @@ pub(crate) type ReceivedBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>
 /// Receives the body of a document of at most `len_max` bytes, and reserves the memory for parsing it.
 ///
 /// # Errors
-/// When the body is too long or does not arrive in time, or when no memory became free.
+/// The body is too long or does not arrive in time, or the wait for memory times out.
 pub(crate) async fn receive(
     gateway: &Gateway,
     body: RequestBody,

@@ -12,16 +12,18 @@ use http::HeaderValue;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::io::InspectReader;
 
-/// Number of bytes of a line that are parsed: enough for both headers with any valid value.
+/// Maximum number of bytes parsed per line. This is enough for `Content-Length` or `Transfer-Encoding` with
+/// any valid value.
 const LINE_LEN_MAX: usize = 64;
 
-/// Queue with one entry per request of a connection: the dropped `Content-Length`, or `None` if none was
-/// dropped. Cloning shares the queue.
+/// Queue of the `Content-Length` values that the HTTP library dropped on one connection. It has one entry per
+/// request, which is `None` if nothing was dropped. Clones share the queue.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DroppedLengths(Arc<Mutex<VecDeque<Option<HeaderValue>>>>);
 
 impl DroppedLengths {
-    /// Removes the entry of the next request. Call this exactly once per request.
+    /// Removes and returns the dropped `Content-Length` of the next request, if any. Call this exactly once
+    /// per request.
     pub(crate) fn next(&self) -> Option<HeaderValue> {
         self.0
             .lock()
@@ -35,7 +37,8 @@ impl DroppedLengths {
     }
 }
 
-/// Wraps a connection to parse the heads of its requests. Also returns the queue of dropped lengths.
+/// Wraps a connection so that its request heads are inspected as they are read. Also returns the queue that
+/// receives the dropped `Content-Length` values.
 pub(crate) fn watch<S>(stream: S) -> (impl AsyncRead + AsyncWrite + Unpin, DroppedLengths)
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -71,7 +74,7 @@ enum Position {
     End,
 }
 
-/// Parsed part of a request head.
+/// Information collected so far from the current request head.
 #[derive(Debug, Default)]
 struct ParsedHead {
     has_request_line: bool,
@@ -197,7 +200,7 @@ mod tests {
     async fn content_length_beside_transfer_encoding_is_detected() {
         let get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
         let put = "PUT /a HTTP/1.1\r\nHost: a\r\ncontent-LENGTH:  35 \r\n\r\n";
-        // A head within a body is ignored.
+        // Text in a body that looks like a request head is ignored.
         let body = "GET / HTTP/1.1\r\nTransfer-Encoding:\r\n\r\n";
         let body = &body[body.len() - 35..];
         for both in [

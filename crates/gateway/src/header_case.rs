@@ -15,7 +15,8 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 
-/// Request with all response headers that are not written in lower case. The values only have to be valid.
+/// Sample request that lists every response header whose name is not all lower case. Only the names matter;
+/// the values just have to be valid.
 const SAMPLE: &[u8] = b"POST / HTTP/1.1\r\n\
     Accept-Ranges:\r\n\
     Access-Control-Allow-Credentials:\r\n\
@@ -44,11 +45,13 @@ const SAMPLE: &[u8] = b"POST / HTTP/1.1\r\n\
     \r\n";
 
 thread_local! {
-    /// Extensions of `SAMPLE`. One copy per thread, so that clones do not contend for reference counts.
+    /// Extensions that hyper produces for `SAMPLE`, which record the case of its header names. Each thread
+    /// has its own copy, so that clones do not contend for reference counts.
     static SPELLING: Extensions = parse_sample();
 }
 
-/// Makes hyper write the headers of a response in AWS's spelling. HTTP/2 has only lower case.
+/// Makes hyper write the header names of a response in the same letter case as AWS. Does nothing for HTTP/2,
+/// where names are always lower case.
 ///
 /// Cost: one copy of a map with an entry for each header of `SAMPLE`.
 pub(crate) fn apply<B>(response: &mut Response<B>, version: Version) {

@@ -36,7 +36,7 @@ const MAX_STREAMS: u32 = 100;
 /// them.
 const STREAM_WINDOW: u32 = 256 * 1024;
 
-/// Flow control window of all request bodies of a connection in bytes.
+/// Flow control window in bytes that all request bodies on one connection share.
 const CONNECTION_WINDOW: u32 = 1024 * 1024;
 
 /// Size in bytes of a response's send buffer.
@@ -61,8 +61,8 @@ struct ConnectionActivity {
 }
 
 impl ConnectionActivity {
-    /// Returns the number of requests so far if the connection is idle: no request is in progress and no
-    /// response is being sent.
+    /// Returns the number of requests served so far, or `None` if the connection is busy with a request or is
+    /// still sending a response.
     fn idle_request_count(&self) -> Option<u64> {
         let started = self.started.load(Ordering::Relaxed);
         let is_idle =
@@ -109,7 +109,7 @@ impl Drop for ActiveRequest {
 }
 
 /// Time at which the gateway began to wait for the client to read a chunk of a response. `None` while the
-/// client waits for the next chunk.
+/// gateway is still producing the next chunk.
 #[derive(Debug, Default)]
 struct ReadProgress(Mutex<Option<Instant>>);
 
@@ -124,8 +124,9 @@ impl ReadProgress {
     }
 }
 
-/// Response body that records how the client reads it. `SlowReaderGuard` watches the whole connection, so it
-/// does not notice a client that reads one response but not another.
+/// Response body that records how long the client takes to read each chunk. `SlowReaderGuard` is not enough
+/// for HTTP/2: it watches the whole connection, so it misses a client that reads one response but not
+/// another.
 struct WatchedBody {
     body: ResponseBody,
     progress: Arc<ReadProgress>,
@@ -153,8 +154,8 @@ impl Body for WatchedBody {
     }
 }
 
-/// Serves the requests of a connection until the client closes it, the process shuts down, or the connection
-/// has been idle for as long as HTTP/1.1 connections may be. Also closes the connection if the client stops
+/// Serves the requests of an HTTP/2 connection until the client closes it or the process shuts down. Also
+/// closes the connection if it stays idle for `HEAD_TIMEOUT`, as with HTTP/1.1, or if the client stops
 /// reading a response.
 pub(crate) async fn drive<S>(
     stream: TlsStream<S>,
@@ -198,7 +199,7 @@ where
         .serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
     let (mut is_closing, mut last_idle_count) = (false, None);
-    // Number of checks since the shutdown began that found the connection idle.
+    // Counts the checks that found the connection idle after its graceful shutdown began.
     let mut idle_checks = 0;
     loop {
         tokio::select! {

@@ -52,8 +52,8 @@ use request_body::{RequestBody, UnreadFlag};
 pub use response_body::{ResponseBody, StreamError};
 pub use tls::{Tls, TlsError};
 
-/// Memory for the documents of all requests and their parsed forms. When it is used up, further requests wait
-/// for some time, and then get `SlowDown`.
+/// Memory budget that all requests share for buffering and parsing documents, such as XML bodies. When it is
+/// used up, further requests wait for a limited time and then get `SlowDown`.
 const DOCUMENT_BUDGET_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Settings of a gateway.
@@ -67,21 +67,21 @@ pub struct GatewayConfig {
     pub domains: Vec<String>,
     /// Whether new buckets block public access.
     pub block_public_access: bool,
-    /// Accepted signatures.
+    /// Settings for verifying request signatures.
     pub signatures: Signatures,
-    /// Time after which a request is aborted if the client sends nothing, or next to nothing, of its body.
+    /// Time after which a request is aborted if its body makes no progress, or almost none.
     pub idle_timeout: Duration,
     /// Time for which the gateway still accepts connections and serves requests after the shutdown signal.
     /// Meanwhile, load balancers notice the failing readiness probe.
     pub drain_delay: Duration,
 }
 
-/// Rules for signatures that depend on the configuration.
+/// Configurable parts of signature verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Signatures {
     /// Whether Signature Version 2 is accepted.
     pub accepts_version_two: bool,
-    /// Error code for presigned URLs that are valid for a shorter or longer time than S3 allows.
+    /// Error code for a presigned URL whose validity period is outside the range that S3 allows.
     pub expires_code: Code,
 }
 
@@ -102,8 +102,8 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Creates a gateway in front of `engine`, for these users. `clock` has to be the clock of `engine`,
-    /// because the deadlines of requests are measured on both.
+    /// Creates a gateway that serves requests through `engine`. `clock` must be the clock that `engine` uses,
+    /// because both compare request deadlines with it.
     pub fn new(
         engine: Engine,
         identities: Identities,

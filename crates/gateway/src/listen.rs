@@ -1,4 +1,4 @@
-//! Connections of clients: accepted up to a limit, closed if they stall, shut down gracefully.
+//! Client connections: accepts them up to a limit, closes those that stall, and shuts them down gracefully.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -52,8 +52,8 @@ const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// send parts of 8 to 16 MiB by default.
 pub(crate) const DRAIN_LEN_MAX: usize = 16 * 1024 * 1024;
 
-/// Maximum pause of a client while its rejected body is discarded. After a longer pause, the client has read
-/// the response or never will.
+/// Maximum wait for more data while a rejected body is being discarded. A client that pauses for longer has
+/// either read the response already or never will.
 pub(crate) const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum time for discarding a body. Much shorter than the time that requests get to finish when the
@@ -111,15 +111,15 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Listens on a socket: for HTTPS with `tls`, for HTTP without.
+    /// Creates a listener that serves HTTPS if `tls` is given, and plain HTTP otherwise.
     pub const fn new(socket: TcpListener, tls: Option<Arc<Tls>>) -> Self {
         Self { socket, tls }
     }
 }
 
-/// Accepts connections until `tasks` is stopped, and for the gateway's `drain_delay` after that. Then each
-/// connection ends after its requests in flight, on a task of `tasks`. The caller that stops `tasks` has to
-/// allow time for both.
+/// Accepts connections until `tasks` is stopped, and for the gateway's `drain_delay` after that. Each
+/// connection runs as a task in `tasks`, and then closes once its requests in flight have finished. The
+/// caller that stops `tasks` has to allow time for both the delay and those requests.
 pub async fn serve(
     listener: Listener,
     gateway: Arc<Gateway>,
@@ -183,7 +183,7 @@ async fn reject_requests(accepted: Accepted, tls: Option<&Tls>, shutdown: Shutdo
     }
 }
 
-/// Accepted connection with its permit of the connection limit.
+/// Accepted connection, with the permit that counts it against the connection limit.
 struct Accepted {
     stream: TcpStream,
     peer: SocketAddr,
@@ -193,7 +193,7 @@ struct Accepted {
 /// Signal that all connections have to end. It is sent by dropping the sender.
 pub(crate) type ShutdownSignal = watch::Receiver<()>;
 
-/// Connection that fails if its client reads too slowly.
+/// Client socket whose writes fail if the client reads too slowly.
 type Socket = SlowReaderGuard<Pin<Box<TimeoutStream<TcpStream>>>>;
 
 async fn accept_all(
@@ -234,7 +234,7 @@ async fn accept(listener: &TcpListener, limit: &ConnectionSlots) -> std::io::Res
     })
 }
 
-/// Counts an open connection in the gauge until it is dropped.
+/// Guard that counts a connection in the gauge of open connections until the guard is dropped.
 struct OpenConnection(Gauge);
 
 impl OpenConnection {
@@ -310,8 +310,8 @@ impl ConnectionServer {
             Box::pin(async move {
                 let mut response = gateway.serve(request, peer).await;
                 if unread.get() || is_last {
-                    // The rest of the body would precede the next request, so the connection is closed.
-                    // Without this header the client would send another request and treat the closed
+                    // The unread rest of the body is still in the stream, so the connection cannot be reused.
+                    // Without `Connection: close`, the client would send another request and treat the closed
                     // connection as a failure.
                     let close = HeaderValue::from_static("close");
                     response.headers_mut().insert(CONNECTION, close);
@@ -386,10 +386,11 @@ where
         Pin::new(&mut connection).graceful_shutdown();
         poll_fn(|cx| connection.poll_without_shutdown(cx)).await
     };
-    // Malformed HTTP gets a response too, and the client may still be sending.
+    // A malformed request also gets an error response. Its client may still be sending, so that connection
+    // needs draining too.
     let is_malformed = served.as_ref().is_err_and(hyper::Error::is_parse);
     let mut stream = connection.into_parts().io.into_inner();
-    // A shutdown fails if the connection is broken: then there is nothing to drain.
+    // If the shutdown fails, the connection is broken and there is nothing to drain.
     if stream.shutdown().await.is_ok() && (is_malformed || unread.get()) {
         drain(&mut stream).await;
     }
@@ -409,7 +410,7 @@ async fn drain(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
             }
         }
     };
-    // The result does not matter: the draining is over in any case.
+    // Draining is best effort, so a timeout is ignored.
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, read).await;
 }
 
@@ -542,7 +543,7 @@ mod tests {
             taking.await.is_err()
         };
         assert!(is_full(&limit).await);
-        // One of the two open connections has to end, and no new one replaces it.
+        // Lowering the limit waits until one of the two open connections ends, and its slot is not reused.
         let mut shrinking = pin!(limit.resize(1));
         assert!(futures::poll!(&mut shrinking).is_pending());
         assert!(is_full(&limit).await);

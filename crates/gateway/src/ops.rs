@@ -1,4 +1,5 @@
-//! S3 operations: their dispatch, and one file per operation or group of similar ones.
+//! Dispatches requests to the handlers of S3 operations. Each operation, or group of similar operations, has
+//! its own file.
 
 mod abort_multipart_upload;
 mod bucket_acl;
@@ -76,14 +77,14 @@ use crate::request_id::HttpRequestId;
 use crate::response_body::ResponseBody;
 use crate::upload_body::UploadBody;
 
-/// Maximum length of a document that is parsed without the CPU pool.
+/// Maximum length of a document that is parsed inline instead of on the CPU pool.
 const INLINE_PARSE_LEN: usize = 64 * 1024;
 
-/// Maximum number of attempts to read an object. An attempt fails if the version is replaced before its data
-/// is found.
+/// Maximum number of attempts to read an object. Another attempt is needed if the object is overwritten
+/// between looking up its version and locating its data.
 const READ_ATTEMPTS_MAX: usize = 5;
 
-/// An authorized request, as the handler of its operation sees it.
+/// Authorized request, with everything that an operation's handler needs to serve it.
 #[derive(Clone, Copy)]
 pub(crate) struct OperationContext<'a> {
     pub(crate) gateway: &'a Gateway,
@@ -93,7 +94,7 @@ pub(crate) struct OperationContext<'a> {
     pub(crate) route: &'a Route,
     /// Verified signature.
     pub(crate) verified: &'a Verified,
-    /// Caller, and the access to the bucket in the path.
+    /// Caller of the request, and the permission checker for the addressed bucket.
     pub(crate) authorized: &'a AuthorizedRequest,
     /// Engine with the request's deadline.
     pub(crate) request_engine: &'a RequestEngine,
@@ -255,7 +256,7 @@ pub(crate) fn not_implemented(operation: Operation) -> ApiError {
 }
 
 impl<'a> OperationContext<'a> {
-    /// Returns the request in the form that the inputs of operations are parsed from.
+    /// Returns the view of the request that the operations' input parsers take.
     pub(crate) const fn request(&self) -> Request<'a> {
         Request {
             parts: self.parts,
@@ -277,10 +278,10 @@ impl<'a> OperationContext<'a> {
         (0..READ_ATTEMPTS_MAX).take_while(|attempt| *attempt == 0 || !engine.is_expired())
     }
 
-    /// Returns the access to the bucket in the request's path.
+    /// Returns the permission checker for the bucket that the request addresses.
     ///
     /// # Errors
-    /// When the operation does not address an existing bucket.
+    /// An internal error if the operation does not address an existing bucket.
     pub(crate) fn bucket_access(&self) -> Result<&'a Arc<BucketAccess>, ApiError> {
         let access = self.authorized.bucket.as_ref();
         access.ok_or_else(|| ApiError::internal("the operation has no bucket".to_owned()))
@@ -291,7 +292,7 @@ impl<'a> OperationContext<'a> {
         self.route.operation.row().action
     }
 
-    /// Returns the target for writing an object with this key to the request's bucket.
+    /// Returns the engine's write target for `key` in the request's bucket.
     pub(crate) fn target(&self, key: &ObjectKey) -> Result<Target, ApiError> {
         Ok(Target {
             bucket: self.bucket_access()?.entry(),
@@ -346,8 +347,8 @@ impl<'a> OperationContext<'a> {
         Ok(parsed?)
     }
 
-    /// Responds with the result of `work`, which may take longer than clients wait for a response. `headers`
-    /// are the headers that are known before the work is done.
+    /// Responds with the result of `work`, and begins the response early if the work is slow (see
+    /// `delayed_response`). `headers` are the headers that are known before the work is done.
     pub(crate) async fn respond_delayed(&self, work: Work, headers: HeaderMap) -> OperationResult {
         let format = ErrorFormat::of(self.parts, self.gateway.config.dialect);
         let (condition, request_id) = (write_condition_name(&self.parts.headers), self.request_id);
@@ -389,10 +390,10 @@ impl<'a> OperationContext<'a> {
         Bytes::from(text)
     }
 
-    /// Resolves the grantees in the settings of a new object to accounts.
+    /// Resolves the grantees in a new object's ACL to accounts, and checks the object's retention.
     ///
     /// # Errors
-    /// As `RequestedSettings::resolve`.
+    /// See `RequestedSettings::resolve`.
     pub(crate) async fn resolve_settings(
         &self,
         input: ObjectSettingsInput,
@@ -410,7 +411,7 @@ impl<'a> OperationContext<'a> {
         identity.ok_or_else(|| Code::AccessDenied.into())
     }
 
-    /// Returns an owner with the display name; the bucket's owner if `id` is `None`.
+    /// Returns the id and display name of the account `id`, or of the bucket's owner if `id` is `None`.
     pub(crate) fn owner(&self, id: Option<&CanonicalId>) -> Result<Owner, ApiError> {
         let bucket = self.bucket_access()?.entry();
         let id = id.map_or(bucket.owner.as_str(), CanonicalId::as_str);

@@ -40,11 +40,11 @@ use crate::request_metrics::RequestMetrics;
 use crate::response_body::ResponseBody;
 use crate::tls::EncryptedConnection;
 
-/// Value of `x-amz-id-2`, S3's second id of a request. It is sent because clients expect and log it.
+/// Value of `x-amz-id-2`, S3's extended request id. It is sent because clients expect and log it.
 const HOST_ID: &str = "cairn";
 
-/// Marks a failed request that certainly had no effect: value of the header `x-cairn-effect`, or of the XML
-/// element `Effect` if the response had already begun.
+/// Value of the header `x-cairn-effect` for a failed request that certainly had no effect. If the response
+/// has already begun, the value is sent in the XML element `Effect` instead.
 const NO_EFFECT: &str = "none";
 
 /// Metric label of requests that could not be routed to an operation.
@@ -52,9 +52,9 @@ const UNKNOWN_OPERATION: &str = "unknown";
 
 /// Body or form of a request.
 enum RequestPayload {
-    /// Body, unread.
+    /// Ordinary body, not read yet.
     Body(RequestBody),
-    /// Form, read up to its file.
+    /// Upload form whose fields have been read, but not its file.
     Form(post_object::Form),
 }
 
@@ -112,8 +112,8 @@ impl Gateway {
     ) -> Result<Response<ResponseBody>, ApiError> {
         let mut route = match self.addressing.route(parts) {
             Ok(route) => route,
-            // An invalid signature takes precedence, so that a caller with a wrong secret learns no details
-            // about the request.
+            // A signature error is reported in preference to the routing error, so that a caller with a wrong
+            // secret learns no details about the request.
             Err(error) => {
                 if let Ok(query) = Query::parse(parts.uri.query()) {
                     self.authenticate(parts, &query).await?;
@@ -145,8 +145,9 @@ impl Gateway {
             return Err(signer.map_or_else(ApiError::from, |_| ops::not_implemented(row.operation)));
         }
         if let RequestPayload::Body(_) = payload {
-            // Must follow the verification of the signature, because the signature covers the query as it was
-            // sent. Forms are excluded, because their signature covers only the fields.
+            // Query parameters are turned into headers only after the signature is verified, because the
+            // signature covers the request as it was sent. Forms are excluded, because their signature covers
+            // only the fields.
             let signature = verified.signature_method();
             query_headers::hoist(&mut parts.headers, &route.query, signature)?;
         }
@@ -221,7 +222,8 @@ impl Gateway {
         }
     }
 
-    /// Increments the request counter. Returns the metrics that measure the response until it has been sent.
+    /// Increments the request counter. Returns a `RequestMetrics` that records the duration and the bytes
+    /// sent while the response goes out.
     fn count_request(
         &self,
         span: Span,

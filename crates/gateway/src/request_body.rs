@@ -14,12 +14,12 @@ use tokio::time::Sleep;
 use crate::body_drain::DrainedBody;
 
 /// Minimum number of bytes that a client has to send per idle timeout while the gateway waits for it. With
-/// the default of 30 s, any modem is faster. Without a minimum, a client that sends a byte now and then would
-/// keep a connection and its memory forever.
+/// the default timeout of 30 s, this rate is slower than any modem. Without a minimum, a client that sends a
+/// byte now and then would keep a connection and its memory forever.
 const PROGRESS_LEN: u64 = 4 * 1024;
 
-/// Body of a request. Fails if the client stalls. An idle timeout that expires while the gateway processes
-/// received bytes starts again.
+/// Request body that fails if the client stalls. If the idle timeout expires while the gateway is busy with
+/// bytes it has already received, the timeout is restarted instead.
 #[derive(Debug)]
 pub(crate) struct RequestBody<B = DrainedBody> {
     body: B,
@@ -34,11 +34,12 @@ pub(crate) struct RequestBody<B = DrainedBody> {
     received_len: u64,
 }
 
-/// Whether the last request's body has unread bytes. Shared between the body and its connection.
+/// Whether the body of a connection's most recent request has unread bytes. The body and the connection share
+/// this flag.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct UnreadFlag(Arc<AtomicBool>);
 
-/// Error of a body whose client sends nothing, or too little.
+/// Error for a client that sends its request body too slowly, or stops sending it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("received less than {PROGRESS_LEN} bytes of the body in {waited:?}")]
 pub(crate) struct Stalled {
@@ -116,7 +117,8 @@ where
             if let Some(Ok(frame)) = &frame {
                 this.record_progress(frame);
             }
-            // A timeout that expired while the gateway waited stays expired.
+            // If the timeout expired while the gateway was waiting for the client, keep `is_waiting` set, so
+            // that the timeout is not restarted below.
             this.is_waiting &= this.is_timed_out();
             if frame.is_none() || this.body.is_end_stream() {
                 this.unread.set(false);

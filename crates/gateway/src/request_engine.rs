@@ -7,13 +7,14 @@ use std::time::Duration;
 use cairn_engine::{BodyLength, Engine, Source, StageError, StagedBody, Target};
 use cairn_runtime::SharedClock;
 
-/// Time limit for the metadata calls and retries of a request. It starts again after the transfer of a body.
+/// Time limit for the metadata calls and retries of a request. It is restarted once the request's body has
+/// been received.
 ///
-/// Clients give up earlier (boto3 after 60 s), so retrying for longer is useless. A request usually takes a few
-/// milliseconds, but has to wait while its metadata group has no leader.
+/// A request usually takes a few milliseconds, but has to wait while its metadata group has no leader. A
+/// longer limit would be useless, because clients give up sooner (boto3 after 60 s).
 const METADATA_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// Object I/O for one request. Cloning shares the deadline.
+/// Engine combined with the deadline of one request. Clones share the deadline.
 #[derive(Clone)]
 pub(crate) struct RequestEngine {
     engine: Engine,

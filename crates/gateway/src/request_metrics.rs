@@ -1,4 +1,4 @@
-//! Metrics and log line of a request, complete when its response has been sent.
+//! Metrics and log line of a request, which are recorded once its response has been sent.
 
 use std::time::Duration;
 

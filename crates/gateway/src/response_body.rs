@@ -9,7 +9,7 @@ use http_body::{Body, Frame, SizeHint};
 
 use crate::request_metrics::RequestMetrics;
 
-/// Body of a response: complete, or a stream.
+/// Body of a response: either a buffer in memory or a stream.
 pub struct ResponseBody {
     content: Content,
     metrics: Option<RequestMetrics>,
@@ -33,7 +33,7 @@ enum Content {
 pub struct StreamError(#[source] pub Box<dyn std::error::Error + Send + Sync>);
 
 impl ResponseBody {
-    /// Creates a complete body.
+    /// Creates a body from a buffer in memory.
     pub fn full(bytes: impl Into<Bytes>) -> Self {
         let bytes = bytes.into();
         Content::Full((!bytes.is_empty()).then_some(bytes)).into()
@@ -60,7 +60,7 @@ impl ResponseBody {
         Content::Unsized(Some(Box::pin(stream))).into()
     }
 
-    /// Adds the metrics of the request, which count the bytes sent.
+    /// Attaches the request's metrics, so that the bytes of this body are counted as they are sent.
     #[must_use]
     pub(crate) fn with_metrics(self, metrics: RequestMetrics) -> Self {
         Self {

@@ -1,7 +1,7 @@
-//! Rules of buckets: the settings that requests are authorized with, parsed once and cached with their epoch.
+//! Bucket rules: the settings that authorization depends on, parsed once and cached with their epoch.
 //!
-//! A cached rule may be outdated. `authorize` explains why no request is wrongly allowed or denied because of
-//! it.
+//! Cached rules may be outdated. The `authorize` module explains why this never allows or denies a request
+//! wrongly.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,10 +25,10 @@ use crate::api_error::ApiError;
 /// Maximum size of the cache. A full cache is cleared, which costs one metadata query per bucket in use.
 const CACHE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Approximate memory for a bucket's rules, without their documents.
+/// Approximate memory that one bucket's rules use, not counting stored documents such as the policy.
 const RULES_BYTES: usize = 1024;
 
-/// Parsed settings of a bucket that requests are authorized with.
+/// Bucket settings that authorization depends on, in parsed form.
 #[derive(Debug)]
 pub(crate) struct BucketRules {
     /// Settings that the rules were parsed from.
@@ -48,7 +48,8 @@ impl BucketRules {
     /// Parses the settings of a bucket. `default_ownership` applies if the bucket has no ownership controls.
     ///
     /// # Errors
-    /// A stored document is malformed. No request is authorized with incomplete rules.
+    /// A stored document is malformed. It is not skipped, because no request may be authorized with
+    /// incomplete rules.
     pub(crate) fn parse(
         bucket: &BucketEntry,
         settings: BucketSettings,
@@ -87,7 +88,7 @@ impl BucketRules {
         self.settings.epoch
     }
 
-    /// Returns the bucket as input of a permission decision.
+    /// Converts the rules to the form that the IAM function `decide` takes.
     pub(crate) fn as_iam_bucket(&self) -> BucketFacts<'_> {
         let policy = self.settings.policy.as_ref();
         BucketFacts {

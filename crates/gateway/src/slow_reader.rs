@@ -20,16 +20,16 @@ pub(crate) const PROGRESS_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Connection whose writes fail if the client reads less than `PROGRESS_LEN` bytes in `PROGRESS_TIMEOUT`.
 ///
-/// Only the time in which a write waits for the client counts, not the time in which there is nothing to
-/// send. The waits of several writes add up until the client has read `PROGRESS_LEN` bytes.
+/// The timer runs only while a write is blocked on the client, and stops while there is nothing to send. The
+/// waits of several writes add up until the client has read `PROGRESS_LEN` bytes.
 #[derive(Debug)]
 pub(crate) struct SlowReaderGuard<S> {
     stream: S,
     /// Number of bytes written since this count last reached `PROGRESS_LEN` and was reset.
     written: u64,
-    /// Sum of the finished waits since `written` was last reset.
+    /// Total time that completed writes have waited for the client since `written` was last reset.
     waited: Duration,
-    /// Current wait for the client.
+    /// Start and timer of the wait in progress; `None` if no write is blocked.
     waiting: Option<Waiting>,
 }
 
@@ -49,7 +49,8 @@ impl<S> SlowReaderGuard<S> {
         }
     }
 
-    /// Turns the result of a write into an error if the client has used up its time.
+    /// Passes on the result of a write, or returns an error if the write is blocked and the client has
+    /// exceeded `PROGRESS_TIMEOUT`.
     fn check(
         &mut self,
         cx: &mut Context<'_>,

@@ -21,7 +21,7 @@ pub struct Tls {
     current: ArcSwap<ServerConfigs>,
 }
 
-/// Error of an unusable certificate or private key.
+/// Error for a certificate or private key that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// The certificate file is malformed.

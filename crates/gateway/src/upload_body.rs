@@ -1,4 +1,4 @@
-//! Request bodies as a data source of the engine.
+//! Adapter that lets the engine read a request body as its `Source`.
 
 use bytes::Bytes;
 use cairn_engine::{DeclaredChecksums, Source};
@@ -19,10 +19,10 @@ pub(crate) struct UploadBody<B = RequestBody> {
 /// Failure to receive or to verify a body.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UploadBodyError {
-    /// The body is malformed, fails the verification, or the client stalls.
+    /// The body is malformed or fails verification, or the client stalls.
     #[error(transparent)]
     Body(#[from] BodyError),
-    /// The document took longer than its total timeout.
+    /// The whole document did not arrive within its time limit.
     #[error("the document was not received in time")]
     Timeout,
 }

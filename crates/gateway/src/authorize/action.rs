@@ -4,8 +4,8 @@ use cairn_iam::Action;
 use cairn_s3::operations::Operation;
 use http::HeaderMap;
 
-/// Pairs of actions on objects: the first is for the current version, the second for a version that the
-/// request names.
+/// Pairs of IAM actions on objects. The first applies to requests without a version id, the second to
+/// requests with one.
 const VERSIONED_ACTIONS: [(Action, Action); 9] = [
     versioned("s3:DeleteObject", "s3:DeleteObjectVersion"),
     versioned("s3:DeleteObjectTagging", "s3:DeleteObjectVersionTagging"),
@@ -22,7 +22,8 @@ const fn versioned(action: &'static str, on_version: &'static str) -> (Action, A
     (Action::new(action), Action::new(on_version))
 }
 
-/// Returns `action`, or its variant for named versions if the request names a version and the variant exists.
+/// Returns the versioned variant of `action`, such as `s3:GetObjectVersion`, if the request has a version id.
+/// Returns `action` itself if the request has none or there is no such variant.
 pub(crate) fn versioned_action(action: Action, names_version: bool) -> Action {
     let row = VERSIONED_ACTIONS.iter().find(|(plain, _)| *plain == action);
     match row {
@@ -31,13 +32,13 @@ pub(crate) fn versioned_action(action: Action, names_version: bool) -> Action {
     }
 }
 
-/// Action that a header of a write request requires, in addition to the action of the operation.
+/// Additional IAM action that a write request needs permission for because of one of its headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum HeaderAction {
-    /// Not checked if an ACL allows the write. ACLs cannot grant this action separately, so their permission
-    /// to write includes it.
+    /// The action is not checked if an ACL allows the write. ACLs cannot grant the action separately, so
+    /// their write permission includes it.
     IncludedInAclWrite(Action),
-    /// Checked even if an ACL allows the write.
+    /// The action is checked even if an ACL allows the write.
     Separate(Action),
 }
 

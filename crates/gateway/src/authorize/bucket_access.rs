@@ -1,5 +1,5 @@
-//! Access of one request to one bucket: the rules that decide, the permissions granted so far, and the
-//! settings guard.
+//! Permission checks for one request on one bucket. Tracks the bucket's rules and the permissions granted so
+//! far, and provides the settings guard.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -32,10 +32,10 @@ use crate::rules::BucketRules;
 
 const LIST_BUCKET: Action = Action::new("s3:ListBucket");
 
-/// Maximum number of retries of one metadata call because the bucket's settings have changed.
+/// Maximum number of times that one metadata call is retried after the bucket's settings have changed.
 const SETTINGS_RETRIES_MAX: usize = 8;
 
-/// Access of one request to one bucket.
+/// Permission checker for one request on one bucket.
 ///
 /// Checks the permissions that the request needs, and remembers those that were granted. If the metadata node
 /// refuses a call because the bucket's settings have changed, all granted permissions are checked again with
@@ -56,15 +56,15 @@ struct AccessState {
     granted: Vec<PermissionCheck>,
 }
 
-/// Retries of one metadata call that is refused because the bucket's settings have changed.
+/// Retry counter for a metadata call that is refused because the bucket's settings have changed.
 #[derive(Debug, Default)]
 pub(crate) struct SettingsRetries {
     count: usize,
 }
 
 impl BucketAccess {
-    /// Creates the access to a bucket with these rules. `is_fresh`: the rules were fetched after the request
-    /// began.
+    /// Creates a permission checker from a bucket's entry and rules. `is_fresh` is true if the rules were
+    /// fetched after the request began.
     pub(super) fn new(
         authorizer: Authorizer,
         caller: Arc<RequestCaller>,
@@ -99,13 +99,14 @@ impl BucketAccess {
         Arc::clone(&self.lock().entry)
     }
 
-    /// Returns the rules that permissions are currently checked with.
+    /// Returns the bucket rules that this request currently uses for permission checks.
     pub(crate) fn rules(&self) -> Arc<BucketRules> {
         Arc::clone(&self.lock().rules)
     }
 
-    /// Returns the engine with a settings guard, and the bucket's entry to pass to the engine's methods. The
-    /// methods fail with `SettingsChanged` if the bucket's settings are no longer those of `rules`.
+    /// Returns an engine with a settings guard, and the bucket's entry to pass to that engine's methods. The
+    /// methods fail with `SettingsChanged` if the bucket's settings have changed since the rules in use were
+    /// fetched.
     pub(crate) fn guarded_engine(&self) -> (Engine, Arc<BucketEntry>) {
         let state = self.lock();
         let guard = SettingsGuard {
@@ -163,7 +164,8 @@ impl BucketAccess {
     }
 
     /// Authorizes an operation whose permissions depend only on the bucket's rules and the request's head.
-    /// Also authorizes the actions that its headers require, and bypassing governance in `DeleteObject`.
+    /// Also checks the extra permissions that headers require, including the one to bypass governance
+    /// retention in `DeleteObject`.
     ///
     /// # Errors
     /// `AccessDenied`, or the metadata is unavailable.
@@ -198,13 +200,13 @@ impl BucketAccess {
         Ok(())
     }
 
-    /// Looks up the named version, or else the current one, and authorizes `action` on it. For a named
-    /// version, `versioned_action` selects the action. Without `with_content`, the returned record lacks the
-    /// inline bytes and extents.
+    /// Looks up `version`, or the current version if it is `None`, and authorizes `action` on it. If
+    /// `version` is given, the versioned variant of the action is checked (see `versioned_action`). If
+    /// `with_content` is false, the returned record has no inline bytes or extents.
     ///
     /// # Errors
-    /// `AccessDenied`, also if the version does not exist and the caller may not list the bucket; errors of
-    /// the look-up.
+    /// `AccessDenied` if the action is denied, or if the version does not exist and the caller may not list
+    /// the bucket. Also returns the errors of the look-up.
     pub(crate) async fn authorized_version(
         &self,
         key: &ObjectKey,
@@ -216,7 +218,7 @@ impl BucketAccess {
             .await
     }
 
-    /// Like `authorized_version`, with the condition keys from the request's document.
+    /// Like `authorized_version`, but also takes condition keys that come from the request's body.
     pub(crate) async fn authorized_version_with(
         &self,
         key: &ObjectKey,
@@ -300,8 +302,8 @@ impl BucketAccess {
         }
     }
 
-    /// Returns owner, ACL, tags and lock to store with a new object. If cached rules reject the ACL, fetches
-    /// the current rules and decides again.
+    /// Returns the owner, ACL, tags and lock to store with a new object. If cached rules reject the ACL,
+    /// fetches the current rules and decides again.
     ///
     /// # Errors
     /// The bucket does not accept the ACL, or the metadata is unavailable.
@@ -339,9 +341,9 @@ impl BucketAccess {
         (owner != self.rules().owner).then_some(owner)
     }
 
-    /// Returns the error for a missing object. This is `missing` if the caller may list the key, and neither
-    /// a policy nor the public access block denies `check`. Otherwise it is `AccessDenied`, so that the
-    /// caller does not learn whether the object exists.
+    /// Chooses the error to return for a missing object. Returns `missing` if the caller may list the key,
+    /// and neither a policy nor the public access block denies `check`. Otherwise returns `AccessDenied`, so
+    /// that the caller does not learn whether the object exists.
     async fn missing_object_error(
         &self,
         key: &ObjectKey,
@@ -370,7 +372,8 @@ impl BucketAccess {
         owner.clone()
     }
 
-    /// Rejects a request to a requester-pays bucket if nobody covers its charges: see `has_payer`.
+    /// Rejects a request to a requester-pays bucket if the caller has to accept the charges and has not. See
+    /// `has_payer`.
     ///
     /// # Errors
     /// `AccessDenied`, or the metadata is unavailable.
@@ -422,7 +425,8 @@ impl BucketAccess {
         Ok(())
     }
 
-    /// Decides with the current `AccessState`. Also returns whether its rules are fresh.
+    /// Evaluates `check` against the rules in use. Also returns whether those rules were fetched after the
+    /// request began.
     fn decide(&self, check: &PermissionCheck) -> (Decision, bool) {
         let (entry, rules, is_fresh) = {
             let state = self.lock();
@@ -492,7 +496,7 @@ impl SettingsRetries {
         match granted.iter().find(denied) {
             None => Ok(()),
             Some(check) => {
-                tracing::debug!(action = %check.action, "changed settings deny the request");
+                tracing::debug!(action = %check.action, "request denied after a settings change");
                 Err(Code::AccessDenied.into())
             }
         }

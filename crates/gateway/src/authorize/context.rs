@@ -17,7 +17,7 @@ use http::{HeaderMap, HeaderName, header};
 
 use crate::tls::EncryptedConnection;
 
-/// Properties of a request that are not in its head.
+/// Inputs for policy conditions that do not come from the request line or the headers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestEnvironment<'a> {
     /// Client address of the connection. Headers such as `X-Forwarded-For` are ignored.
@@ -49,7 +49,7 @@ const PREFIXED_HEADERS: [&str; 15] = [
     "x-amz-website-redirect-location",
 ];
 
-/// Headers with a different condition key.
+/// Headers whose condition key is listed explicitly instead of being derived from the header's name.
 const MAPPED_HEADERS: [(HeaderName, &str); 4] = [
     (header::IF_MATCH, "s3:if-match"),
     (header::IF_NONE_MATCH, "s3:if-none-match"),
@@ -69,8 +69,8 @@ const LOCK_HEADERS: [(&str, &str); 3] = [
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Returns the condition keys of a request with their values, for policies. Keys that depend on a document are
-/// added by each `PermissionCheck`.
+/// Collects the values of the policy condition keys for a request. Keys that depend on the request's body are
+/// added later, by each `PermissionCheck`.
 ///
 /// Source: AWS, "Actions, resources, and condition keys for Amazon S3"; "AWS global condition context keys".
 pub(super) fn request_conditions(
@@ -84,7 +84,8 @@ pub(super) fn request_conditions(
     add_environment(&mut context, environment);
     add_caller(&mut context, query, caller, environment.now);
     add_headers(&mut context, &parts.headers);
-    // Other operations ignore these headers, so the headers must not satisfy a condition there.
+    // Only these operations apply the lock and tagging headers. In other operations the headers have no
+    // effect, so they must not satisfy a policy condition.
     if matches!(
         operation,
         Operation::PutObject | Operation::CopyObject | Operation::CreateMultipartUpload
@@ -142,7 +143,7 @@ fn add_environment(context: &mut Context, environment: RequestEnvironment<'_>) {
     context.add("aws:EpochTime", Value::Number(seconds));
 }
 
-/// Adds the condition keys for the caller's account and signature. Each user is an account of their own.
+/// Adds the condition keys for the caller's account and signature. Each user counts as a separate account.
 fn add_caller(
     context: &mut Context,
     query: &Query,
@@ -189,7 +190,8 @@ fn add_headers(context: &mut Context, headers: &HeaderMap) {
         }
     }
     if let Some(source) = text(headers, "x-amz-copy-source") {
-        // The operation rejects a malformed copy source before anything is copied.
+        // If the copy source is malformed, its raw text is used. That is harmless, because the operation
+        // rejects it before anything is copied.
         let path = cairn_s3::input::copy_source_path(&source);
         context.add_text("s3:x-amz-copy-source", path.as_deref().unwrap_or(&source));
     }
@@ -250,7 +252,7 @@ fn add_query(context: &mut Context, query: &Query, operation: Operation) {
     }
 }
 
-/// Returns a header as operations read it: all its values, joined with commas.
+/// Returns all values of a header joined with commas, which is also how operations read it.
 fn text(headers: &HeaderMap, name: &str) -> Option<String> {
     let values = headers.get_all(name).iter();
     let values = values.map(|value| String::from_utf8_lossy(value.as_bytes()).trim().to_owned());

@@ -8,7 +8,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::object::ObjectVersion;
 use cairn_types::version::NamedVersion;
 
-/// Action of a caller on a bucket or on one of its objects, to be allowed or denied.
+/// Permission to check: an action on a bucket or on one of its objects.
 #[derive(Debug, Clone)]
 pub(crate) struct PermissionCheck {
     pub(crate) action: Action,
@@ -16,7 +16,7 @@ pub(crate) struct PermissionCheck {
     pub(crate) key: Option<ObjectKey>,
     /// Attributes of the existing or new object; `None` if they are unknown or do not matter.
     pub(crate) object: Option<ObjectAttributes>,
-    /// Condition keys that add to those of the request's head, or replace them.
+    /// Additional condition keys. They override keys of the same name that come from the request's head.
     pub(crate) conditions: Context,
 }
 
@@ -43,7 +43,8 @@ impl PermissionCheck {
         self
     }
 
-    /// Adds `s3:VersionId` if a version is named. Copies and `DeleteObjects` do not name it in the query.
+    /// Adds the condition key `s3:VersionId` if `version` is given. Copies and `DeleteObjects` need this,
+    /// because their version id is not in the query string.
     pub(crate) fn with_version(mut self, version: Option<NamedVersion>) -> Self {
         if let Some(version) = version {
             self.conditions

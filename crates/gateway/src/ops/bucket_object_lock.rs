@@ -10,7 +10,7 @@ use cairn_types::settings::SettingChange;
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::request_body::RequestBody;
 
-/// Returns the bucket's object lock and default retention.
+/// Returns the bucket's Object Lock configuration, including its default retention.
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let current = bucket_settings::read(context).await?;
     let lock = current.value.settings.lock.ok_or_else(|| {

@@ -16,8 +16,8 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     bucket_settings::get_document(context, KIND, || Err(Code::OwnershipControlsNotFoundError)).await
 }
 
-/// Sets the bucket's ownership controls. If the bucket's ACL has grants to others, rejects controls that
-/// disable ACLs.
+/// Sets the bucket's ownership controls. Controls that disable ACLs are rejected if the bucket's ACL grants
+/// access to anyone but the owner.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let declaration = context.body_declaration()?;
     let ownership = context.read_document(body, declaration, parse_ownership_controls);

@@ -39,7 +39,8 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let stored = BucketPolicy {
         is_owner_locked_out: input.confirms_lock_out
             && request.dialect.allows_policies_to_lock_out_owner(),
-        // If the text is too long for a `Document`, the error is the parser's error for a long policy.
+        // A text that is too long for a `Document` gets the same error as a policy that exceeds the parser's
+        // size limit.
         text: Document::new(Bytes::from(text.clone()))
             .map_err(|_| malformed(&PolicyError::Size))?,
     };
@@ -105,7 +106,8 @@ fn parse(
     Ok(policy)
 }
 
-/// Checks that all principals exist: among the cached users, or else among newly fetched ones.
+/// Checks that all principals in a policy exist. Tries the cached users first; if that fails, fetches the
+/// users and tries again.
 async fn check_principals(identities: &Identities, policy: &Policy) -> Result<(), ApiError> {
     let check = |users: Option<Arc<ClusterIdentities>>| {
         let entries = users.iter().flat_map(|users| users.entries());

@@ -1,4 +1,4 @@
-//! Reading and changing the settings of the request's bucket, shared by the operations that do so.
+//! Functions that several operations share to read and change the settings of the request's bucket.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
 use crate::rules::BucketRules;
 
-/// Reads the settings. Afterwards, `BucketAccess::rules` returns the rules that belong to them.
+/// Reads the bucket's current settings. Afterwards, `BucketAccess::rules` is up to date with these settings.
 pub(super) async fn read(
     context: OperationContext<'_>,
 ) -> Result<Indexed<BucketWithSettings>, ApiError> {
@@ -31,9 +31,9 @@ pub(super) async fn read(
 
 /// Changes one setting and returns the log index of the change.
 ///
-/// `new_setting` computes the setting from the bucket's rules. It is called again if the rules change before
-/// the setting is stored. If it can fail, the operation has to be authorized with fresh rules, because
-/// outdated rules must not reject a request.
+/// `new_setting` computes the setting from the bucket's rules, and is called again if the rules change before
+/// the setting is stored. If `new_setting` can fail, the operation has to be authorized with freshly fetched
+/// rules, so that outdated rules never cause a rejection.
 pub(super) async fn change(
     context: OperationContext<'_>,
     new_setting: impl Fn(&BucketRules) -> Result<SettingChange, ApiError>,
@@ -46,7 +46,8 @@ pub(super) async fn change(
     Ok(access.retry_on_settings_change(store).await?.index)
 }
 
-/// Responds with a document of the bucket. If the bucket has none, responds with the result of `default`.
+/// Responds with one of the bucket's configuration documents. If that document is not set, responds with the
+/// result of `default`.
 pub(super) async fn get_document(
     context: OperationContext<'_>,
     kind: DocumentKind,
@@ -61,7 +62,7 @@ pub(super) async fn get_document(
     Ok(with_index(current.index, setting(text)))
 }
 
-/// Sets a document of the bucket.
+/// Stores one of the bucket's configuration documents.
 pub(super) async fn put_document(
     context: OperationContext<'_>,
     kind: DocumentKind,
@@ -76,7 +77,7 @@ pub(super) async fn put_document(
     Ok(with_index(index, bucket_configured()))
 }
 
-/// Removes a document of the bucket. Succeeds if there is none.
+/// Removes one of the bucket's configuration documents. Succeeds if it is not set.
 pub(super) async fn delete_document(
     context: OperationContext<'_>,
     kind: DocumentKind,

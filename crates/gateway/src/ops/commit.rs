@@ -11,7 +11,7 @@ use crate::acl::RequestedSettings;
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, SettingsRetries, upload_key};
 
-/// Object whose bytes are staged, to be committed.
+/// Object whose bytes are staged and that is ready to be committed.
 pub(super) struct NewObject {
     pub(super) key: ObjectKey,
     pub(super) headers: ObjectHeaders,
@@ -22,7 +22,7 @@ pub(super) struct NewObject {
 }
 
 /// Commits an object. If the bucket's settings have changed since the request was authorized, authorizes the
-/// request again and determines owner and ACL by the new settings.
+/// request again and derives the object's owner and ACL from the new settings.
 pub(super) async fn commit(
     access: &BucketAccess,
     object: &NewObject,

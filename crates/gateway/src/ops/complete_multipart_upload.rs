@@ -34,7 +34,8 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
             input.check_against(&info, context.gateway.config.dialect)?;
             Some(info)
         }
-        // An earlier attempt of this request may have completed the upload. The commit recognizes that.
+        // The upload may be missing because an earlier attempt of this request completed it. Continue,
+        // because the commit detects that case.
         Err(error) if error.code() == Code::NoSuchUpload => None,
         Err(error) => return Err(error),
     };
@@ -67,8 +68,8 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     Ok(with_index(committed.index, output.to_response()))
 }
 
-/// Returns the error for a refused completion, with the details that S3 takes from the request and the
-/// upload.
+/// Builds the error for a refused `CompleteMultipartUpload`. Like S3, adds details such as the part number or
+/// the failed condition.
 fn explain(refusal: &Refusal, input: &CompleteUploadInput, upload: &UploadInfo) -> ApiError {
     let with_etag =
         |error: S3Error, number: u16| match input.parts.iter().find(|part| part.number == number) {

@@ -31,12 +31,12 @@ const GET_OBJECT: Action = Action::new("s3:GetObject");
 /// Source object of a copy.
 pub(super) struct CopyOriginal {
     pub(super) version: ObjectVersion,
-    /// The requested range of the bytes.
+    /// Bytes of the source in the requested range.
     pub(super) bytes: CopyBytes,
 }
 
-/// Opens a copy source: authorizes the caller to read the object and checks the request's conditions. `range`
-/// gets the object's length and returns the range to copy.
+/// Opens a copy source: authorizes the caller to read the object and checks the request's conditions. The
+/// callback `range` maps the object's length to the byte range to copy.
 pub(super) async fn open_source(
     context: OperationContext<'_>,
     source: &CopySource,
@@ -71,8 +71,8 @@ pub(super) async fn open_source(
     Err(ReadError::Superseded.into())
 }
 
-/// Copies an object. The copy gets a checksum of the whole object, with the requested algorithm, else with
-/// the original's, else with CRC-64/NVME.
+/// Copies an object and computes a full-object checksum for the copy. The algorithm is the requested one. If
+/// none is requested, it is the source's algorithm, or CRC-64/NVME if the source has no checksum.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = CopyObjectInput::parse(&context.request())?;
     let access = Arc::clone(context.bucket_access()?);

@@ -70,8 +70,8 @@ fn other_location(location: &str, region: &str) -> S3Error {
     }
 }
 
-/// Responds to a request for a bucket that exists already. The result depends on the owner, the region, the
-/// ACL, the tags and the dialect.
+/// Responds to a `CreateBucket` for a bucket that already exists. The result depends on the owner, the
+/// region, the ACL, the tags and the dialect.
 async fn recreate(
     context: OperationContext<'_>,
     name: &BucketName,

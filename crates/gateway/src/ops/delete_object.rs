@@ -36,8 +36,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     Ok(with_index(deleted.index, response))
 }
 
-/// Returns the error of a deletion that failed. A missing target is an error only if the condition requires
-/// it to exist.
+/// Converts the outcome of a deletion to a result. A missing object or version is an error only if the
+/// request's condition requires it to exist.
 pub(super) fn check_outcome(target: &DeleteTarget, outcome: Deleted) -> Result<(), ApiError> {
     match outcome {
         Deleted::Refused(refusal) => Err(refusal.into()),

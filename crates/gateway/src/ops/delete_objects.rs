@@ -91,7 +91,8 @@ fn line(target: &DeleteTarget) -> DeleteLine {
     }
 }
 
-/// Returns the result of each entry. `outcomes` belong to the entries that are not refused, in order.
+/// Returns the result of each entry. `outcomes` has one element, in order, for each entry that was not
+/// refused before the commit.
 fn results(entries: Vec<DeleteEntry>, outcomes: Vec<Deleted>) -> Vec<DeletedEntry> {
     let mut outcomes = outcomes.into_iter();
     let results = entries.into_iter().map(|entry| match entry {

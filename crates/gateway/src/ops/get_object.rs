@@ -79,8 +79,8 @@ async fn read(
     }
 }
 
-/// Returns the checksum of the requested part. Returns `None` if no part or no checksum is requested, or if
-/// the part has none with the object's algorithm.
+/// Returns the checksum of the requested part. Returns `None` unless the request specifies both a part number
+/// and checksum mode, and the part has a checksum with the same algorithm as the object.
 async fn part_checksum(
     access: &BucketAccess,
     input: &ReadObjectInput,
@@ -124,7 +124,8 @@ fn response_head(
     if let Some(checksum) = part_checksum {
         set_part_checksum(headers, checksum, &object.value);
     }
-    // As in S3, there is no version id if versioning was never enabled.
+    // As in S3, the version id `null` is reported only if versioning has been enabled or suspended on the
+    // bucket.
     if object.value.is_null && access.rules().settings.versioning.is_some() {
         set_version(headers, NamedVersion::Null);
     }

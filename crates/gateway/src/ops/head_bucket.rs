@@ -5,7 +5,7 @@ use cairn_s3::output::{bucket_head, set_statistics};
 
 use super::{OperationContext, OperationResult, with_index};
 
-/// Returns whether a bucket exists. Fetches the bucket, because a cached entry may belong to a deleted one.
+/// Reports whether a bucket exists. Bypasses the cache, because a cached bucket may have been deleted since.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = BucketInput::parse(&context.request())?;
     let bucket = context.engine().buckets().fetch(&input.bucket).await?;

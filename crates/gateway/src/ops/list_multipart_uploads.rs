@@ -12,7 +12,8 @@ use cairn_types::namespace::root::BucketEntry;
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
 
-/// Number of uploads that are searched for the upload id marker of a request: one page.
+/// Maximum number of uploads that `check_marker` searches for the request's `upload-id-marker`. This is one
+/// page of a listing.
 const MARKER_SEARCH_LEN: u32 = 1_000;
 
 /// Returns a page of open uploads.
@@ -49,10 +50,10 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     Ok(with_index(page.index, output.to_response()))
 }
 
-/// Rejects an upload id marker that belongs to another key than the key marker.
+/// Rejects an `upload-id-marker` whose upload is for a different key than `key-marker`.
 ///
-/// Uploads cannot be looked up by their id alone, so only the first uploads under the prefix are searched. A
-/// marker that is not found is accepted, because clients abort uploads while they list them.
+/// Uploads cannot be looked up by their id alone, so only the first page of uploads under the prefix is
+/// searched. A marker that is not found is accepted, because clients may abort uploads while they list them.
 async fn check_marker(
     engine: &Engine,
     bucket: &Arc<BucketEntry>,

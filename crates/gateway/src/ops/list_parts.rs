@@ -27,7 +27,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     };
     let mut page = access.retry_on_settings_change(list).await?;
     if input.limit == 0 {
-        // As in other listings, an empty page is not truncated: it has no marker to continue from.
+        // As in other listings, an empty page is never marked as truncated, because it has no marker to
+        // continue from.
         page.value.truncated = false;
         page.value.parts.clear();
     }

@@ -90,7 +90,7 @@ pub(super) async fn put_legal_hold(
     Ok(with_index(changed.index, object_configured()))
 }
 
-/// Returns retention and legal hold of the request's version.
+/// Returns the retention and legal hold of the version that the request addresses.
 ///
 /// # Errors
 /// `InvalidRequest` if neither the version nor its bucket has a lock.

@@ -22,16 +22,17 @@ use crate::request_body::RequestBody;
 use crate::request_url::request_url;
 use crate::upload_body::UploadBodyError;
 
-/// Form with parsed fields that comply with its policy. The file is unread.
+/// Upload form whose fields have been parsed and checked against its POST policy. The file has not been read
+/// yet.
 #[derive(Debug)]
 pub(crate) struct Form {
     response: PostResponse,
     file: FormFile<RequestBody>,
 }
 
-/// Reads the fields of a form and authenticates the caller. Then turns the request's head into that of a
-/// `PutObject`, with the key and the headers from the fields. Original headers that have the same effect as
-/// fields are removed, because no signature covers them.
+/// Reads the fields of a form and authenticates the caller. Then rewrites the request's head as a
+/// `PutObject`, taking the key and the headers from the form's fields. HTTP headers that could stand in for a
+/// form field are removed, because the form's signature does not cover them.
 pub(crate) async fn open(
     gateway: &Gateway,
     parts: &mut Parts,
@@ -79,8 +80,8 @@ pub(crate) async fn open(
     Ok((verified, form))
 }
 
-/// Stores the file of a form like the body of a `PutObject`. The form selects the response: a status or a
-/// redirect.
+/// Stores the file of a form like the body of a `PutObject`. The form's fields determine whether the response
+/// is a plain success status or a redirect.
 pub(crate) async fn serve(context: OperationContext<'_>, form: Form) -> OperationResult {
     let input = PutObjectInput::of_form(&context.request())?;
     let access = context.bucket_access()?;
@@ -106,7 +107,7 @@ pub(crate) async fn serve(context: OperationContext<'_>, form: Form) -> Operatio
         &object.key,
         etag,
     );
-    // Adds the headers with which a response to `PutObject` describes the object.
+    // Adds the headers that a `PutObject` response would have, such as the version id.
     let (mut head, body) = response.into_parts();
     for (name, value) in object_stored(&stored.value).headers() {
         head.headers.entry(name).or_insert(value.clone());

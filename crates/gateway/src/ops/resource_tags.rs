@@ -1,4 +1,5 @@
-//! `ListTagsForResource`, `TagResource` and `UntagResource` of S3 Control, on the tags of `bucket_tagging`.
+//! `ListTagsForResource`, `TagResource` and `UntagResource` of the S3 Control API. They work on the same
+//! bucket tags as the operations in `bucket_tagging`.
 
 use std::time::Duration;
 

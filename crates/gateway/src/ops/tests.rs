@@ -12,7 +12,8 @@ use crate::body_drain::DrainedBody;
 use crate::request_body::UnreadFlag;
 use crate::test_gateway;
 
-/// The documentation and the pipeline use the table of operations, so it must agree with the dispatch.
+/// The table of operations must agree with `dispatch` on which operations are implemented, because the
+/// documentation and the pipeline rely on that table.
 #[tokio::test]
 async fn exactly_unimplemented_operations_return_not_implemented() {
     let clock = SystemClock::shared();
@@ -53,7 +54,7 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
             Counter::default(),
             UnreadFlag::default(),
         );
-        // Implemented operations fail for other reasons, or wait for the metadata.
+        // An implemented operation either fails with a different error or is still waiting for metadata.
         let result = Box::pin(dispatch(context, body)).now_or_never();
         let error = result.and_then(Result::err);
         let is_implemented = error.is_none_or(|error| error.code() != Code::NotImplemented);
