@@ -25,7 +25,8 @@ impl Arguments {
     pub(crate) fn of_process() -> Self {
         Self::try_parse().unwrap_or_else(|mut error| {
             if error.kind() == ErrorKind::UnknownArgument {
-                // Removes the tip to write `-- --flag`, which would create a directory or user `--flag`.
+                // Removes clap's tip to write `-- --flag`. A user who followed it would create a directory or
+                // a user named `--flag`.
                 error.remove(ContextKind::Suggested);
             }
             error.exit()
@@ -123,8 +124,8 @@ pub(crate) struct AdminArguments {
 /// Server or cluster to contact. Accepted before and after the subcommand.
 #[derive(Debug, Args)]
 pub(crate) struct TargetArguments {
-    /// cluster.json of a local cluster (deploy/local/cluster). Contacts its processes in turn until one
-    /// responds, with the keys from the file.
+    /// Path of the cluster.json of a local cluster (deploy/local/cluster). The command tries the cluster's
+    /// processes in turn until one responds, and signs its requests with the keys from the file.
     #[arg(long, value_name = "FILE", global = true)]
     pub(crate) cluster: Option<PathBuf>,
     /// Console address of a server, as HOST:PORT or :PORT [default: 127.0.0.1:9001]. Requests are signed with
@@ -146,8 +147,8 @@ pub(crate) enum AdminCommand {
     Disks,
     /// Show the metadata groups: leader, voters, progress of each replica, and pending removal of data.
     Groups,
-    /// Make a running metadata node a voter. Returns when it votes in every group. Storage nodes need no such
-    /// step.
+    /// Make a running metadata node a voter, and wait until it is a voter in every group. Storage nodes do
+    /// not need to be added.
     AddNode {
         /// Name or id of the metadata node.
         name: String,
@@ -168,7 +169,7 @@ pub(crate) enum AdminCommand {
         /// TOML file with the users.
         file: PathBuf,
     },
-    /// Transfer the leadership of a metadata group to another node. Returns when that node leads.
+    /// Transfer the leadership of a metadata group to another node, and wait until that node is the leader.
     TransferLeader {
         /// Number of the group; 0 is the root group.
         group: u16,

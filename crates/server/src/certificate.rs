@@ -19,7 +19,7 @@ use crate::config::S3Section;
 /// stay the same when Kubernetes replaces files by swapping symbolic links.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Certificate in use, with its files.
+/// The TLS certificate that is being served, and the files that it is reloaded from.
 #[derive(Debug)]
 struct Certificate {
     tls: Arc<Tls>,
@@ -121,9 +121,11 @@ impl Certificate {
         });
     }
 
-    /// Loads `contents` if they have changed. The two files are not replaced at the same moment, so they may
-    /// not match for a short time. Therefore an invalid pair is logged only if the next check reads the same
-    /// contents. `rejected`: the last invalid pair, and whether it was logged.
+    /// Loads `contents` if they differ from the loaded certificate and key.
+    ///
+    /// The two files are not replaced at the same moment, so they may not match for a short time. An invalid
+    /// pair is therefore logged only if the next check reads it again. `rejected` holds the last invalid pair
+    /// and whether it has been logged.
     fn reload(&mut self, contents: Contents, rejected: &mut Option<(Contents, bool)>) {
         if contents == self.loaded {
             *rejected = None;

@@ -30,7 +30,7 @@ use crate::master_key::Secrets;
 /// Timeout for background tasks to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Clock, metrics and root of all tasks of this process.
+/// Resources that the whole process shares: the clock, the metrics and the root of the task tree.
 #[derive(Clone)]
 pub(crate) struct ProcessContext {
     pub(crate) clock: SharedClock,
@@ -45,12 +45,13 @@ pub(crate) struct Clients {
     pub(crate) topology: TopologyCache,
     pub(crate) shards: ShardClient,
     pub(crate) blobs: Blobs,
-    /// Up to date only while `identities.watch` runs.
+    /// Cached users and access keys. The cache is refreshed only while `identities.watch` runs.
     pub(crate) identities: IdentityCache,
 }
 
 impl Clients {
-    /// Creates the clients. `tasks` keep topology and disk states up to date.
+    /// Creates the clients, and spawns background tasks in `tasks` that keep the topology and the disk states
+    /// up to date.
     pub(crate) fn new(
         meta: MetaClient,
         topology: TopologyCache,
@@ -232,7 +233,7 @@ pub(crate) async fn bind(address: SocketAddr, setting: &str) -> Result<TcpListen
     listening.map_err(|error| cannot_listen(error, &address.to_string(), setting))
 }
 
-/// Adds the address and the remedy to the error of a listener.
+/// Adds context to an error from binding a listener: the address, and advice on how to fix the error.
 pub(crate) fn cannot_listen(error: io::Error, address: &str, setting: &str) -> anyhow::Error {
     let remedy = match error.kind() {
         io::ErrorKind::AddrInUse => "stop the process that uses it, or choose another address",
@@ -274,8 +275,8 @@ fn engine_config(config: &Config) -> cairn_engine::Config {
             .expect("checked: at most 65,536"),
         budget_bytes,
         spool_directory: config.engine.spool_directory.clone(),
-        // A third of the time for which removed data stays readable. If storage nodes report a shorter time,
-        // the engine uses a third of that.
+        // A download pins its blobs after a third of the read grace, the time for which removed data stays
+        // readable. If the storage nodes report a shorter read grace, the engine uses a third of theirs.
         pin_after: Duration::from_millis(config.storage.read_grace_ms / 3),
         ..cairn_engine::Config::default()
     }

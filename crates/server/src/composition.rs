@@ -1,4 +1,4 @@
-//! Composition of all roles in one process, for `cairn dev`.
+//! Wires all roles together in one process, for `cairn dev`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,8 +95,9 @@ impl Roles {
         let clients = &self.clients;
         let identities = Accounts::new(clients.meta.clone()).fetch().await;
         let identities = identities.context("read the access keys")?;
-        // The key is stored after the check, so that a wrong key never takes the place of a missing file,
-        // and before the admin API exists, so that it is durable before it encrypts anything.
+        // The order matters. The key is checked before it is stored, so that a missing key file is never
+        // replaced by a wrong key. It is stored before the admin API exists, so that it is durable before it
+        // encrypts anything.
         secrets.check_master_key(&identities, config.cluster.replace_lost_master_key)?;
         secrets.store_master_key()?;
         let monitor = DEV.start_monitor(clients, config, secrets, context, &self.client_tasks);
@@ -104,7 +105,7 @@ impl Roles {
         Ok(clients.admin(config, secrets, self.cluster, clock, monitor))
     }
 
-    /// Stops everything in the opposite order: clients before the services that they call.
+    /// Stops all roles in reverse order of their start, so that clients stop before the services they call.
     pub(crate) async fn stop(self) {
         clients::stop(&self.client_tasks).await;
         clients::stop(&self.server_tasks).await;
@@ -126,7 +127,7 @@ async fn open_storage(
     storage_config.leave_free = directories.space_for_metadata();
     let clock = Arc::clone(&context.clock);
     let (tasks, metrics) = (tasks.clone(), context.metrics.clone());
-    // Opening waits for the disks, and starts background tasks on this runtime.
+    // Opening the storage blocks on disk I/O, and spawns background tasks on this runtime.
     let opening = tokio::task::spawn_blocking(move || {
         Storage::open(&storage_config, NODE, cluster, clock, &tasks, &metrics)
     });
@@ -150,8 +151,8 @@ fn serve_storage(
         tasks,
         router.serve_with_incoming(incoming),
     );
-    // Each disk has its own channel. On a shared one, a disk that hangs would delay the others, because of
-    // flow control.
+    // Each disk has its own channel. If the disks shared one, a hung disk would delay the others through flow
+    // control.
     let channels = (0..storage.disks().len().max(1)).map(|_| connector.channel());
     let channels = channels.collect();
     let caller = CallerIdentity::new(cluster, NODE, Role::Gateway);

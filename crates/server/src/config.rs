@@ -108,8 +108,8 @@ pub(crate) struct S3Section {
     pub(crate) address: SocketAddr,
     /// Region reported for all buckets. Fixed when the cluster is created.
     pub(crate) region: String,
-    /// Server to follow where S3 implementations differ: `aws` or `ceph`. Must be the same for all gateways
-    /// of a cluster.
+    /// S3 implementation to imitate where implementations differ: `aws` or `ceph`. Must be the same for all
+    /// gateways of a cluster.
     pub(crate) dialect: DialectName,
     /// Domains for virtual-hosted-style requests, in which `bucket.domain` addresses a bucket.
     pub(crate) domains: Vec<String>,
@@ -126,8 +126,8 @@ pub(crate) struct S3Section {
     pub(crate) tls_key_file: PathBuf,
     /// Maximum number of open client connections, 1 or more. A low limit of open files may reduce it.
     pub(crate) max_connections: usize,
-    /// Time in milliseconds, 100 or more. A request is aborted if less than 4 KiB of its body arrive in this
-    /// time.
+    /// Idle timeout for request bodies in milliseconds, 100 or more. A request is aborted if less than 4 KiB
+    /// of its body arrive in this time.
     pub(crate) idle_timeout_ms: u64,
     /// Time in milliseconds for which new connections are still accepted after SIGTERM. Meanwhile `/-/ready`
     /// returns 503, so that load balancers stop sending requests to this process.
@@ -194,7 +194,8 @@ pub(crate) struct MetaSection {
     /// Bytes of log that a metadata node keeps for nodes that have fallen behind. Nodes that need older
     /// entries receive snapshots instead.
     pub(crate) log_bytes: u64,
-    /// Longest time in milliseconds without a leader after which a node stands for election, 600 to 4,000.
+    /// Election timeout in milliseconds, 600 to 4,000. A node that has no leader starts an election after
+    /// this time at the latest.
     pub(crate) election_timeout_ms: u64,
 }
 
@@ -218,7 +219,8 @@ pub(crate) struct EngineSection {
     /// Memory in bytes for object data in flight, 33,554,432 (32 MiB) or more. 0 means a quarter of the
     /// process's memory limit, but at least 32 MiB and at most 512 MiB.
     pub(crate) budget_bytes: u64,
-    /// Directory of the temporary file that holds the bytes of slow uploads while that memory is scarce.
+    /// Directory of the spool: a temporary file that buffers slow uploads when the memory for object data
+    /// runs low.
     pub(crate) spool_directory: PathBuf,
 }
 
@@ -237,7 +239,8 @@ pub(crate) struct WorkersSection {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct DevSection {
-    /// Data directories of `cairn dev`, one per disk. One, three or five of them also hold the metadata.
+    /// Data directories of `cairn dev`, one per disk. Depending on their number, one, three or five of them
+    /// also hold a metadata replica.
     pub(crate) directories: Vec<PathBuf>,
     /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of directories. A
     /// changed profile applies to new objects only.
@@ -338,7 +341,8 @@ impl Config {
         parse_profile("dev.profile", &self.dev.profile)
     }
 
-    /// Returns the settings with a limited range: whether the value is in the range, the name, and the range.
+    /// Returns one tuple for each setting that has a limited range: whether the current value is in range,
+    /// the setting's name, and a description of the range.
     fn ranges(&self) -> impl IntoIterator<Item = (bool, &'static str, &'static str)> + use<> {
         [
             (
@@ -440,7 +444,7 @@ mod tests {
         assert_eq!(load("", &[]).unwrap(), Config::default());
     }
 
-    /// Returns the rows of the settings tables in the manual: setting and default.
+    /// Returns the name and the documented default of each setting in the manual's tables.
     fn manual() -> Vec<(String, String)> {
         let page = include_str!("../../../docs/configuration.md");
         let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
@@ -478,7 +482,8 @@ mod tests {
                 value => value.to_string(),
             });
             let texts: Vec<String> = texts.filter(|text| !text.is_empty()).collect();
-            // An empty value means no value, or a default that is determined at startup.
+            // Empty defaults are not compared: they mean that the setting is unset, or is determined at
+            // startup.
             if !texts.is_empty() {
                 assert_eq!(*default, format!("`{}`", texts.join("`, `")), "{setting}");
             }

@@ -83,7 +83,7 @@ fn configure(arguments: &DevArguments, environment: &Environment) -> Result<Conf
     Ok(config)
 }
 
-/// Runs the server, and stops all tasks afterwards, even if the start failed or was interrupted.
+/// Runs the server, and stops all tasks afterwards, even if startup failed or was interrupted.
 async fn serve(config: &Config, secrets: Secrets, users: &[UserSpec]) -> Result<()> {
     let tasks = Tasks::new();
     let served = Box::pin(serve_until_stopped(config, secrets, users, tasks.clone())).await;
@@ -98,8 +98,8 @@ async fn serve_until_stopped(
     tasks: Tasks,
 ) -> Result<()> {
     let mut signals = Signals::handle(&tasks).context("install the signal handlers")?;
-    // The ports are bound before any file is created, so a start that fails because of a used port leaves no
-    // files behind. Clients that connect early wait until they are accepted.
+    // The ports are bound before any file is created, so that no files are left behind if a port is already
+    // in use. Clients that connect early wait until they are accepted.
     let s3_listener = clients::bind(config.s3.address, "--address, --port or s3.address").await?;
     let console_options = "--console-address, --console-port or console.address";
     let console_listener = clients::bind(config.console.address, console_options).await?;
@@ -129,7 +129,8 @@ async fn serve_until_stopped(
             if let Ok(signal) = &stop {
                 tracing::info!(signal, "stopping during startup");
             }
-            // Closes all open replicas, so that the start fails soon instead of waiting for them.
+            // Stopping the tasks closes all open replicas, so that startup fails quickly instead of waiting
+            // for them.
             context.tasks.stop();
             if let Ok(Ok((roles, _))) = tokio::time::timeout(DRAIN_TIMEOUT, starting).await {
                 roles.stop().await;
@@ -179,8 +180,8 @@ fn prepare_directories(config: &Config) -> Result<Directories> {
     Ok(directories)
 }
 
-/// Returns the limit of client connections. It may be lower than configured, because disks and replicas need
-/// some of the files that the process may open.
+/// Returns the limit on client connections. It may be lower than the configured one, because file descriptors
+/// are reserved for disks and replicas first.
 fn connection_limit(config: &Config, directories: &Directories) -> Result<ConnectionSlots> {
     let reserved = ReservedFiles {
         disks: directories.disks.len(),
@@ -215,8 +216,8 @@ async fn start(
     }
 }
 
-/// Creates the readiness probe. The process is not ready before `ready` is set, while the frontend stops, or
-/// without a metadata leader.
+/// Creates the readiness probe. The process is ready when `ready` has been set, the frontend is not shutting
+/// down, and the metadata groups have leaders.
 fn readiness_probe(ready: Arc<OnceLock<Replicas>>, frontend: Tasks) -> cairn_admin::console::Probe {
     Arc::new(move || {
         if frontend.is_stopping() {

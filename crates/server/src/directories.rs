@@ -27,13 +27,13 @@ const EXPECTED_NAMES: [&str; 4] = ["lost+found", "master.key", "meta.damaged-", 
 /// Disks and metadata replicas in the directories.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Directories {
-    /// Cluster of `replicas`; `None` if there are none.
+    /// Id of the cluster that the existing replicas belong to; `None` if there are no replicas.
     pub(crate) cluster: Option<ClusterId>,
     /// Existing metadata replicas: node id and path.
     pub(crate) replicas: Vec<(NodeId, PathBuf)>,
     /// Metadata replicas with a damaged or missing label. Their node ids are unknown.
     pub(crate) damaged: Vec<PathBuf>,
-    /// Paths for new metadata replicas, as many as are missing.
+    /// Paths at which to create metadata replicas, one for each missing replica.
     pub(crate) vacant: Vec<PathBuf>,
     /// Whether any disk was in use before.
     pub(crate) has_disks: bool,
@@ -45,7 +45,8 @@ pub(crate) struct Directories {
     pub(crate) disks: Vec<PathBuf>,
 }
 
-/// Reason why the directories cannot be used. The texts name the remedy, except for I/O errors.
+/// Reason why the directories cannot be used. Except for I/O errors, each message explains how to fix the
+/// problem.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DirectoryError {
     /// The same directory was given twice.
@@ -89,10 +90,10 @@ const fn replica_count(directory_count: usize) -> usize {
 }
 
 impl Directories {
-    /// Creates missing directories and detects their contents. Blocks, without a sync.
+    /// Creates missing directories and detects what each one contains. Does blocking I/O, but no sync.
     ///
     /// # Errors
-    /// See `DirectoryError`. The contents of the directories are unchanged then.
+    /// See `DirectoryError`. After an error, the contents of the directories are unchanged.
     pub(crate) fn prepare(paths: &[PathBuf]) -> Result<Self, DirectoryError> {
         let paths = create(paths)?;
         let mut directories = Self {
@@ -126,7 +127,8 @@ impl Directories {
         Ok(directories)
     }
 
-    /// Returns the number of metadata replicas on the file system of `part`, the path of a replica or a disk.
+    /// Returns the number of metadata replicas that are on the same file system as `part`, which is the path
+    /// of a replica or a disk.
     pub(crate) fn replicas_beside(&self, part: &Path) -> u64 {
         let own = device(part);
         let existing = self.replicas.iter().map(|(_, dir)| dir);
@@ -134,7 +136,8 @@ impl Directories {
         replicas.map(|dir| u64::from(device(dir) == own)).sum()
     }
 
-    /// Returns the bytes that shards must leave free, for each disk that shares a file system with metadata.
+    /// For each disk that shares a file system with a metadata replica, returns the number of bytes that the
+    /// disk must leave free for the metadata.
     pub(crate) fn space_for_metadata(&self) -> BTreeMap<PathBuf, u64> {
         let shared = self
             .disks
@@ -186,7 +189,7 @@ impl Directories {
     }
 }
 
-/// Creates missing directories. Returns the canonical paths of all.
+/// Creates missing directories, and returns the canonical paths of all directories.
 fn create(paths: &[PathBuf]) -> Result<Vec<PathBuf>, DirectoryError> {
     let mut directories: Vec<PathBuf> = Vec::with_capacity(paths.len());
     for path in paths {

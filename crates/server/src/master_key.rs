@@ -1,8 +1,8 @@
-//! Source of the cluster's master key.
+//! Loads or generates the cluster's master key.
 //!
 //! The key is in `CAIRN_MASTER_KEY` or in the file `cluster.master_key_file`. If neither is configured,
 //! `cairn dev` generates a key. It stores the key as `D/master.key` beside each metadata replica (`D/meta`),
-//! so that the key is not lost before the metadata.
+//! so that the key survives as long as the metadata does.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -40,7 +40,7 @@ pub(crate) struct Secrets {
     pub(crate) missing_key_files: Vec<PathBuf>,
 }
 
-/// Failure to determine the master key. The texts name the remedy, except for I/O errors.
+/// Failure to determine the master key. Except for I/O errors, each message explains how to fix the problem.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MasterKeySourceError {
     #[error("CAIRN_MASTER_KEY and cluster.master_key_file are both set: remove one of them")]
@@ -64,7 +64,7 @@ pub(crate) enum MasterKeySourceError {
     TwoKeys { first: PathBuf, second: PathBuf },
     /// The configured key differs from the stored one.
     #[error(
-        "the configured master key differs from {}, which may have encrypted users' secret keys: configure that key, or none",
+        "the configured master key differs from {}, which may have encrypted users' secret keys: configure the key from that file, or no key at all",
         path.display()
     )]
     ConflictsWithStored { path: PathBuf },

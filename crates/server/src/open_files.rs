@@ -1,5 +1,5 @@
-//! Limit of open files. It is raised as far as the system allows, and divided before disks and replicas are
-//! opened.
+//! Raises the limit on open files as far as the system allows, and budgets the file descriptors before disks
+//! and replicas are opened.
 //!
 //! A process that runs out of file descriptors loses disks. If it cannot open a file of a disk's index, the
 //! disk goes out of service. If it cannot connect to a node, the node's disks appear unavailable. Therefore
@@ -20,7 +20,8 @@ const PER_PROCESS: u64 = 64 + cairn_admin::MAX_CONNECTIONS as u64;
 /// Minimum number of connections for a usable server.
 const CONNECTIONS_MIN: u64 = 64;
 
-/// Numbers of disks, replicas and connections that get file descriptors before client connections do.
+/// Numbers of disks, replicas and internal connections for which file descriptors are reserved. Client
+/// connections get the remaining descriptors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct ReservedFiles {
     pub(crate) disks: usize,
@@ -49,7 +50,8 @@ pub(crate) fn raise() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Raises the limit for a role without client connections, and checks that it suffices.
+/// Raises the limit on open files, and checks that it covers `reserved` plus the minimum number of
+/// connections. Used by roles that serve no S3 clients.
 pub(crate) fn raise_for(reserved: ReservedFiles) -> Result<(), TooFewFiles> {
     check(raise(), reserved, CONNECTIONS_MIN)
 }

@@ -41,7 +41,7 @@ const FIELDS: [(&str, Field); 6] = [
 /// Interval between attempts while the metadata nodes are unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Reason why a file is rejected. Each text is one line.
+/// Reason why a provisioning file is rejected. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProvisioningError {
     #[error("cannot read the provisioning file {}", path.display())]
@@ -58,7 +58,7 @@ pub(crate) enum ProvisioningError {
 #[derive(Debug, Default)]
 pub(crate) struct Provisioning {
     pub(crate) users: Vec<UserSpec>,
-    /// Values that are used as typed, but probably not intended.
+    /// Warnings about values that are accepted as written, but are probably mistakes.
     pub(crate) warnings: Vec<Mistake>,
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn read(path: &Path) -> Result<Provisioning, ProvisioningError> {
     }
 }
 
-/// Creates or updates the users, in order. Waits for the metadata nodes without a limit.
+/// Creates or updates the users, in order. Waits indefinitely for the metadata nodes.
 ///
 /// # Errors
 /// When the cluster rejects a user. The users before it have been applied.
@@ -190,7 +190,7 @@ fn parse_user(
     Ok(user)
 }
 
-/// Checks a single value, as part of a user whose other values are valid.
+/// Validates a single field by checking a user whose other fields are all valid.
 fn check_field(field: Field, value: &str) -> Result<&str, ChangeError> {
     let valid = || Some("placeholder".to_owned());
     let mut user = UserSpec {

@@ -31,17 +31,19 @@ use crate::directories::{Directories, Inventory};
 use opener::{Connectors, Opener};
 use unusable::Unusable;
 
-/// Timeout for an election when at most half of the voters are present. The election can still succeed if the
-/// last run ended during a change of voters, because the total then includes both old and new voters.
+/// Timeout for an election when at most half of the voters are present. Such an election can still succeed if
+/// the last run ended during a membership change: the list of voters then contains both old and new ones, so
+/// it overstates the size of a majority.
 const MINORITY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time to wait after a failed election, so that a replica whose failure caused it can report that failure.
+/// Time to wait after a failed election. If a failing replica was the cause, this gives it time to report its
+/// own error.
 const FAILURE_GRACE: Duration = Duration::from_millis(200);
 
 /// Interval at which the progress of new voters is checked.
 const REPLACEMENT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of checks from one warning to the next, while new replicas are not voters yet.
+/// Number of progress checks between two warnings that new replicas are not voters yet.
 const CHECKS_BETWEEN_WARNINGS: u32 = 60;
 
 /// Number of data groups: one suffices on one machine.
@@ -178,9 +180,9 @@ impl Replicas {
         join_all(self.running.iter().map(|replica| replica.meta.close())).await;
     }
 
-    /// Returns the voters of all groups. For each group, the replica with the longest log provides the list.
-    /// Other lists may be outdated, for example that of a replica that returns after it was replaced.
-    /// Replicas that cannot be read are skipped.
+    /// Returns the union of the voters of all groups. Each group's voters are taken from the replica with the
+    /// longest log, because other replicas may be outdated, for example one that comes back after it was
+    /// replaced. Replicas that cannot be read are skipped.
     fn voters(&self) -> BTreeSet<NodeId> {
         let mut newest: BTreeMap<u32, GroupStatus> = BTreeMap::new();
         for replica in &self.running {
@@ -284,7 +286,7 @@ impl Replicas {
         });
     }
 
-    /// Whether every running replica in `target` has exactly these voters in every group.
+    /// Whether every running replica in `target` reports `target` as the voters of every group.
     fn all_have_voters(&self, target: &BTreeSet<NodeId>) -> bool {
         let mut members = self
             .running
@@ -306,7 +308,8 @@ impl Replicas {
     }
 }
 
-/// Returns node id and directory of the replicas to open: existing ones with an intact label, and new ones.
+/// Returns the node id and directory of each replica to open. These are the existing replicas that have an
+/// intact label, and the new ones.
 fn locations(directories: &Directories) -> Vec<(NodeId, PathBuf)> {
     let mut locations = directories.replicas.clone();
     let is_new = locations.is_empty();
@@ -327,8 +330,9 @@ fn new_node() -> NodeId {
     NodeId::new(u64::from(random::u32()) | 1 << 32)
 }
 
-/// Selects up to `count` of the `present` replicas as voters; `None` if all selected ones vote already. Current
-/// voters come first, so that a replica that returns after it was replaced does not displace one of them.
+/// Selects up to `count` of the `present` replicas as voters. Returns `None` if all of those selected are
+/// voters already. Current voters are preferred, so that a replica that comes back after it was replaced does
+/// not displace one.
 fn replacement(
     voters: &BTreeSet<NodeId>,
     present: &BTreeSet<NodeId>,

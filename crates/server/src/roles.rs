@@ -50,8 +50,8 @@ struct Process {
     context: ProcessContext,
     console: Arc<Console>,
     readiness: SharedProbe,
-    /// Start time of the process in milliseconds. Registration increases it if the node had an equal or
-    /// higher incarnation before.
+    /// Number that distinguishes this run of the node from earlier ones. It is the start time of the process
+    /// in milliseconds, but registration raises it if an earlier run had an equal or higher number.
     incarnation: u64,
 }
 
@@ -122,9 +122,9 @@ impl Process {
         client.context("connect to the metadata nodes")
     }
 
-    /// Starts rediscovery. When the metadata nodes have not responded to `client` for a while, it tries the
-    /// addresses in `cluster.members`. Addresses that lead to a node are passed to `client` and to
-    /// `on_found`.
+    /// Starts a task that finds the metadata nodes again after they have moved. When they have not responded
+    /// to `client` for a while, the task tries the addresses in `cluster.members`. It passes those at which a
+    /// node responds to `client` and to `on_found`.
     fn start_rediscovery(
         &self,
         client: &MetaClient,
@@ -143,7 +143,7 @@ impl Process {
         Ok(())
     }
 
-    /// Creates clients of all other roles. Waits for the topology without a limit.
+    /// Creates clients for all other roles. Waits indefinitely for the topology.
     async fn clients(
         &self,
         meta: MetaClient,

@@ -13,11 +13,11 @@ pub(crate) struct SalvageArguments {
     /// Metadata directory of a stopped server: `meta` in a directory of `cairn dev`, or `meta.directory`.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// Continue even if the newest changes cannot be recovered. Objects that they wrote are lost.
+    /// Continue even if the newest changes cannot be recovered. Objects written by those changes are lost.
     #[arg(long)]
     accept_loss: bool,
-    /// Make this copy the only one, although it was one of several. It may lack the newest changes, and the
-    /// other copies must never start again.
+    /// Turn one of several metadata copies into the only copy. It may lack the newest changes, and the other
+    /// copies must never be started again.
     #[arg(long)]
     only_copy: bool,
 }
@@ -31,8 +31,8 @@ pub(crate) fn run(arguments: &SalvageArguments) -> Result<()> {
     let report = salvage.report();
     if report.had_other_voters && !arguments.only_copy {
         bail!(
-            "nothing was changed: this copy is one of several, and is replaced at its next start if most of them \
-             are intact. If most are lost for good, see --only-copy in `cairn salvage --help`"
+            "nothing was changed: the metadata has other copies. If a majority of all copies is intact, this one \
+             is replaced at its next start. If a majority is lost for good, see --only-copy in `cairn salvage --help`"
         );
     }
     if let Some(loss) = loss(report)
@@ -56,7 +56,8 @@ pub(crate) fn run(arguments: &SalvageArguments) -> Result<()> {
     Ok(())
 }
 
-/// Adds the next steps to an error about the damaged metadata in `dir`, which no other copies can replace.
+/// Adds recovery advice to an error about damaged metadata in `dir` that cannot be restored from other
+/// copies.
 pub(crate) fn with_advice(error: &anyhow::Error, dir: &Path) -> anyhow::Error {
     anyhow!(
         "{error:#}. Keep this directory: too few other copies are available to replace it. Start with the other \

@@ -1,4 +1,5 @@
-//! TOML files that people type: syntax errors with place and advice, and suggestions for mistyped names.
+//! Parses hand-written TOML files. Syntax errors include their position and advice, and mistyped names get
+//! suggestions.
 
 use std::ops::Range;
 
@@ -9,10 +10,10 @@ use toml::de::{DeTable, DeValue};
 /// Maximum length of a file in bytes.
 pub(crate) const LEN_MAX: u64 = 16 * 1024 * 1024;
 
-/// Maximum number of wrong, missing or swapped characters in a name that counts as mistyped.
+/// Maximum number of wrong, missing or swapped characters for a name to be treated as a typo of another.
 const TYPOS_MAX: usize = 2;
 
-/// Error at a place in a file.
+/// Error message with its position in a file.
 #[derive(Debug, thiserror::Error)]
 #[error("{position}: {reason}")]
 pub(crate) struct Mistake {
@@ -77,8 +78,8 @@ pub(crate) fn line_around(text: &str, offset: usize) -> Range<usize> {
     start..before.len() + after.find('\n').unwrap_or(after.len())
 }
 
-/// Returns the name that `typed` probably means: one that differs by a few characters, or else one that
-/// begins or ends with `typed`. Case and separators are ignored.
+/// Returns the name that the user probably meant by `typed`. This is a name that differs by a few characters,
+/// or else one that begins or ends with `typed`. Case and separators are ignored.
 pub(crate) fn closest<'a>(
     typed: &str,
     names: impl IntoIterator<Item = &'a str>,

@@ -7,8 +7,8 @@ use der::{Decode, SliceReader, Tag, Tagged};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 
-/// Returns the end of the validity of the first certificate in a PEM file, as the time since 1970; `None` if
-/// the certificate is malformed.
+/// Returns the expiry time of the first certificate in a PEM file, as the time since 1970, or `None` if the
+/// certificate is malformed.
 ///
 /// Source: RFC 5280, section 4.1.
 pub(super) fn not_after(pem: &[u8]) -> Option<Duration> {

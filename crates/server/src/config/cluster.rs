@@ -32,13 +32,13 @@ pub(crate) struct NodeSection {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ClusterSection {
-    /// First metadata nodes, each as `name=host:port`. They create the cluster, and other processes find the
-    /// cluster through them.
+    /// The cluster's initial metadata nodes, each as `name=host:port`. They create the cluster, and other
+    /// processes find the cluster through them.
     pub(crate) members: Vec<String>,
     /// File with the master key, which must be the same for all processes: 64 hexadecimal digits, or 32 bytes
     /// in base64. Alternative: environment variable `CAIRN_MASTER_KEY`.
     pub(crate) master_key_file: PathBuf,
-    /// Whether the process starts although the master key decrypts none of the stored access keys.
+    /// Whether the process may start even if its master key decrypts none of the stored access keys.
     pub(crate) replace_lost_master_key: bool,
 }
 
@@ -174,7 +174,7 @@ impl Config {
     }
 }
 
-/// Parses a profile. An empty text means none.
+/// Parses an erasure profile. Returns `None` for an empty string.
 pub(super) fn parse_profile(
     setting: &'static str,
     text: &str,
@@ -204,7 +204,7 @@ fn is_address(text: &str) -> bool {
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<NonZeroU16>().is_ok())
 }
 
-/// Refuses addresses beyond loopback, because connections between roles are neither encrypted nor
+/// Rejects addresses other than loopback, because connections between roles are not encrypted or
 /// authenticated yet.
 fn check_address(setting: &'static str, address: &str) -> Result<(), ConfigError> {
     if !is_address(address) {

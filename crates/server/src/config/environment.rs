@@ -1,4 +1,4 @@
-//! Environment variables as configuration.
+//! Reads settings and secret keys from environment variables.
 
 use cairn_iam::AccessKey;
 use cairn_runtime::{Secret, text};
@@ -12,7 +12,7 @@ use crate::toml_file;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Environment(Vec<(String, String)>);
 
-/// Default of both root keys of `cairn dev`.
+/// Default value of both the root access key and the root secret key in `cairn dev`.
 const DEV_KEY: &str = "cairnadmin";
 
 /// Variables with the root keys, without the prefix `CAIRN_`.
@@ -24,8 +24,8 @@ const MASTER_KEY: &str = "MASTER_KEY";
 /// Variables of Cairn's development tools, which servers ignore.
 const TOOL_VARIABLES: [&str; 2] = ["BIN", "CACHE"];
 
-/// Words that other servers use in their variables, each with Cairn's variable for the same purpose. The
-/// first match counts.
+/// Hints for unknown variables. Each entry maps words that other servers use in their variable names to the
+/// equivalent variable of Cairn. The first matching entry is used.
 const SYNONYMS: [(&[&str], &str); 7] = [
     (&["SECRET", "PASSWORD"], "CAIRN_ROOT_SECRET_KEY"),
     (&["USER", "USERNAME", "ACCESS"], "CAIRN_ROOT_ACCESS_KEY"),
@@ -39,14 +39,15 @@ const SYNONYMS: [(&[&str], &str); 7] = [
     ),
 ];
 
-/// Meaning of a variable, judged by its name.
+/// Classification of an environment variable by its name.
 enum Meaning {
     Setting(&'static Setting),
-    /// A key, or a variable of Kubernetes or of the development tools.
+    /// A valid variable that is not a setting: it holds a root key or the master key, or it belongs to
+    /// Kubernetes or to the development tools.
     Known,
-    /// Unknown, but evidently meant as a setting. Contains advice.
+    /// An unknown variable that is evidently meant as a setting. The string is advice for the user.
     Mistyped(String),
-    /// Unknown and unlike any setting, or with a prefix that is not exactly `CAIRN_`.
+    /// A variable that resembles no setting, or whose prefix is not exactly `CAIRN_`.
     Foreign,
 }
 
@@ -59,7 +60,8 @@ impl Environment {
         let mut variables = Vec::new();
         for (name, value) in std::env::vars_os() {
             let name = name.to_string_lossy();
-            // The first name of a `.env` file may begin with a byte-order mark, which deserves a warning.
+            // The name is trimmed because the first name in a `.env` file may begin with a byte-order mark.
+            // Such a variable is collected so that it causes a warning.
             if text::trim(&name).to_ascii_uppercase().starts_with("CAIRN_") {
                 if name.starts_with("CAIRN_") && value.to_str().is_none() {
                     return Err(problem(&name, "must be UTF-8"));
@@ -170,8 +172,8 @@ impl Environment {
     }
 
     /// Returns the root keys from `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`, or the default keys if
-    /// neither is set. Empty keys are an error, so that a secret that failed to load does not open the server
-    /// to the default keys.
+    /// neither is set. Empty keys are an error. Otherwise, a secret that failed to load would make the server
+    /// accept the well-known default keys.
     pub(crate) fn root_credentials(&self) -> Result<RootCredentials, ConfigError> {
         let [access_key, secret_key] = ROOT_KEYS.map(|name| self.raw(name));
         match (access_key, secret_key) {
@@ -231,7 +233,8 @@ impl Meaning {
     }
 }
 
-/// Returns advice for an unknown variable, given without `CAIRN_`; `None` if it resembles nothing.
+/// Returns advice for an unknown variable, or `None` if it resembles no known one. `short` is the variable's
+/// name without `CAIRN_`.
 fn advice(short: &str) -> Option<String> {
     let words: Vec<&str> = short.split('_').collect();
     let synonym = SYNONYMS
@@ -255,7 +258,7 @@ fn advice(short: &str) -> Option<String> {
                 .iter()
                 .filter(|setting| setting.section.eq_ignore_ascii_case(section));
             let variables: Vec<String> = settings.map(Setting::variable).collect();
-            (!variables.is_empty()).then(|| format!("its section has {}", variables.join(", ")))
+            (!variables.is_empty()).then(|| format!("related variables: {}", variables.join(", ")))
         }
     }
 }
@@ -267,7 +270,7 @@ fn problem(name: &str, reason: &str) -> ConfigError {
     }
 }
 
-/// Whether a variable, given without `CAIRN_`, is known but not a setting.
+/// Whether a variable is valid even though it is not a setting. `short` is its name without `CAIRN_`.
 fn is_special(short: &str) -> bool {
     ROOT_KEYS.contains(&short)
         || short == MASTER_KEY

@@ -1,4 +1,4 @@
-//! The configuration file.
+//! Reads settings from the TOML configuration file.
 
 use std::path::Path;
 
@@ -150,7 +150,7 @@ fn raw_value(value: &DeValue<'_>) -> Option<RawValue> {
     items.collect::<Option<_>>().map(RawValue::List)
 }
 
-/// Returns a value as the text that its environment variable would have.
+/// Converts a TOML scalar to the string that would set the same value in an environment variable.
 fn scalar_text(value: &DeValue<'_>) -> Option<String> {
     Some(match value {
         DeValue::String(text) => text.to_string(),

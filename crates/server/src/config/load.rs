@@ -1,4 +1,5 @@
-//! Combination of file and environment. The origin of each value is kept for errors and for the log.
+//! Merges the settings from the configuration file and the environment. The origin of each value is recorded
+//! for error messages and for the log.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use super::settings::Setting;
 use super::{Config, Environment, file, values};
 use crate::toml_file::Mistake;
 
-/// Reason why a configuration is rejected. Each text is one line that names the file, variable or setting.
+/// Reason why a configuration is rejected. Each message is one line that names the file, variable or setting.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConfigError {
     #[error("cannot read the configuration file {}", path.display())]
@@ -50,7 +51,7 @@ pub(super) enum Origin {
     Variable(String),
 }
 
-/// Origins of the settings that were set, by `section.key`.
+/// Origin of each setting that was set explicitly, keyed by `section.key`.
 pub(super) type Origins = BTreeMap<String, Origin>;
 
 impl Config {
@@ -74,8 +75,8 @@ impl Config {
         Ok(config)
     }
 
-    /// Starts logging. Logs the settings from file and environment as they were understood, and warns about
-    /// values that are accepted but probably not intended.
+    /// Starts logging. Then logs the parsed value of each setting from the file and the environment, and
+    /// warns about values that are valid but probably not intended.
     pub(crate) fn start_logging(&self, environment: &Environment) -> Result<(), TraceError> {
         trace::start(self.log.format.into(), &self.log.filter)?;
         let describe = |name: &String| Some(format!("{name}={}", self.value(name)?));
@@ -108,7 +109,8 @@ impl Config {
         }))
     }
 
-    /// Adds the file and line, or the variable, to an error about a setting that was set.
+    /// Adds the origin of an invalid value to its error: the file and line, or the environment variable.
+    /// Other errors, and errors about default values, are returned unchanged.
     pub(super) fn locate(&self, error: ConfigError) -> ConfigError {
         let ConfigError::Value { setting, reason } = &error else {
             return error;

@@ -1,7 +1,8 @@
-//! Settings by name, and the conversion of typed values to their types.
+//! Looks up settings by name, and converts the user's input to the type of each setting.
 //!
 //! The list of settings is derived from `Config::default()`. A new setting needs only a field, a default and
-//! a row in `docs/configuration.md`: its variable and its syntax follow from its type and name (`Kind::of`).
+//! a row in `docs/configuration.md`. Its environment variable and its syntax are derived from its name and
+//! type (see `Kind::of`).
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -43,7 +44,7 @@ pub(super) struct Setting {
     may_be_empty: bool,
 }
 
-/// Value of a variable or of a key in a file, before its conversion.
+/// Unparsed value of a setting, from an environment variable or from the configuration file.
 #[derive(Debug)]
 pub(super) enum RawValue {
     Text(String),
@@ -117,7 +118,8 @@ impl Kind {
 }
 
 impl Setting {
-    /// Returns the setting that a mistyped name or variable (without `CAIRN_`) probably means.
+    /// Returns the setting that the user probably meant by a mistyped name. The name may also be that of a
+    /// variable, without `CAIRN_`.
     pub(super) fn closest(typed: &str) -> Option<&'static Self> {
         let names = SETTINGS.iter().map(|setting| setting.name.as_str());
         let name = toml_file::closest(typed, names)?;
@@ -129,8 +131,8 @@ impl Setting {
         format!("CAIRN_{}_{}", self.section, self.key).to_ascii_uppercase()
     }
 
-    /// Converts a value to the setting's type; `None` if the value is empty and so leaves the setting
-    /// unchanged. `found` is the value as an error should show it.
+    /// Converts a value to the setting's type. Returns `None` for an empty value that leaves the setting
+    /// unchanged. `found` is the text that error messages show for the value.
     pub(super) fn read(&self, raw: &RawValue, found: &str) -> Result<Option<Value>, String> {
         let value = match raw {
             RawValue::Text(typed) if !self.may_be_empty && text::unquote(typed).is_empty() => {
@@ -156,8 +158,8 @@ impl Setting {
         }
     }
 
-    /// Returns the spelling of a value that the field accepts, such as `json` for `JSON` and `on` for `true`.
-    /// The error describes the accepted values.
+    /// Normalizes a value to the spelling that the field accepts, for example `JSON` to `json` and `true` to
+    /// `on`. The error describes the accepted values.
     fn fit(&self, value: Value) -> Result<Value, String> {
         let check = |value: Value| {
             let mut sections = Table::new();
@@ -165,7 +167,7 @@ impl Setting {
             sections.try_into::<Config>().map(|_| value)
         };
         let Value::String(word) = &value else {
-            // Only a number can be wrong here: too large for the type of its field.
+            // The only possible error here is a number that is too large for the type of its field.
             let range = Config::allowed_range(&self.name).unwrap_or("a smaller number");
             return check(value).map_err(|_| range.to_owned());
         };

@@ -6,7 +6,7 @@ use std::path::Path;
 use cairn_runtime::text;
 use jiff::{Span, SpanRelativeTo};
 
-/// Value, or the description of a valid one.
+/// Result of a parser: the parsed value, or a description of the valid values.
 pub(crate) type Parsed<T> = Result<T, &'static str>;
 
 /// Parses `true`, `yes`, `on`, `1` and their opposites, in any case.
@@ -18,7 +18,8 @@ pub(crate) fn boolean(typed: &str) -> Parsed<bool> {
     }
 }
 
-/// Parses `10000` or `10_000`. `10,000` and `10.000` are refused, because their value depends on the country.
+/// Parses `10000` or `10_000`. `10,000` and `10.000` are rejected, because their meaning depends on the
+/// locale.
 pub(super) fn count(typed: &str) -> Parsed<i64> {
     let number = typed.replace('_', "").parse().ok();
     let number = number.filter(|number| *number >= 0);
@@ -54,7 +55,7 @@ pub(crate) fn address(typed: &str) -> Parsed<SocketAddr> {
     if host.is_empty() {
         return Ok((Ipv4Addr::UNSPECIFIED, port).into());
     }
-    // The resolver would complete a mistyped IP address such as `192.168.1`.
+    // Malformed IP addresses must not reach the resolver, which would accept `192.168.1` as a short form.
     if !is_plain_name(host) || !host.contains(char::is_alphabetic) {
         return Err(FORM);
     }
@@ -63,8 +64,8 @@ pub(crate) fn address(typed: &str) -> Parsed<SocketAddr> {
     found.ok_or("HOST:PORT with an IP address or a host name that resolves")
 }
 
-/// Parses a domain. Of a URL such as `http://s3.example.com:9000/` or of `*.s3.example.com`, it returns
-/// `s3.example.com`.
+/// Parses a domain, ignoring any scheme, port or wildcard. For example, both `http://s3.example.com:9000/`
+/// and `*.s3.example.com` give `s3.example.com`.
 pub(super) fn domain(typed: &str) -> Parsed<String> {
     let host = typed.split_once("://").map_or(typed, |(_, rest)| rest);
     let host = host.trim_end_matches('/').trim_start_matches(['*', '.']);
@@ -110,7 +111,8 @@ pub(super) fn path(typed: &str) -> &str {
     }
 }
 
-/// Splits a list of paths. As in [`path`], quotes and brackets stay if a path exists with them. Blocks.
+/// Splits a list of paths. As in [`path`], quotes and brackets are kept if they are part of an existing path.
+/// Blocks.
 pub(super) fn paths(typed: &str) -> Vec<&str> {
     let plain = list(typed);
     let literal = typed

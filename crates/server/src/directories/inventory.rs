@@ -1,5 +1,5 @@
-//! List of the directories of the last start, stored in each of them, so that messages can name missing ones.
-//! No decision depends on the list: it may be absent or outdated.
+//! List of the data directories that the server used at its last start. A copy is stored in each directory.
+//! The list is used only to name missing directories in messages, so it may be absent or outdated.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -43,7 +43,8 @@ impl Inventory {
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    /// Stores the list of `paths` in each of them. Directories of `absent_voters` stay listed. Blocks.
+    /// Updates the list to `paths`, and stores a copy in each of these directories. The directories that held
+    /// the replicas in `absent_voters` stay in the list. Blocks.
     pub(crate) fn update(mut self, paths: &[PathBuf], absent_voters: &BTreeSet<NodeId>) {
         self.0.retain(|listed| {
             let is_absent = listed

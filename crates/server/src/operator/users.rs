@@ -105,8 +105,8 @@ fn change(target: &AdminClient, change: &UserChange) -> Result<UserChangeResult>
     Ok(done?)
 }
 
-/// Reads a secret key from a file. It is not a command-line argument, because other users of the machine
-/// could see it in the list of processes.
+/// Reads a secret key from a file. Secrets are not accepted as command-line arguments, because other users of
+/// the machine could see them in the process list.
 fn secret(key: &KeyArguments) -> Result<Option<String>> {
     let Some(path) = &key.secret_key_file else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Opens single replicas and connects them with each other.
+//! Opens the individual metadata replicas of `cairn dev` and connects them to each other.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ impl Opener<'_> {
 
     /// Opens a replica and serves it to the others.
     pub(super) async fn open(&self, node: NodeId, dir: &Path) -> Result<Replica, OpenError> {
-        // A replica that was opened but never joined a cluster keeps its first id.
+        // A replica that was opened before but never joined a cluster keeps the id that it got then.
         let node = cairn_meta::node_of(dir)?.unwrap_or(node);
         let (connector, incoming) = in_process();
         self.connectors
@@ -78,8 +78,8 @@ impl Opener<'_> {
         })
     }
 
-    /// Closes a replica when it fails, so that another one leads. Also closes it when the process stops,
-    /// because an interrupted start returns no `Replicas` that the caller could close.
+    /// Closes a replica when it fails, so that another replica can become the leader. Also closes it when the
+    /// process stops, because if startup is interrupted, the caller never gets a `Replicas` value to close.
     fn close_on_failure_or_stop(&self, meta: &Arc<Meta>) {
         let failed = meta.failed();
         let (meta, tasks) = (Arc::downgrade(meta), self.context.tasks.clone());
@@ -107,7 +107,7 @@ fn dial(connectors: &Connectors) -> Dial {
     })
 }
 
-/// Renames a directory so that its place becomes free. Returns the new path.
+/// Renames a directory, so that a new one can be created at its path. Returns the new path.
 #[expect(
     clippy::disallowed_methods,
     reason = "followed by a sync of the directory"

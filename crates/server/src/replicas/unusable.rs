@@ -18,7 +18,7 @@ pub(super) struct Unusable {
     error: anyhow::Error,
 }
 
-/// Treatment of an unusable replica, if the others are a majority.
+/// Action to take for an unusable replica, provided that the other replicas form a majority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Remedy {
     /// The stored data is damaged: move it aside and create a new replica.
@@ -29,7 +29,8 @@ enum Remedy {
 }
 
 impl Unusable {
-    /// Describes a replica that cannot be opened. Returns the error if an operator has to decide.
+    /// Classifies a replica that failed to open. Returns `error` itself if there is no automatic remedy and
+    /// an operator must intervene.
     pub(super) fn unopened(dir: PathBuf, error: OpenError) -> Result<Self> {
         let remedy = match &error {
             error if error.is_damage() => Remedy::Replace,
@@ -67,8 +68,9 @@ impl Unusable {
 }
 
 impl Replicas {
-    /// Returns the running replicas that found damage before this start, if the others are a majority.
-    /// Otherwise they stay in use, because their intact rows are needed.
+    /// Returns the running replicas that recorded damage in an earlier run, so that they can be replaced. If
+    /// the other replicas are not a majority, returns none: the damaged replicas then stay in use, because
+    /// their intact rows are needed.
     pub(super) fn known_as_damaged(&self) -> Vec<Unusable> {
         let (voters, mut intact) = (self.voters(), self.nodes());
         let mut damaged = Vec::new();
@@ -158,7 +160,7 @@ impl Replicas {
     }
 }
 
-/// Returns the error for the case that the replicas other than `unusable` are not a majority.
+/// Builds the error to report when too many replicas are unusable for the rest to form a majority.
 fn no_majority(unusable: &[Unusable]) -> anyhow::Error {
     let texts: Vec<_> = unusable
         .iter()

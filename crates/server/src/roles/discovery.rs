@@ -1,4 +1,5 @@
-//! Discovery of the cluster: a starting process has only the addresses of the first metadata nodes.
+//! Cluster discovery. A starting process has only the addresses in `cluster.members`, and queries them for
+//! the cluster's identity and its current metadata nodes.
 
 use std::time::Duration;
 
@@ -16,16 +17,17 @@ use crate::config::Member;
 /// Timeout for a metadata node to identify itself.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// First and longest interval between two attempts; the interval doubles in between.
+/// Initial and maximum interval between two attempts. The interval doubles after each attempt.
 const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
-/// Rediscovery starts when no metadata node has responded for this time. An election takes less time.
+/// Time without a response from any metadata node after which rediscovery starts. It is longer than an
+/// election takes.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval at which rediscovery checks for missing responses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of attempts from one warning to the next, while discovery fails.
+/// Number of failed discovery attempts between two warnings.
 const ATTEMPTS_BETWEEN_WARNINGS: u32 = 8;
 
 /// Existing cluster, as reported by its metadata nodes.
@@ -36,7 +38,7 @@ pub(super) struct DiscoveredCluster {
     pub(super) nodes: Vec<(NodeId, String)>,
 }
 
-/// Result of identifying one of the configured members.
+/// Response of one configured member to a request for its identity.
 pub(super) struct MemberResponse {
     pub(super) member: Member,
     pub(super) channel: Channel,
@@ -44,9 +46,9 @@ pub(super) struct MemberResponse {
     pub(super) identity: Option<Identity>,
 }
 
-/// Finds the metadata nodes again when they stop responding: tries the host names in `cluster.members`, which
-/// may lead to new addresses by now. This is needed if all metadata nodes have moved: they can register their
-/// new addresses only after they have found each other.
+/// Task that finds the metadata nodes again when they stop responding. It tries the host names in
+/// `cluster.members`, which may resolve to new addresses by now. This is needed if all metadata nodes have
+/// moved, because they can register their new addresses only after they have found each other.
 pub(super) struct Rediscovery {
     pub(super) cluster: ClusterId,
     pub(super) members: Vec<Member>,
@@ -198,7 +200,7 @@ impl Backoff {
         self.next_interval = (self.next_interval * 2).min(RETRY_INTERVALS.1);
     }
 
-    /// Whether to log a warning now: after every few attempts, because a short wait is normal.
+    /// Whether to log a warning now. Only every few attempts cause one, because a short wait is normal.
     pub(super) fn should_warn(&self) -> bool {
         self.attempts > 0 && self.attempts.is_multiple_of(ATTEMPTS_BETWEEN_WARNINGS)
     }

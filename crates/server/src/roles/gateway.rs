@@ -22,10 +22,11 @@ use crate::signals::Signals;
 /// Timeout for requests in flight to finish after a stop signal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Connections to other roles that are reserved until the gateway has found the cluster.
+/// Number of connections to other roles to reserve file descriptors for, until the gateway has found the
+/// cluster and can compute the real number.
 const INITIAL_ROLE_CONNECTIONS: usize = 64;
 
-/// Limit of client connections. It falls when the gateway needs more connections to other roles.
+/// Limit on client connections. It is lowered when the gateway needs more connections to other roles.
 #[derive(Clone)]
 struct ConnectionLimit {
     slots: ConnectionSlots,
@@ -109,7 +110,7 @@ async fn open(
     Ok((gateway, clients.identities))
 }
 
-/// Loads the access keys. Waits for the root group without a limit.
+/// Loads the access keys. Waits indefinitely for the root group.
 async fn load_identities(cache: &IdentityCache) -> Arc<Identities> {
     let mut backoff = discovery::Backoff::new();
     loop {
@@ -147,7 +148,8 @@ impl ConnectionLimit {
         })
     }
 
-    /// Returns how many client connections are allowed beside `role_connections` connections to other roles.
+    /// Returns how many client connections are allowed in addition to `role_connections` connections to other
+    /// roles.
     fn client_connections(&self, role_connections: usize) -> Result<usize, TooFewFiles> {
         let reserved = ReservedFiles {
             role_connections,

@@ -83,7 +83,8 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     process.readiness.set(|| Readiness::NotReady("stopping"));
     clients::stop(&clients).await;
     match ended {
-        // Other nodes take over leadership, while pending requests still get their responses.
+        // During the shutdown, other nodes take over as leaders and pending requests still get their
+        // responses.
         Ok(()) => meta.shutdown().await,
         Err(_) => meta.close().await,
     }
@@ -91,7 +92,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     ended
 }
 
-/// Joins or creates the cluster, registers the node, and starts the tasks of a member.
+/// Joins or creates the cluster, registers the node, and starts its background tasks.
 async fn join(
     process: &Process,
     dialer: &Dialer,
@@ -214,7 +215,7 @@ impl<'a> JoiningNode<'a> {
                 });
                 if self.is_first() {
                     // The groups have logs, but that does not prove that genesis is committed: this node may
-                    // have been stopped before that.
+                    // have been stopped before the commit.
                     self.join_or_finish(cluster, responses).await
                 } else {
                     Ok(Some(cluster))
@@ -361,7 +362,7 @@ impl<'a> JoiningNode<'a> {
         first.is_some_and(|first| first.name == self.process.config.node.name)
     }
 
-    /// Adds this node, and the members according to its log, to the nodes of `cluster`.
+    /// Adds this node to the nodes of `cluster`, together with the members that its Raft log lists.
     fn with_self(&self, mut cluster: DiscoveredCluster) -> DiscoveredCluster {
         let me = (self.meta.node(), self.process.config.node.advertised());
         cluster.add([me]);
@@ -370,7 +371,8 @@ impl<'a> JoiningNode<'a> {
     }
 }
 
-/// Proposes genesis to the leader of the root group, which may be another node. Repeats this until dropped.
+/// Repeatedly proposes genesis to the leader of the root group, which may be another node. Runs until the
+/// future is dropped.
 async fn propose(client: &MetaClient, genesis: RootMutation) -> Infallible {
     loop {
         // If this node is the leader, it commits genesis itself within this interval.
@@ -459,7 +461,8 @@ impl Addresses {
     }
 }
 
-/// Serves metadata and Raft on one listener. Peers and clients use separate connections for the two.
+/// Serves the metadata service and the Raft service on one listener. Each service still gets its own
+/// connections from peers and clients.
 fn serve_grpc(meta: &Arc<Meta>, incoming: Incoming, process: &Process, tasks: &Tasks) {
     let (metadata, replication) = meta.services();
     let router = cairn_rpc::server::builder(&process.context.metrics)

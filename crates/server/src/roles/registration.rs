@@ -17,7 +17,7 @@ use super::discovery::{self, Backoff};
 /// Interval at which roles check the topology for changes that concern them.
 pub(super) const TOPOLOGY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Registers a metadata node. Waits for the root group without a limit.
+/// Registers a metadata node. Waits indefinitely for the root group.
 ///
 /// # Errors
 /// When another process runs with the same node id or name, or when the cluster rejects the node, for example
@@ -83,15 +83,15 @@ pub(super) async fn check_storage(
     Ok(())
 }
 
-/// Returns the incarnation of a process that started at time `started`. It is higher than all known
-/// incarnations, even if the clock has gone back.
+/// Returns the incarnation number for a new run of a node. This is the start time `started`, raised if
+/// necessary to exceed all `known` incarnations, because the clock may have gone back.
 pub(super) fn next_incarnation(known: impl Iterator<Item = u64>, started: u64) -> u64 {
     known
         .map(|known| known.saturating_add(1))
         .fold(started, u64::max)
 }
 
-/// Registers a storage node and its disks. Waits for the root group without a limit.
+/// Registers a storage node and its disks. Waits indefinitely for the root group.
 ///
 /// # Errors
 /// When the cluster rejects the node, for example because it was removed.
@@ -103,7 +103,7 @@ pub(super) async fn register_storage(
     register(client, RootMutation::RegisterStorage { node, disks }).await
 }
 
-/// Loads the topology. Waits for the root group without a limit.
+/// Loads the topology. Waits indefinitely for the root group.
 pub(super) async fn topology(client: &MetaClient) -> TopologyCache {
     let mut backoff = Backoff::new();
     loop {
@@ -226,7 +226,7 @@ mod tests {
             "{namesake}"
         );
         start(row(2, "storage-2", elsewhere)).await.unwrap();
-        // A node that runs at the same address counts as an earlier start of the same process.
+        // A registered node with the same address is taken to be an earlier run of this node, not a conflict.
         start(running).await.unwrap();
 
         assert!(tasks.stop_and_join(Duration::from_secs(10)).await);

@@ -30,7 +30,7 @@ struct RegisteredStorage {
     storage: Arc<Storage>,
     client: MetaClient,
     row: StorageNode,
-    /// Disks of the last registration, accepted or not.
+    /// Disks that were sent in the last registration, whether or not the cluster accepted it.
     registered_disks: Vec<DiskInfo>,
 }
 
@@ -92,8 +92,8 @@ async fn start(
         && labelled_cluster != cluster
     {
         bail!(
-            "the disks belong to cluster {labelled_cluster}, but cluster.members to cluster {cluster}: correct \
-             storage.directories or cluster.members"
+            "the disks belong to cluster {labelled_cluster}, but the nodes in cluster.members belong to cluster \
+             {cluster}: correct storage.directories or cluster.members"
         );
     }
     let node = labelled.map_or_else(|| NodeId::new(random::u64()), |(_, node)| node);
@@ -153,7 +153,8 @@ async fn open(
     if !section.replace_lost {
         let present = present(&section.directories, LABEL_TIMEOUT).await;
         if registered.iter().any(|disk| !present.contains(disk)) {
-            // A directory without a label may be the mount point of a missing disk.
+            // A registered disk is missing, and an unlabelled directory may be its empty mount point. So no
+            // directory is labelled as a new disk.
             config.label_new.clear();
         }
     }
@@ -182,7 +183,7 @@ fn has_disks(topology: &Topology, name: &str) -> bool {
 }
 
 impl RegisteredStorage {
-    /// Registers the disks whose labels have been read, in service or not.
+    /// Registers all disks whose labels have been read, including those that are out of service.
     async fn register(&mut self) -> Result<()> {
         let labelled = self.storage.disks();
         let disks = labelled.iter().map(|disk| Disk {
@@ -192,15 +193,15 @@ impl RegisteredStorage {
         });
         let row = self.row.clone();
         let registered = registration::register_storage(&self.client, row, disks.collect()).await;
-        // Also set after a rejection, because the same disks would be rejected again.
+        // The disks are recorded even if they were rejected, because a retry would be rejected too.
         self.registered_disks = labelled;
         registered
     }
 
-    /// Registers the disks again if they changed since the last registration.
+    /// Registers the disks again if they have changed since the last registration.
     ///
     /// # Errors
-    /// When the cluster rejects them for good.
+    /// When the cluster rejects the registration permanently.
     async fn register_changes(&mut self) -> Result<()> {
         if self.storage.disks() == self.registered_disks {
             return Ok(());
@@ -252,7 +253,7 @@ fn serve_grpc(
     );
 }
 
-/// Runs work that waits for disks, on a separate thread.
+/// Runs blocking disk I/O on a separate thread.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     tokio::task::spawn_blocking(work)
         .await

@@ -1,4 +1,5 @@
-//! Opens a metadata node, and replaces it if it is damaged and the cluster works without it.
+//! Opens a metadata node. If its data is damaged and the rest of the cluster has a quorum, the data is
+//! replaced.
 
 use std::sync::Arc;
 
@@ -53,7 +54,8 @@ pub(super) async fn open(
     Ok(open().await?)
 }
 
-/// Describes the failure of a running node, with the next step if its data is damaged.
+/// Builds the error for a node that failed while running. If its data is damaged, the error includes recovery
+/// advice.
 pub(super) fn describe_failure(process: &Process, failure: &Failure) -> anyhow::Error {
     let dir = process.config.meta.directory.display();
     if failure.is_damage() {
@@ -66,7 +68,7 @@ pub(super) fn describe_failure(process: &Process, failure: &Failure) -> anyhow::
     }
 }
 
-/// Whether every group serves linearizable reads while this node is closed. Then the other nodes have all
+/// Whether every group can serve linearizable reads without this node. If so, the other nodes have all
 /// committed entries.
 async fn others_have_quorum(process: &Process, dialer: &Dialer) -> Result<bool> {
     let config = &process.config;
