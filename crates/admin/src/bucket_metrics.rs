@@ -1,4 +1,4 @@
-//! Metrics of objects and bytes by bucket.
+//! Per-bucket metrics for the number of objects and their total size.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use cairn_runtime::Metrics;
 use cairn_runtime::metrics::gauge_value;
 use cairn_types::name::BucketName;
 
-/// Maximum number of buckets with metrics: the first ones by name.
+/// Maximum number of buckets that get metrics. If there are more, the first ones in name order are used.
 const BUCKETS_MAX: u32 = 1_000;
 
 /// Pause between two passes over the buckets.

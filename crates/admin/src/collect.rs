@@ -61,9 +61,9 @@ impl Collector {
         }
     }
 
-    /// Returns the current state, in at most six seconds. Queries the root group, then all other groups and
-    /// all nodes, and then counts the blobs on unavailable disks. If the root group is unreachable, the result
-    /// contains the nodes and disks that this process received last.
+    /// Returns the current state of the cluster within six seconds. Queries the root group, then all other
+    /// groups and all nodes, and then counts the blobs on unavailable disks. If the root group is
+    /// unreachable, the nodes and disks are taken from the last topology that this process received.
     pub(crate) async fn status(&self) -> ClusterStatus {
         let refreshed = timeout(STATUS_TIMEOUT, self.topology.refresh()).await;
         let layout = refreshed.ok().and_then(Result::ok);
@@ -117,7 +117,8 @@ impl Collector {
         }
     }
 
-    /// Returns the state and the problems of all groups. `pending` has the response of each data group.
+    /// Returns the state and the problems of all Raft groups. `pending` holds each data group's response, or
+    /// `None` for a group that did not respond.
     fn groups(
         &self,
         layout: &Layout,
@@ -159,8 +160,9 @@ impl Collector {
         Some(FindingKind::NoWriteQuorum.about("", message))
     }
 
-    /// Checks that every group has a reachable leader and that metadata and shards can be written. Takes at
-    /// most four seconds. Storage disks are not queried: their state is usually at most two seconds old.
+    /// Checks that every group has a reachable leader, and that metadata and shards can be written. Takes at
+    /// most four seconds. The check uses the cached state of the storage disks, which is usually at most two
+    /// seconds old.
     pub(crate) async fn writable(&self) -> Readiness {
         let Ok(Ok(layout)) = timeout(STATUS_TIMEOUT, self.topology.refresh()).await else {
             return Readiness::NotReady("no-metadata-leader");
@@ -183,9 +185,9 @@ impl Collector {
         }
     }
 
-    /// Returns whether shards can be written. This requires a placement group of the write pool with enough
-    /// writable disks for a write quorum, or two writable disks for a fallback group. If there are several
-    /// nodes, the two disks must be on different ones.
+    /// Returns whether shards can be written. Either a placement group of the write pool must have enough
+    /// writable disks for a write quorum, or there must be two writable disks to form a fallback group. If
+    /// the cluster has several nodes, those two disks must be on different nodes.
     fn accepts_shards(&self, layout: &Layout) -> bool {
         let topology = layout.topology();
         let Some(pool) = layout.pool(topology.write_pool) else {
@@ -207,8 +209,9 @@ impl Collector {
         fallback_width >= 2 || topology.placement_groups.iter().any(has_quorum)
     }
 
-    /// Returns the node that claims to lead a group, or else the node that last replied to this process for the
-    /// group. Returns `None` if the group did not respond (`is_led` is false).
+    /// Returns the leader of a group: the node that claims to be the leader, or else the node that last
+    /// answered this process's requests to the group. Returns `None` if the group did not respond (`is_led`
+    /// is false).
     fn leader(&self, metadata: &MetadataReport, group: GroupId, is_led: bool) -> Option<NodeId> {
         if !is_led {
             return None;

@@ -24,7 +24,8 @@ use crate::users::{User, UserChangeResult, UserEdit, UserSpec};
 /// Timeout for a request that changes nothing.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Timeout for a change. The server waits up to one minute for a change of members, after a few queries.
+/// Timeout for a request that makes a change. The server makes a few queries, and then waits up to one minute
+/// for a membership change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Timeout for the liveness check before each request. It detects stalled processes, which may still accept
@@ -34,7 +35,7 @@ const LIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum length of a response body in bytes.
 const RESPONSE_LIMIT: usize = 64 * 1024 * 1024;
 
-/// Admin addresses of a cluster, and the key for signing requests.
+/// Client of the admin API. Holds the console addresses of a cluster and the key that signs the requests.
 #[derive(Debug, Clone)]
 pub struct AdminClient {
     /// Console addresses of processes of one cluster, at least one. They are tried in order.
@@ -54,7 +55,7 @@ pub struct Keys {
     pub secret_key: SecretKey,
 }
 
-/// Change of the cluster. Nodes are given by name or id.
+/// Requested change to the cluster's nodes or leaders. Nodes are given by name or id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterChange {
     /// Makes a metadata node a voter in all groups.
@@ -71,7 +72,7 @@ pub enum ClusterChange {
     TransferLeader {
         /// Number of the group; 0 is the root group.
         group: u16,
-        /// New leader; `None`: any other reachable voter.
+        /// Name or id of the new leader; `None` selects any other reachable voter.
         node: Option<String>,
     },
 }
@@ -94,9 +95,9 @@ pub enum UserChange {
     AddKey {
         /// Canonical id of the user.
         id: String,
-        /// Id of the key; `None`: generated.
+        /// Id of the key; generated if `None`.
         access_key: Option<String>,
-        /// Secret of the key; `None`: generated.
+        /// Secret of the key; generated if `None`.
         secret_key: Option<Secret<String>>,
     },
     /// Deletes an access key.
@@ -131,7 +132,7 @@ pub enum CommandError {
         /// Description of the last connection error.
         reason: String,
     },
-    /// There was no response to a change, which may have been applied.
+    /// The server did not respond to a change request, so the change may or may not have been applied.
     #[error(
         "no response from http://{address} ({reason}): the change may still be applied; check the state before you retry"
     )]
@@ -180,7 +181,8 @@ impl AdminClient {
         Ok(serde_json::from_slice(&response)?)
     }
 
-    /// Returns whether the server rejects this client's keys. Other failures, such as clock skew, give `false`.
+    /// Returns whether the server rejects this client's keys. Returns `false` for other failures, such as
+    /// clock skew.
     pub(crate) async fn is_key_rejected(&self, now: Timestamp) -> bool {
         let make = |console| self.signed(console, Method::GET, api::PING, Bytes::new(), now);
         let response = self.send_to_any(make, RESPONSE_TIMEOUT).await;
@@ -263,7 +265,8 @@ impl AdminClient {
             if !tries_next {
                 return Err(error);
             }
-            // A server's response is more useful than a connection error, so it is kept.
+            // An error response from an earlier server is more useful than a later connection error, so it is
+            // not overwritten.
             if !matches!(
                 (&last, &error),
                 (
@@ -394,7 +397,7 @@ fn json(body: &impl Serialize) -> Bytes {
     Bytes::from(serde_json::to_vec(body).expect("strings and booleans are JSON"))
 }
 
-/// Creates a request for a path without authentication.
+/// Creates an unsigned request, for paths that need no authentication.
 fn unsigned(console: SocketAddr, path: &'static str) -> Request<Full<Bytes>> {
     let request = Request::get(path).header("host", console.to_string());
     request

@@ -29,7 +29,8 @@ pub const MAX_CONNECTIONS: usize = 64;
 /// Timeout for receiving the head of a request. Also closes idle connections.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Timeout for writing to a client that does not read. Such a client occupies one of few connections.
+/// Timeout for writing to a client that does not read its response. Without it, such a client would hold one
+/// of the few connection slots forever.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Result of a health check.
@@ -56,7 +57,7 @@ pub struct Console {
     write_timeout: Duration,
 }
 
-/// Parts of the admin API.
+/// Components that implement the admin API.
 pub struct Admin {
     /// Verifies the signatures of requests.
     pub authenticate: Authenticate,
@@ -81,7 +82,7 @@ impl Console {
 
     /// Enables the admin API, which returns 503 until then. Later calls have no effect.
     pub fn open(&self, admin: Admin) {
-        // A second value would be equivalent, because it would come from the same process.
+        // Ignoring a second `Admin` is safe: it would come from the same process, so it would be equivalent.
         let _ = self.admin.set(admin);
     }
 
@@ -215,7 +216,7 @@ mod tests {
         socket.set_recv_buffer_size(4096).unwrap();
         let mut client = socket.connect(address).await.unwrap();
         let writes = async {
-            // Requests and responses fill the socket buffers, until the server disconnects.
+            // The client never reads, so the socket buffers fill up until the server disconnects it.
             while client
                 .write_all(b"GET /metrics HTTP/1.1\r\nhost: h\r\n\r\n")
                 .await

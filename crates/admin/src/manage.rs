@@ -47,7 +47,7 @@ pub struct ClusterManager {
 pub struct ChangeResult {
     /// Name of the node that was added or removed, or that leads the group.
     pub node: String,
-    /// Number of the group that the node leads; `None` for changes of nodes.
+    /// Number of the group whose leadership was transferred; `None` if a node was added or removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<u16>,
     /// One line that describes the result for humans.
@@ -172,7 +172,7 @@ impl ClusterManager {
     }
 
     /// Transfers the leadership of a group to the node `to`, or to any other reachable voter if `to` is
-    /// `None`. Waits up to ten seconds until the new leader leads.
+    /// `None`. Waits up to ten seconds for the new leader to take over.
     ///
     /// # Errors
     /// All kinds of `ChangeError`.
@@ -303,13 +303,13 @@ fn node_result(name: &str, done: String) -> ChangeResult {
 
 fn timed_out(what: &str) -> ChangeError {
     ChangeError::Incomplete(format!(
-        "{what} after {} s; the cluster continues in the background: check with `cairn admin groups`",
+        "{what} after {} s; the change continues in the background: check with `cairn admin groups`",
         MEMBERS_TIMEOUT.as_secs()
     ))
 }
 
-/// Rejects the removal of a node if no majority of the other voters is reachable: without the node, no group
-/// could elect a leader.
+/// Rejects the removal of a node unless a majority of the remaining voters is reachable. Otherwise, no group
+/// could elect a leader after the removal.
 fn check_majority_without(node: &MetaNode, metadata: &MetadataReport) -> Result<(), ChangeError> {
     let nodes = metadata.nodes().iter();
     let rest: Vec<_> = nodes
@@ -329,7 +329,7 @@ fn check_majority_without(node: &MetaNode, metadata: &MetadataReport) -> Result<
     )))
 }
 
-/// Returns the reachable voter with the longest log, except the leader.
+/// Returns the reachable voter with the longest log, excluding the current leader.
 fn choose_successor(metadata: &MetadataReport, group: GroupId) -> Result<NodeId, ChangeError> {
     let view = metadata.group(group);
     let successor = view.as_ref().and_then(|view| {

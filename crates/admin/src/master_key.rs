@@ -1,4 +1,4 @@
-//! Compares a master key with the keys under which the stored access keys are encrypted.
+//! Checks whether the stored access keys were encrypted with a given master key.
 
 use std::fmt;
 
@@ -11,7 +11,8 @@ use crate::status::counted;
 /// Maximum number of access keys that a message names.
 const NAMED_KEYS_MAX: usize = 3;
 
-/// Access keys that a process cannot decrypt. Displays as "cannot decrypt …", to follow the process's name.
+/// Access keys that a process cannot decrypt. The `Display` text begins with "cannot decrypt", so that
+/// callers can put the name of the process in front of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreadableKeys {
     count: usize,
@@ -35,7 +36,8 @@ impl UnreadableKeys {
         })
     }
 
-    /// Like `find`, but only if `master_key` decrypts no access key at all, and so is not the cluster's key.
+    /// Like `find`, but returns `None` if `master_key` decrypts at least one access key. A result therefore
+    /// means that `master_key` is not the cluster's key.
     pub fn of_wrong_key(master_key: Option<&MasterKey>, identities: &Identities) -> Option<Self> {
         let own = master_key.map(MasterKey::id);
         if access_keys(identities).any(|(_, id)| Some(id) == own) {

@@ -1,4 +1,4 @@
-//! Checks the cluster periodically, so that problems have a start time and appear in the metrics.
+//! Checks the cluster periodically, to record when each problem began and to export problems as metrics.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,13 +17,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Findings that are logged when they appear, because they concern the configuration of this process.
 const LOGGED_KINDS: [FindingKind; 2] = [FindingKind::MasterKey, FindingKind::RootKeysDiffer];
 
-/// Source of the cluster's status. Clones share the times of findings.
+/// Source of the cluster's status. It records when each finding first appeared; clones share these times.
 #[derive(Clone)]
 pub struct Monitor {
     collector: Collector,
     clock: SharedClock,
     metrics: Metrics,
-    /// Start of each current finding in milliseconds since 1970, by kind and subject.
+    /// Time at which each current finding first appeared, in milliseconds since 1970, keyed by kind and
+    /// subject.
     since: Arc<Mutex<HashMap<(String, String), u64>>>,
 }
 
@@ -101,7 +102,7 @@ impl Monitor {
             ),
             ("cairn_cluster_unreadable_blobs", status.unreadable_blobs),
         ] {
-            // An unknown number must not look like 0.
+            // A count that is not known yet must not be exported as 0.
             if let Some(blobs) = blobs {
                 self.metrics.gauge(name, &[]).set(gauge_value(blobs));
             } else {

@@ -58,7 +58,7 @@ pub struct MetaDiskStatus {
     pub full: bool,
 }
 
-/// Raft group. Members are given by the names in `nodes`.
+/// Status of a Raft group. Members are identified by their names in `ClusterStatus::nodes`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct GroupStatus {
     /// Number of the group; 0 is the root group.
@@ -119,7 +119,7 @@ pub struct GroupBacklog {
 pub struct NodeStatus {
     /// Name, or `node-<id>` if the node has no name.
     pub name: String,
-    /// `meta` or `storage` in JSON.
+    /// Role of the node, serialized as `meta` or `storage`.
     pub role: NodeRole,
     /// Random number that identifies the node.
     pub id: u64,
@@ -136,7 +136,7 @@ pub struct NodeStatus {
     pub replaced: bool,
 }
 
-/// Data that a node stores.
+/// Role of a node: metadata or storage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeRole {
@@ -165,7 +165,8 @@ pub struct DiskStatus {
     pub node: String,
     /// Directory on the node; empty if the node is unreachable or does not have the disk.
     pub path: String,
-    /// `in service`, `out of service`, or `missing`: registered, but not reported by its node.
+    /// `in service`, `out of service` or `missing`. A missing disk is registered, but its node does not
+    /// report it.
     pub state: String,
     /// Reason why the disk is not in service, or empty.
     pub reason: String,

@@ -20,22 +20,22 @@ use crate::status::table;
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserSpec {
-    /// Canonical id; `None`: generated. Provisioning files must contain it.
+    /// Canonical id; generated if `None`. Required in provisioning files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// Tenant; `None`: no tenant.
+    /// Tenant that the user belongs to, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
-    /// Name for humans; `None`: the id.
+    /// Human-readable name; defaults to the id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
-    /// E-mail address; `None`: no address.
+    /// E-mail address, if the user has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
-    /// Id of the access key; `None`: generated. Provisioning files must contain it.
+    /// Id of the access key; generated if `None`. Required in provisioning files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_key: Option<String>,
-    /// Secret of the access key; `None`: generated. Provisioning files must contain it.
+    /// Secret of the access key; generated if `None`. Required in provisioning files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<String>,
 }
@@ -49,16 +49,16 @@ impl std::fmt::Debug for UserSpec {
     }
 }
 
-/// Changes of a user. `None` keeps the current value.
+/// Changes to a user's attributes. A field that is `None` keeps its current value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserEdit {
     /// Canonical id of the user.
     pub id: String,
-    /// Name for humans.
+    /// New human-readable name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
-    /// E-mail address; empty: removes the address.
+    /// New e-mail address. An empty string removes the address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
     /// Whether the user is suspended: requests signed with its keys are rejected.
@@ -71,11 +71,11 @@ pub struct UserEdit {
 pub struct User {
     /// Canonical id.
     pub id: String,
-    /// Tenant; empty: no tenant.
+    /// Tenant that the user belongs to; empty if there is none.
     pub tenant: String,
-    /// Name for humans.
+    /// Human-readable name.
     pub display_name: String,
-    /// E-mail address; empty: no address.
+    /// E-mail address; empty if the user has none.
     pub email: String,
     /// Creation time, in milliseconds since 1970.
     pub created_ms: u64,
@@ -103,7 +103,7 @@ pub struct UserChangeResult {
     pub id: String,
     /// Whether anything was changed.
     pub changed: bool,
-    /// Id of the new access key; `None` if none was created, and for provisioned keys.
+    /// Id of the new access key; `None` if no key was created, or if the key was provisioned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_key: Option<String>,
     /// Secret of the new access key. It cannot be read again later.
@@ -134,7 +134,7 @@ impl Users {
         }
     }
 
-    /// Sets whether access keys may be created although the master key decrypts none of the existing ones.
+    /// Sets whether access keys may be created even if the master key decrypts none of the existing ones.
     #[must_use]
     pub fn replacing_lost_key(self, replaces_lost_key: bool) -> Self {
         Self {
@@ -143,7 +143,7 @@ impl Users {
         }
     }
 
-    /// Returns all users, by id.
+    /// Returns all users, sorted by id.
     ///
     /// # Errors
     /// `ChangeError::Unavailable`.
@@ -303,8 +303,11 @@ impl Users {
         Ok(done(&owner.id, true, text))
     }
 
-    /// Returns the master key. Unless `replaces_lost_key` is set, fails if access keys exist and the master key
-    /// decrypts none of them: gateways with the cluster's real master key could not decrypt new secrets.
+    /// Returns the master key after checking that it is the cluster's key.
+    ///
+    /// The check fails if there are access keys and the master key decrypts none of them, because gateways
+    /// with the real master key could then not decrypt new secrets. It is skipped if `replaces_lost_key` is
+    /// set.
     fn checked_master_key(&self, identities: &Identities) -> Result<&MasterKey, ChangeError> {
         let master_key = self.master_key()?;
         match UnreadableKeys::of_wrong_key(Some(master_key), identities) {
@@ -550,7 +553,7 @@ fn done(id: &CanonicalId, changed: bool, text: String) -> UserChangeResult {
     }
 }
 
-/// Creates the result of adding a key, which contains its secret.
+/// Builds the result for a newly added access key. The result includes the secret.
 fn with_secret(
     id: &CanonicalId,
     (key, secret): (AccessKeyId, Secret<String>),

@@ -1,8 +1,8 @@
-//! Counts the blobs of placement groups that have lost a disk.
+//! Counts the blobs in placement groups that have lost a disk.
 //!
-//! The counts come from the metadata, so they are right even if no disk of a placement group is left. A count
-//! reads one row per blob. To limit the load, a result is reused for a time that grows with its size, and a
-//! count that does not finish within one status request continues in the next one.
+//! The counts come from the metadata, so they are correct even if a placement group has lost all of its
+//! disks. Counting reads one row per blob. To limit the load, each result is cached, and larger counts are
+//! cached for longer. A count that does not finish within one status request continues in the next one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,7 +13,7 @@ use cairn_runtime::SharedClock;
 use cairn_types::id::{BlobId, GroupId, PlacementGroupId};
 use futures::future::join_all;
 
-/// Time for which a count is reused, per counted blob.
+/// Time for which a count stays cached, for each blob that was counted.
 const RECOUNT_INTERVAL_PER_BLOB: Duration = Duration::from_millis(10);
 
 /// Longest time for which a count is reused.
@@ -27,7 +27,7 @@ pub(super) type AffectedGroups = BTreeMap<PlacementGroupId, bool>;
 
 type Tallies = BTreeMap<(GroupId, PlacementGroupId), Tally>;
 
-/// Counter of blobs. Clones share the results.
+/// Counts blobs and caches the results. Clones share the cache.
 #[derive(Clone)]
 pub(super) struct BlobCounter {
     blobs: Blobs,
@@ -40,9 +40,9 @@ pub(super) struct BlobCounter {
 struct Tally {
     /// Result of the last complete count.
     total: Option<u64>,
-    /// Time of the next count on the monotonic clock.
+    /// Time at which the next count is due, on the monotonic clock.
     due_at: Duration,
-    /// Sum and next page of an unfinished count.
+    /// Progress of an unfinished count: the blobs counted so far, and the id at which the next page starts.
     progress: Option<(u64, BlobId)>,
 }
 
@@ -119,8 +119,9 @@ impl BlobCounter {
 }
 
 fn recount_interval(blobs: u64, is_replaced: bool) -> Duration {
-    // An empty placement group with a replaced disk stays in the topology for good, but rarely needs a recount:
-    // writers avoid it, and any blob still written to it is reported as degraded at once.
+    // An empty placement group with a replaced disk stays in the topology forever, but rarely needs a
+    // recount. Writers avoid the group, and any blob that is still written to it is reported as degraded
+    // immediately.
     if blobs == 0 && is_replaced {
         return MAX_RECOUNT_INTERVAL;
     }

@@ -21,7 +21,7 @@ pub(super) struct Inventory<'a> {
 /// State of a registered disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DiskState<'a> {
-    /// The node has the disk, in service or not.
+    /// The node reports the disk, which may be in or out of service.
     Reported(&'a DiskSummary),
     NodeUnreachable,
     /// The node does not report the disk, but has an unlabelled directory: probably an empty mount point.
@@ -46,8 +46,8 @@ impl<'a> Inventory<'a> {
             .expect("every node of the topology has a report")
     }
 
-    /// Returns whether another node has taken the place of this one. The id of a node is stored on its disks,
-    /// so a node that loses all disks registers again with its old name and a new id.
+    /// Returns whether `node` has been replaced by another node. A node's id is stored on its disks, so a
+    /// node that loses all of them registers again with its old name and a new id.
     pub(super) fn is_replaced(&self, node: &StorageNode) -> bool {
         let is_successor = |other: &StorageNode| {
             other.name == node.name

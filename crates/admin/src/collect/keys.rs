@@ -1,4 +1,4 @@
-//! Checks that the keys of this process fit its cluster.
+//! Checks that this process has the same master key and root keys as the rest of its cluster.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,7 @@ use crate::command::{AdminClient, Keys};
 use crate::master_key::UnreadableKeys;
 use crate::status::{Finding, FindingKind};
 
-/// Keys of a process, and the means to check them.
+/// The master key and root keys of a process, and the data needed to check them against the cluster.
 #[derive(Clone)]
 pub struct KeyChecks {
     /// Name of the process in messages.

@@ -8,7 +8,7 @@ use cairn_types::id::{GroupId, NodeId};
 
 use crate::status::{self, Finding, FindingKind, MetaDiskStatus};
 
-/// Reports of all metadata nodes, from about the same time.
+/// Reports of all metadata nodes, collected at about the same time.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MetadataReport {
     nodes: Vec<MetaNodeReport>,
@@ -26,7 +26,7 @@ pub(crate) struct MetaNodeReport {
     pub(crate) disk: Option<MetaDisk>,
 }
 
-/// Group as its reachable members report it.
+/// State of a Raft group, combined from the reports of its reachable members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GroupView<'a> {
     /// Node that claims to lead in the newest term.
@@ -64,7 +64,7 @@ impl MetadataReport {
         report.map_or_else(|| default_name(node), MetaNodeReport::name)
     }
 
-    /// Returns a group; `None` if no reachable node has a replica.
+    /// Returns the combined state of a group; `None` if no reachable node has a replica of it.
     pub(crate) fn group(&self, group: GroupId) -> Option<GroupView<'_>> {
         let replicas: Vec<(NodeId, &ReplicaStatus)> = self
             .nodes
@@ -143,7 +143,7 @@ impl MetadataReport {
         disks
     }
 
-    /// Returns whether the disk of a voter is full, so that writes that add data are refused.
+    /// Returns whether any voter's disk is full, in which case writes that add data are refused.
     pub(super) fn has_full_voter(&self) -> bool {
         self.nodes.iter().any(|report| {
             let mut replicas = report.replicas.iter().flatten();
@@ -152,7 +152,7 @@ impl MetadataReport {
         })
     }
 
-    /// Returns the problems of all nodes and of their replicas of `groups`.
+    /// Returns the problems of all metadata nodes, and the problems of their replicas in `groups`.
     pub(super) fn problems(&self, groups: &[GroupId]) -> Vec<Finding> {
         let mut problems = Vec::new();
         let views: Vec<(GroupId, GroupView<'_>)> = groups
@@ -169,7 +169,8 @@ impl MetadataReport {
             }
             let is_to_vote = report.row.as_ref().is_some_and(|row| row.is_voter);
             let missing = views.iter().filter(|(_, view)| {
-                // An unreachable node cannot become a voter, and is already reported.
+                // Unreachable nodes are skipped here: they cannot become voters, and are already reported as
+                // unreachable.
                 is_to_vote && report.replicas.is_ok() && !view.voters.contains(&report.id)
             });
             let missing = missing.count();
@@ -238,7 +239,8 @@ pub(crate) mod tests {
 
     pub(crate) const GROUP: GroupId = GroupId::new(1);
 
-    /// Creates the report of a node named `m<id>` with one replica; `None`: the node is unreachable.
+    /// Creates the report of a node named `m<id>` with one replica. If `replicas` is `None`, the node is
+    /// unreachable.
     pub(crate) fn report(id: u64, replicas: Option<ReplicaStatus>) -> MetaNodeReport {
         let unreachable = || NodeError::Failed {
             reason: "refused".to_owned(),

@@ -4,8 +4,8 @@ use cairn_client::shards::DiskSummary;
 
 use crate::status::{Finding, FindingKind, MetaDiskStatus, Size};
 
-/// Free space below which a disk is reported as full. Writers avoid a disk below 16 MiB, but large writes
-/// fail earlier and give their space back, so a disk may never reach that limit.
+/// Free space below which a disk is reported as full. Writers avoid a disk only below 16 MiB, but the disk
+/// may never get that low: large writes fail before that point and release their space again.
 const FULL_BYTES: u64 = 32 << 20;
 
 /// Percentage of free space below which a disk is reported as nearly full.

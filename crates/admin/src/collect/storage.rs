@@ -21,7 +21,8 @@ pub(super) struct StorageReport<'a> {
 }
 
 impl<'a> StorageReport<'a> {
-    /// Creates the report. `counts` has the placement groups with a disk that is not in service.
+    /// Creates the report. `counts` holds the number of blobs in each placement group that has an unavailable
+    /// disk.
     pub(super) fn new(inventory: &'a Inventory<'a>, counts: &'a BlobCounts) -> Self {
         let mut storage = Self {
             inventory,
@@ -47,7 +48,8 @@ impl<'a> StorageReport<'a> {
         storage
     }
 
-    /// Returns the number of blobs with more shards on unavailable disks than they have parity shards.
+    /// Returns the number of blobs that cannot be read, because they have lost more shards than their parity
+    /// can replace.
     pub(super) fn unreadable_blobs(&self) -> Option<u64> {
         self.blobs_in(|group| {
             let pool = self.inventory.layout.pool(group.pool);
@@ -221,7 +223,7 @@ impl<'a> StorageReport<'a> {
     }
 }
 
-/// Describes the effect of an unavailable node or disk.
+/// Describes how many blobs are affected by an unavailable node or disk.
 fn lost_shards(blobs: Option<u64>) -> String {
     match blobs {
         None => "its blobs are not counted yet".to_owned(),

@@ -18,7 +18,7 @@ use crate::manage::ChangeError;
 
 pub(crate) const STATUS: &str = "/admin/v1/status";
 
-/// Path that only checks the signature, and returns an empty object.
+/// Path of an endpoint that only checks the request's signature and returns an empty JSON object.
 pub(crate) const PING: &str = "/admin/v1/ping";
 
 pub(crate) const ADD_NODE: &str = "/admin/v1/add-node";
@@ -44,7 +44,7 @@ struct NodeReference {
 #[serde(deny_unknown_fields)]
 struct LeaderTransfer {
     group: u16,
-    /// New leader; `None`: any other voter.
+    /// Name or id of the new leader; `None` selects any other voter.
     #[serde(default)]
     node: Option<String>,
 }
@@ -102,7 +102,7 @@ impl Admin {
         let path = parts.uri.path();
         if users::CHANGES.contains(&path) {
             let done = users::change(&self.users, path, &body).await?;
-            // `done.done` may contain a secret, so it is not logged.
+            // The result's text (`done.done`) may contain a secret, so it is not logged.
             let (id, changed) = (&done.id, done.changed);
             tracing::info!(path, id, changed, "applied a user change");
             return Ok(json_of(&done));
@@ -134,7 +134,7 @@ pub(super) fn is_admin_path(path: &str) -> bool {
         || users::CHANGES.contains(&path)
 }
 
-/// Returns the query of a request with this body.
+/// Returns the query string that carries the SHA-256 of `body`, so that the signature covers the body.
 pub(crate) fn signed_query(body: &[u8]) -> String {
     format!("sha256={}", hex::encode(Sha256::digest(body)))
 }

@@ -49,7 +49,7 @@ pub(crate) struct KeyReference {
     pub(crate) access_key: String,
 }
 
-/// Applies the change that belongs to `path`.
+/// Applies the user or access key change that `path` selects.
 pub(super) async fn change(
     users: &Users,
     path: &str,

@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 /// Problem or warning, in the format of `cairn admin status --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Name for programs, such as `disk-full`. Releases may add kinds.
+    /// Machine-readable name of the kind, such as `disk-full`. Releases may add kinds.
     pub kind: String,
-    /// Group, node, disk or pool that is concerned; empty for the cluster as a whole.
+    /// Group, node, disk or pool that the finding is about; empty if it is about the whole cluster.
     pub subject: String,
     /// `true` for a warning, which leaves the cluster healthy; `false` for a problem.
     pub warning: bool,
-    /// One line with what is wrong, and usually the action to take.
+    /// One-line description of what is wrong, usually with the action to take.
     pub message: String,
     /// Time at which the reporting process first noticed the finding, in milliseconds since 1970.
     pub since_ms: Option<u64>,
@@ -34,9 +34,9 @@ pub(crate) enum FindingKind {
     MetaDiskFull,
     /// A storage node does not respond.
     StorageNodeUnreachable,
-    /// A running node does not find one of its disks.
+    /// A running node cannot find one of its disks.
     DiskMissing,
-    /// Blobs had a shard on a disk that was replaced.
+    /// A disk was replaced, and some blobs had a shard on it.
     DiskReplaced,
     /// A disk or a configured directory cannot be used.
     DiskOutOfService,
@@ -48,7 +48,7 @@ pub(crate) enum FindingKind {
     DegradedBlobs,
     /// Blobs have too many shards on unavailable disks.
     UnreadableBlobs,
-    /// New blobs cannot get all their shards.
+    /// New blobs cannot be written with all of their shards.
     PoolDegraded,
     /// New blobs cannot be written.
     NoWriteQuorum,
@@ -56,7 +56,7 @@ pub(crate) enum FindingKind {
     MasterKey,
     /// Warning: a disk for shards or metadata will be full soon.
     DiskNearlyFull,
-    /// Warning: a metadata node has other root keys than this process.
+    /// Warning: the root keys of a metadata node differ from those of this process.
     RootKeysDiffer,
 }
 
@@ -83,7 +83,7 @@ impl FindingKind {
         Self::RootKeysDiffer,
     ];
 
-    /// Returns the name in JSON and in the labels of metrics.
+    /// Returns the name that identifies this kind in JSON and in metric labels.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::NoLeader => "no-leader",

@@ -167,7 +167,8 @@ fn applied(replicas: &[ReplicaStatus]) -> String {
     }
 }
 
-/// Formats a table with aligned columns. Empty cells become dashes, so that scripts can split lines.
+/// Formats a table with aligned columns. Empty cells are shown as dashes, so that scripts can split each line
+/// at white space.
 pub(crate) fn table<T, const N: usize>(
     head: [&str; N],
     rows: &[T],
