@@ -1,4 +1,4 @@
-//! Comparison of Cairn and AWS S3 by the results of Ceph's public S3 test suite. Those of AWS S3 were
+//! Compares the results of Cairn and AWS S3 in Ceph's public S3 test suite. The results for AWS S3 were
 //! published in 2021.
 //!
 //! The results are in two files of `tests/conformance`:

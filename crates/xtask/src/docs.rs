@@ -37,8 +37,8 @@ pub const METRICS: GeneratedTable = GeneratedTable {
 };
 
 impl GeneratedTable {
-    /// Returns `text` with `table` between the markers. Returns `None` unless `text` contains each marker
-    /// once, in this order.
+    /// Returns `text` with `table` inserted between the markers, replacing the old table. Returns `None`
+    /// unless each marker occurs exactly once, with `begin` before `end`.
     pub fn fill(self, text: &str, table: &str) -> Option<String> {
         let Self { begin, end, .. } = self;
         let (before, rest) = text.split_once(begin)?;

@@ -1,9 +1,9 @@
 //! `xtask rocksdb`: builds RocksDB's archive once, outside any target directory.
 //!
 //! The build script of `librocksdb-sys` compiles some 350 C++ files one by one. That takes about 40
-//! CPU-minutes, again for every target directory. This build takes about 7 CPU-minutes, once per version of
-//! the package. It is faster because it combines the files into a dozen translation units: the files of a
-//! unit share their headers.
+//! CPU-minutes, and is repeated for every target directory. This build takes about 7 CPU-minutes, once per
+//! version of the package. It is faster because it combines the files into a dozen translation units, so
+//! that each header is parsed only once per unit.
 //!
 //! `ROCKSDB_LIB_DIR` and `ROCKSDB_STATIC=1` make the build script link the archive. Without the archive, the
 //! build script compiles RocksDB itself, so most errors here only cost time.
@@ -23,7 +23,7 @@ const PACKAGE: &str = "librocksdb-sys";
 /// File name that the linker expects.
 const ARCHIVE: &str = "librocksdb.a";
 
-/// Reason for a missing archive.
+/// Reason why the RocksDB archive could not be built.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BuildError {
@@ -139,8 +139,8 @@ fn create(directory: &Path) -> Result<(), BuildError> {
     fs::create_dir_all(directory).map_err(|source| cache_error("create", directory, source))
 }
 
-/// Renames a finished directory to its final name. Syncs the archive first, because a truncated one would be
-/// used forever. If another process was faster, its identical result stays.
+/// Renames a finished build directory to its final name. The archive is synced first, because a truncated
+/// archive would stay in the cache forever. If another process finished first, its identical result is kept.
 #[expect(
     clippy::disallowed_methods,
     reason = "a cache entry that is lost in a crash is built again"

@@ -8,7 +8,8 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
 
-/// Prints the prepared output of a subcommand and exits with its prepared code.
+/// Script of the fake `cargo`. It prints the output that the test prepared for the subcommand, and exits with
+/// the prepared code.
 const CARGO: &str =
     "#!/bin/sh\ncat \"$CARGO_HOME/$1.output\"\nexit \"$(cat \"$CARGO_HOME/$1.code\")\"\n";
 

@@ -17,9 +17,9 @@ use super::{BuildError, cache_error, create};
 /// - One source per unit, as in the crate's build script, costs about 2,400 CPU-seconds.
 const SOURCES_PER_UNIT: usize = 30;
 
-/// Compiler flags of the crate's build script on Linux with the feature `lz4`, with two changes. Warnings are
-/// off. The instructions of Haswell are allowed, for CRC32C and PCLMUL in hardware; the erasure code requires
-/// them as well.
+/// Compiler flags. They are those that `librocksdb-sys` uses on Linux with the feature `lz4`, with two
+/// changes: warnings are off, and Haswell instructions are enabled for hardware CRC32C and PCLMUL. The
+/// erasure code requires these instructions anyway.
 const FLAGS: &[&str] = &[
     "-O2",
     "-w",
@@ -51,7 +51,8 @@ const FLAGS: &[&str] = &[
 /// Maximum length of compiler output in an error.
 const OUTPUT_LEN_BYTES: usize = 2000;
 
-/// Programs that build the archive, each with its first arguments (`ccache clang++`).
+/// Commands that build the archive. Each is a program with optional leading arguments, such as `ccache
+/// clang++`.
 #[derive(Debug, Clone)]
 pub struct Toolchain {
     /// C++20 compiler that accepts clang's options. Never empty.
@@ -71,7 +72,7 @@ impl Default for Toolchain {
 }
 
 impl Toolchain {
-    /// Starts both programs once, to detect a missing one before the build.
+    /// Runs the compiler and the archiver with `--version`, to detect a missing program before the build.
     pub(super) fn check(&self) -> Result<(), BuildError> {
         for program in [&self.compiler, &self.archiver] {
             run(command(program).arg("--version"), "--version")?;

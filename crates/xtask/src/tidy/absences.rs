@@ -184,8 +184,8 @@ impl Place {
     }
 }
 
-/// Returns whether a path is in a place: whether its first components match those of the place. The last
-/// component of a place matches every component that begins with it.
+/// Returns whether `path` is under `place`, comparing them component by component. The last component of
+/// `place` only has to be a prefix of the corresponding component of `path`.
 fn is_under(path: &str, place: &str) -> bool {
     let mut components = path.split('/');
     let mut wanted = place.split('/').peekable();
@@ -217,7 +217,7 @@ mod tests {
             .collect()
     }
 
-    /// Files, each with lines of code that break a rule there.
+    /// Test cases: file paths, each with lines of code that are forbidden in that file.
     const FORBIDDEN: &[(&str, &[&str])] = &[
         (
             "crates/storage/src/a.rs",

@@ -1,4 +1,5 @@
-//! The manual: generated tables are current, links lead to files, and the README stays short.
+//! Checks the manual: generated tables must be current, links must point to existing files, and the README
+//! must stay short.
 
 use super::{Finding, Tree};
 use crate::compatibility::{self, Compatibility};
@@ -87,7 +88,7 @@ fn links(tree: &Tree) -> Vec<Finding> {
     found
 }
 
-/// Returns the path, from the root, that a link in `page` leads to.
+/// Resolves a link in `page` to a path relative to the repository root.
 fn resolve(page: &str, target: &str) -> String {
     let mut path: Vec<&str> = page.split('/').collect();
     path.pop();

@@ -21,7 +21,7 @@ const VERBS_OF_PEOPLE: &[&str] = &[
     "say", "saying", "says", "tell", "telling", "tells", "told", "want", "wanted", "wants",
 ];
 
-/// Words without a meaning of their own: a doc comment of these words and the item's name adds nothing.
+/// Filler words. A doc comment that consists only of these words and the item's name adds nothing.
 const FILLERS: &[&str] = &[
     "a", "all", "an", "and", "are", "by", "for", "has", "in", "is", "it", "its", "of", "on", "one",
     "s", "that", "the", "their", "there", "these", "this", "to", "with",
@@ -31,7 +31,7 @@ const FILLERS: &[&str] = &[
 struct Exception {
     /// Path of the file from the root.
     path: &'static str,
-    /// Part of the line.
+    /// Substring that identifies the exempt line.
     text: &'static str,
     /// Reason for the exception.
     #[expect(
@@ -102,8 +102,8 @@ fn has_ending(file: &File, endings: &[&str]) -> bool {
     endings.iter().any(|ending| file.path.ends_with(ending))
 }
 
-/// Returns whether a line contains only a comment. Other lines are skipped in files that are not parsed,
-/// because a marker after code may be part of a string.
+/// Returns whether a line contains only a comment. In files other than Rust, only such lines are checked,
+/// because a comment marker that follows code may be part of a string.
 fn is_whole_line(file: &File, line: usize, marker: &str) -> bool {
     let text = file.text.lines().nth(line - 1);
     text.is_some_and(|text| text.trim_start().starts_with(marker))

@@ -134,7 +134,8 @@ fn globs(file: &File, source: &Source) -> Vec<Finding> {
         .collect()
 }
 
-/// Finds forbidden keywords in three consecutive tokens.
+/// Checks a window of three consecutive tokens for `dbg!`, `unsafe`, or an inline module whose name is too
+/// general.
 fn forbidden_tokens(file: &File, tokens: &[Token<'_>]) -> Option<Finding> {
     let [first, second, third] = tokens else {
         return None;

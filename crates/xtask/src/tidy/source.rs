@@ -161,7 +161,7 @@ impl Source {
 }
 
 impl Path<'_> {
-    /// Returns whether `sequence` is a part of the path.
+    /// Returns whether the path contains `sequence` as consecutive segments.
     pub(super) fn contains(&self, sequence: &[&str]) -> bool {
         self.segments
             .windows(sequence.len())
@@ -233,7 +233,7 @@ fn first_piece(text: &str) -> (Piece, usize) {
             _ => (Piece::Code, 1), // a lifetime
         };
     }
-    // A whole word, so that the `r` of `for"` does not start a raw string.
+    // Consumes a whole word, so that the `r` in `for"` is not mistaken for the start of a raw string.
     let len = word_len(text);
     (
         Piece::Code,
@@ -297,7 +297,8 @@ fn blank(piece: &str, into: &mut String) {
     );
 }
 
-/// Returns the line of the `#[cfg(test)]` of a module with a body.
+/// Returns the number of the line with the `#[cfg(test)]` attribute of the first inline test module, or
+/// `usize::MAX` if there is none.
 fn first_test_line(code: &str) -> usize {
     let lines: Vec<&str> = code.lines().map(str::trim).collect();
     for (index, line) in lines.iter().enumerate() {

@@ -1,8 +1,9 @@
-//! Traces of authoring tools, personal machines and issue trackers, which mean nothing to readers.
+//! Finds references to authoring tools, personal machines and issue trackers, which mean nothing to readers.
 
 use super::{Finding, Tree};
 
-/// Absolute paths of personal machines; split, so that this file does not contain them.
+/// Absolute paths that exist only on personal machines. The strings are split, so that this file passes its
+/// own check.
 const MACHINE_PATHS: &[&str] = &[
     concat!("/ro", "ot/"),
     concat!("/ho", "me/"),
@@ -21,7 +22,7 @@ const AUTHORING_TOOLS: &[&str] = &[
     concat!("sub", "agent"),
 ];
 
-/// Words that, followed by a number, refer to an entry of an issue tracker; in lower case.
+/// Lower-case words that refer to an entry in an issue tracker when a number follows them.
 const TRACKER_WORDS: &[&str] = &["issue", "issues", "pr", "pull request", "ticket"];
 
 /// Files with generated text.
@@ -52,8 +53,8 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     found
 }
 
-/// Returns whether a line contains an absolute path of a personal machine. The same characters within a
-/// longer path do not count.
+/// Returns whether a line contains one of `MACHINE_PATHS`. A match in the middle of a longer path does not
+/// count.
 fn has_machine_path(line: &str) -> bool {
     MACHINE_PATHS.iter().any(|path| {
         line.match_indices(path).any(|(at, _)| {

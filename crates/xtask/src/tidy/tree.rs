@@ -5,7 +5,7 @@ use std::io;
 
 use super::source::Source;
 
-/// Directories without source files, at any depth.
+/// Names of directories that are skipped at any depth, because they contain no source files.
 const SKIPPED_DIRECTORIES: &[&str] = &["target", "node_modules", "__pycache__"];
 /// Hidden directories that are part of the project. Others belong to tools or hold the data of `make run`.
 const DOT_DIRECTORIES: &[&str] = &[".ci", ".cargo", ".config"];
