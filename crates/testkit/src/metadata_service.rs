@@ -1,4 +1,5 @@
-//! gRPC service of a fake metadata node: it converts the messages, and a test decides the replies.
+//! gRPC service of a fake metadata node. The service converts the protobuf messages, and the test supplies
+//! the replies.
 
 use cairn_rpc::proto::meta::meta_server::Meta;
 use cairn_rpc::proto::meta::{
@@ -44,8 +45,8 @@ pub struct NodeReply<T> {
     pub index: u64,
 }
 
-/// Adapter that lets `MetaServer` serve a fake node. Calls that `MetadataNode` has no method for fail as
-/// unimplemented.
+/// Adapter that lets `MetaServer` serve a fake node. RPCs without a corresponding method in `MetadataNode`
+/// fail as unimplemented.
 #[derive(Debug)]
 pub struct MetadataService<N>(pub N);
 

@@ -13,8 +13,8 @@ const SECTOR_LEN: usize = 512;
 /// In-memory disk with injectable faults.
 ///
 /// The disk distinguishes synced from unsynced bytes. [`SimulatedDisk::power_cut`] returns the disk as the
-/// machine would find it after a power cut, without faults: each write since the last sync is present
-/// completely, partly or not at all.
+/// machine would find it after a power cut: each write since the last sync is present completely, partly or
+/// not at all. The returned disk has no injected faults.
 #[derive(Debug)]
 pub struct SimulatedDisk {
     medium: Medium,
@@ -46,7 +46,7 @@ struct MediumState {
 #[derive(Debug, Default, Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fault of its own")]
 pub struct Faults {
-    /// Number of changes after which the power is off and every call fails.
+    /// Number of modifying operations after which the power goes off. From then on, every call fails.
     pub power_off_after: Option<u64>,
     /// Whether every sync fails.
     pub sync_fails: bool,
@@ -98,7 +98,7 @@ impl SimulatedDisk {
         self.lock().mutations
     }
 
-    /// Flips one bit of a segment, in the synced bytes too.
+    /// Flips one bit of a segment, in both its current and its synced contents.
     pub fn flip(&self, segment: u32, offset: usize, bit: u8) {
         let mut state = self.lock();
         let found = state.segments.get_mut(&segment).map(|segment| {
@@ -111,8 +111,8 @@ impl SimulatedDisk {
         assert!(found.is_some(), "segment {segment} does not exist");
     }
 
-    /// Returns the disk after a power cut at this moment, with its index in `index_dir`. `chance(n)` must
-    /// return a random number below `n`.
+    /// Returns a copy of the disk as it would be after a power cut at this moment. The copy keeps its index
+    /// in `index_dir`. `chance(n)` must return a random number below `n`.
     #[must_use]
     pub fn power_cut(&self, index_dir: PathBuf, mut chance: impl FnMut(usize) -> usize) -> Self {
         let mut state = self.lock().clone();

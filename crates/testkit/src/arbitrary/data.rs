@@ -31,7 +31,7 @@ pub fn write_condition() -> impl Strategy<Value = WriteCondition> {
     ]
 }
 
-/// Generates keys of uploads that mostly do not exist.
+/// Generates references to multipart uploads (bucket, key and upload id). Most refer to no existing upload.
 pub fn upload_key() -> impl Strategy<Value = UploadKey> {
     (bucket_id(), object_key(), upload_id()).prop_map(|(bucket, key, upload)| UploadKey {
         bucket,

@@ -25,7 +25,7 @@ const MAX_BLOB_LEN: u64 = 1 << 30;
 
 const MAX_PART_NUMBER: u16 = 10_000;
 
-/// Generates version ids with any order and arbitrary random bits.
+/// Generates version ids whose order number and random bits are both arbitrary.
 pub fn version_id() -> impl Strategy<Value = VersionId> {
     (any::<u64>(), any::<u64>())
         .prop_map(|(order, random)| VersionId::new(Order::new(order), random))
@@ -115,7 +115,7 @@ pub fn object_headers() -> impl Strategy<Value = ObjectHeaders> {
         )
 }
 
-/// Generates extents with one root per shard and at most as many missing shards as a write permits.
+/// Generates extents with one root hash per shard, and no more missing shards than a write permits.
 pub fn extent() -> impl Strategy<Value = Extent> {
     let shape = profile().prop_flat_map(|profile| {
         let roots = vec(any::<[u8; 16]>(), profile.width());
