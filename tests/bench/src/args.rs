@@ -80,7 +80,7 @@ pub(crate) enum Operation {
     Get,
     /// Request the heads of random objects.
     Head,
-    /// List 1,000 keys from a random key on.
+    /// List 1,000 keys, starting at a random key.
     List,
     /// List the common prefixes below a prefix with a large number of keys.
     ListDelimiter,
@@ -175,7 +175,7 @@ pub(crate) enum Figure {
     Idle,
     /// Syncs per small write, and bytes sent between roles.
     SmallWrites,
-    /// Bytes between roles per byte of large objects.
+    /// Bytes sent between roles per object byte, for large objects.
     LargeObjects,
     /// Mixed load through one gateway, and through all gateways.
     Gateways,

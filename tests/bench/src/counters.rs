@@ -31,7 +31,7 @@ pub(crate) struct Counters {
     pub(crate) resident_mib: f64,
     /// Peak resident memory since the start of the server, in MiB.
     pub(crate) peak_resident_mib: f64,
-    /// Counters that this server does not have; figures that depend on them are too low.
+    /// Names of counters that the server does not export. Figures that depend on them are too low.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unknown: Vec<String>,
 }
@@ -67,7 +67,8 @@ const ALL: [&str; 12] = [
 const MIB: f64 = 1024.0 * 1024.0;
 
 impl Counters {
-    /// Computes the counters of a measurement with `operations` that transferred `bytes` of objects.
+    /// Computes the figures for a measurement from the scrapes before and after it. The measurement ran
+    /// `operations` operations and transferred `bytes` bytes of object data.
     pub(crate) fn between(before: &Scrape, after: &Scrape, operations: u64, bytes: u64) -> Self {
         let increase = |name, labels: &[_]| after.sum(name, labels) - before.sum(name, labels);
         let (operations, bytes) = (as_float(operations.max(1)), as_float(bytes));

@@ -167,7 +167,7 @@ impl Limit {
 }
 
 fn lock(tally: &Mutex<Tally>) -> std::sync::MutexGuard<'_, Tally> {
-    // After a panic while recording, a count may be one too low.
+    // A poisoned lock is safe to use: at worst, a panic while recording left a count one too low.
     tally.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -214,7 +214,7 @@ mod tests {
             Ok(Completed::default())
         })
         .await;
-        // If latencies did not count from the due time, 19 of 20 would be close to zero.
+        // If latencies were not measured from the due time, 19 of the 20 would be close to zero.
         let median = tally.latency.value_at_quantile(0.5);
         assert!(median > 50_000, "{median} µs");
     }

@@ -14,8 +14,7 @@ use crate::report::Report;
 use crate::target::{configured, options};
 use crate::workload::{Workload, create_bucket};
 
-/// Root directory of memory cgroups, and the name of a group's limit file: first for cgroup version 1, then
-/// for version 2.
+/// Root directory of the memory cgroups and name of the limit file, for cgroup v1 and cgroup v2.
 const GROUPS: [(&str, &str); 2] = [
     ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
     ("/sys/fs/cgroup", "memory.max"),

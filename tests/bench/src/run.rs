@@ -102,7 +102,7 @@ pub(crate) fn title(operation: Operation) -> &'static str {
     }
 }
 
-/// Formats a size with a binary unit if there is no remainder.
+/// Formats a size in the largest binary unit that divides it evenly.
 pub(crate) fn format_size(size: u64) -> String {
     for (unit, shift) in [("GiB", 30), ("MiB", 20), ("KiB", 10)] {
         if size >> shift > 0 && size.trailing_zeros() >= shift {

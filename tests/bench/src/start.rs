@@ -16,7 +16,8 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 const FILL_CLIENTS: u32 = 32;
 
-/// Starts with empty directories, then restarts with objects after a regular exit and after a kill.
+/// Measures startup in three cases: with empty directories, with stored objects after a clean exit, and with
+/// stored objects after a kill.
 pub(crate) async fn perform(target: &TargetArgs, args: &StartArgs) -> Result<Vec<Report>, Failure> {
     let mut empty = Tally::new();
     for _ in 0..args.rounds {

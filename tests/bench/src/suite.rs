@@ -10,7 +10,8 @@ use crate::run::{format_size, measure, title};
 use crate::target::Target;
 use crate::workload::{Workload, create_bucket, remove_bucket};
 
-/// Measurements: operation, object size, number of clients, and number of objects written before.
+/// The measurements of the suite. Each has an operation, an object size, a number of clients, and a number of
+/// objects to write beforehand.
 const STEPS: [(Operation, u64, u32, u64); 10] = [
     (Operation::Put, 4 << 10, 64, 0),
     (Operation::Get, 4 << 10, 64, 1_000),

@@ -13,7 +13,7 @@ use cairn_dev_tests::sign::Signer;
 
 use crate::args::TargetArgs;
 
-/// Enough for a 64 MiB upload to a slow disk.
+/// Timeout for one request, long enough for a 64 MiB upload to a slow disk.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(5);
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -31,10 +31,10 @@ struct WorkloadState {
     client: S3Client,
     bucket: String,
     size: u64,
-    // Bodies are slices of these bytes, so nothing is copied. They start at different offsets, so `content`
-    // is longer than a body.
+    // Buffer that all request bodies are sliced from, so that nothing is copied. It is longer than one body,
+    // because the slices start at different offsets.
     content: Bytes,
-    // Objects with numbers from `deleted` to below `written` exist.
+    // Upper end of the range of existing objects, whose numbers are `deleted..written`.
     written: AtomicU64,
     deleted: AtomicU64,
 }
@@ -96,7 +96,7 @@ impl Workload {
         }
     }
 
-    /// Creates a `HEAD` request for the middle one of the written objects.
+    /// Creates a `HEAD` request for the object in the middle of the written range.
     pub(crate) fn middle_head(&self) -> Request {
         let middle = self.shared.written.load(Ordering::Relaxed) / 2;
         Request::key("HEAD", &self.shared.bucket, &self.key(middle))
@@ -187,7 +187,8 @@ impl Workload {
     }
 }
 
-/// Returns a key that sorts by its number, below one of many common prefixes.
+/// Returns the key for an object number. Keys sort by number, and each run of `per_prefix` keys shares a
+/// common prefix.
 pub(crate) fn key(size: u64, number: u64, per_prefix: u64) -> String {
     format!("{size}/{:08}/{number:012}", number / per_prefix.max(1))
 }
@@ -245,8 +246,8 @@ pub(crate) async fn remove_bucket(client: &S3Client, bucket: &str) -> Result<(),
     expect(client.send(delete).await, 204).map_err(failed)
 }
 
-/// Returns an error if the request failed or has another status. Equal failures have equal messages, so that
-/// they can be counted.
+/// Returns an error if the request failed or its status is not `status`. Failures of the same kind get the
+/// same message, so that they can be counted.
 pub(crate) fn expect(sent: Result<Response, SendError>, status: u16) -> Result<(), String> {
     match sent {
         Ok(response) if response.status == status => Ok(()),

@@ -1,4 +1,4 @@
-//! Local cluster under a scratch directory: starts it, kills processes and reads its state.
+//! Runs a local cluster in a scratch directory, with methods to kill its processes and read its state.
 
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -19,7 +19,8 @@ use crate::description::{Description, Process, Role};
 use crate::janitor::Janitor;
 use crate::status::Status;
 
-/// Recovery of a whole cluster can be slow on a busy machine with two cores.
+/// Timeout for waiting on the cluster. It is long, because recovery of a whole cluster can be slow on a busy
+/// machine with two cores.
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// Timeout for the exit of a killed process.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,7 +79,7 @@ impl Cluster {
         environment: impl FnOnce(&Path) -> Vec<(String, String)>,
     ) -> Self {
         static CLUSTER_LOCK: Mutex<()> = Mutex::new(());
-        // A failed test releases the lock and leaves nothing behind.
+        // Poisoning is ignored: a test that panics while it holds the lock leaves no state behind.
         let cluster_lock = CLUSTER_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         let scratch = Scratch::new(label);
         let directory = scratch.path().join("cluster");
@@ -187,12 +188,12 @@ impl Cluster {
         }
     }
 
-    /// Kills a process and restarts it after about `pause`. The script for the restart is started before the
-    /// kill, so that its own start does not prolong the pause. Returns the time from the kill to the start of
-    /// the new process.
+    /// Kills a process and restarts it after about `pause`. The script that restarts it is launched before
+    /// the kill, so that the script's startup time does not lengthen the pause. Returns the time from the
+    /// kill to the start of the new process.
     ///
     /// # Panics
-    /// If the process does not run, or the script fails.
+    /// If the process is not running, or the script fails.
     pub fn kill_and_restart(&self, name: &str, pause: Duration) -> Duration {
         let lock = self.lock();
         let mut starter = self.script(&["start", name]);
@@ -218,7 +219,7 @@ impl Cluster {
     /// Returns the state of the cluster from `cairn admin status`; `None` if the command has no result.
     pub fn try_status(&self) -> Option<Status> {
         let output = self.admin(&["status", "--json"]);
-        // The exit code reports problems of the cluster, which tests cause on purpose.
+        // The exit code is ignored: it reports cluster problems, which tests cause on purpose.
         serde_json::from_slice(&output.stdout).ok()
     }
 
@@ -327,7 +328,7 @@ impl Cluster {
         assert_eq!(self.error_lines(expected), Vec::<String>::new());
     }
 
-    /// Creates a call of the cluster script.
+    /// Builds a command that runs the cluster script with these arguments.
     pub fn script(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(script_path());
         command
@@ -343,7 +344,7 @@ impl Cluster {
         command
     }
 
-    /// Takes the lock of the cluster script. The script waits for it until the returned file is closed.
+    /// Takes the cluster script's lock, so that the script blocks until the returned file is closed.
     fn lock(&self) -> File {
         let path = self.directory.join(".lock");
         let file = OpenOptions::new().write(true).open(path);
@@ -410,8 +411,8 @@ fn running(process: &Process) -> Pid {
     pid.unwrap_or_else(|| panic!("{} does not run", process.name))
 }
 
-/// Whether a process has exited completely. A zombie with other threads has not: they may still keep
-/// the sockets open.
+/// Whether a process has exited completely. A zombie that still has other threads does not count, because
+/// those threads may keep its sockets open.
 fn is_dead(pid: Pid) -> bool {
     stat(pid).is_none_or(|fields| {
         let threads = fields.get(17).and_then(|count| count.parse::<u64>().ok());

@@ -36,7 +36,7 @@ impl Janitor {
 impl Drop for Janitor {
     fn drop(&mut self) {
         drop(self.child.stdin.take());
-        // Waits until the processes are killed. After an error, there is nothing left to do.
+        // Waits until the janitor has killed the processes. If waiting fails, nothing more can be done.
         let _ = self.child.wait();
     }
 }

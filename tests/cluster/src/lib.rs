@@ -1,6 +1,6 @@
-//! Harness of the cluster tests. It starts a cluster of real processes with `deploy/local/cluster`, the
-//! script that users have. It can kill and restart processes, reads `cairn admin`, `/metrics` and logs, and
-//! never leaves processes behind.
+//! Harness of the cluster tests. It starts a cluster of real processes with `deploy/local/cluster`, the same
+//! script that users run. It can kill and restart processes and read `cairn admin`, `/metrics` and the logs.
+//! It never leaves processes behind.
 
 #![expect(
     clippy::disallowed_methods,

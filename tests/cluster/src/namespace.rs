@@ -27,11 +27,11 @@ const NAMES: [(&str, u32); 3] = [("meta", 0), ("storage", 100), ("gateway", 200)
 /// Network namespace with a loopback interface. It exists until its last process exits.
 #[derive(Debug)]
 pub struct Namespace {
-    // Process that keeps the namespace alive until the end of its input.
+    // Process that keeps the namespace alive until its standard input is closed.
     holder: Child,
 }
 
-/// Isolation of a process from others of its cluster, until this value is dropped.
+/// Guard that keeps a process isolated from other processes of its cluster until it is dropped.
 #[derive(Debug)]
 pub struct Isolation {
     rules: Vec<Vec<String>>,
@@ -67,7 +67,7 @@ impl Namespace {
         Err(String::from_utf8_lossy(&stdout).trim().to_owned())
     }
 
-    /// Runs a test in the namespace, with everything that the test connects to or starts.
+    /// Runs a test inside the namespace. The test's connections and child processes are inside it too.
     ///
     /// # Panics
     /// If the test panics, or the namespace cannot be entered.

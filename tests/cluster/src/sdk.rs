@@ -7,8 +7,8 @@ use aws_sdk_s3::config::{BehaviorVersion, Region};
 
 use crate::description::{Description, Process};
 
-/// Creates a client for one gateway, with the SDK's default retries. Use it only in the runtime of its first
-/// request.
+/// Creates a client for one gateway, with the SDK's default retries. All of its requests must run on the same
+/// Tokio runtime.
 pub fn client(description: &Description, gateway: &Process) -> Client {
     let credentials = Credentials::new(
         &description.access_key,

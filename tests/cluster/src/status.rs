@@ -1,4 +1,4 @@
-//! Output of `cairn admin status --json`, as far as tests use it.
+//! The fields of `cairn admin status --json` that the tests use.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ pub struct Group {
 pub struct Replica {
     /// Process name.
     pub node: String,
-    /// Role in the group, or that the node is unavailable.
+    /// Role that the node reports: `leader`, `follower`, `candidate`, `learner` or `stopped`.
     #[serde(default)]
     pub state: String,
     /// Index of the last log entry.
@@ -108,7 +108,7 @@ impl Status {
         !self.groups.is_empty() && self.groups.iter().all(|group| group.leader.is_some())
     }
 
-    /// Whether a problem contains this text.
+    /// Whether the message of any reported problem contains `text`.
     pub fn reports(&self, text: &str) -> bool {
         self.problems.iter().any(|problem| problem.contains(text))
     }

@@ -1,4 +1,4 @@
-//! Downloads that their clients abort do not harm the uploads of others.
+//! When clients abort their downloads, the uploads of other clients are not affected.
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;

@@ -11,12 +11,12 @@ use cairn_dev_tests::rng::Rng;
 
 use crate::fixture::{PARITY, STANDARD_CLUSTER};
 
-/// Minimum number of tests that must pass. There are several times as many: the limit only shows that tests
-/// have run.
+/// Minimum number of tests that must pass. The suite is several times larger; this limit only guards against
+/// a run that executes almost nothing.
 const MIN_TESTS: usize = 100;
 
-/// More threads than a small machine has cores, because the tests mostly wait for slow clients and for
-/// timeouts of the server.
+/// Number of test threads. It exceeds the cores of a small machine, because the tests mostly wait for slow
+/// clients and for server timeouts.
 const TEST_THREADS: &str = "8";
 
 #[test]

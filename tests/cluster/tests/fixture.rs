@@ -28,7 +28,7 @@ pub(crate) const STANDARD_CLUSTER: [&str; 10] = [
     "storage.read_grace_ms=500",
 ];
 
-/// Timeout for everything that the cluster must do by itself.
+/// Timeout for anything that the cluster must do without intervention.
 pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Creates a runtime for the clients of a test. It has only two threads, because the cluster needs the CPU

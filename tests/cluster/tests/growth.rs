@@ -57,7 +57,8 @@ fn cluster_grows_to_standard_size_under_load() {
         in_service.count() == 6
     });
 
-    // New nodes get writes. After that, the cluster must work without `meta-1` and `storage-1`.
+    // The new nodes must receive writes. After that, the cluster must keep working without `meta-1` and
+    // `storage-1`.
     let used = wait::until(TIMEOUT, || {
         let written = written_by_node(&cluster);
         ["storage-4", "storage-5", "storage-6"]

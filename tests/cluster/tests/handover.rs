@@ -34,8 +34,8 @@ fn leadership_transfer_under_load_fails_no_request() {
         let new_leader = (*rng.choose(&others)).clone();
         let started = Instant::now();
         cluster.admin_stdout(&["transfer-leader", &group.group.to_string(), &new_leader]);
-        // The command has seen the new leader. The cluster may move the leadership again at any time, to
-        // balance the nodes, so only the term is certain here.
+        // The command has already confirmed the new leader. The cluster may move the leadership again at any
+        // time to balance the nodes, so the test can only rely on the term having increased.
         cluster.wait_for_status("the group has a new term", |status| {
             status
                 .group(group.group)
@@ -50,7 +50,7 @@ fn leadership_transfer_under_load_fails_no_request() {
         "after {TRANSFERS} transfers"
     );
 
-    // A stopped node transfers its leadership before it exits.
+    // A node that is stopped gracefully transfers its leadership before it exits.
     for name in ["meta-1", "meta-2", "meta-3"] {
         cluster.control("stop", &[name]);
         registers.wait_for_round(50);

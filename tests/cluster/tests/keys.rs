@@ -21,7 +21,7 @@ fn wrong_or_missing_master_key_is_reported_and_encrypts_nothing() {
     );
     assert!(!file.exists());
 
-    // Without users, no key is wrong yet.
+    // A wrong master key is not detected yet, because there are no users whose keys it would fail to decrypt.
     fs::write(&file, "0f".repeat(32)).unwrap();
     cluster.control("kill", &["gateway-2"]);
     cluster.control("start", &["gateway-2"]);

@@ -22,8 +22,8 @@ const SMALL_CLUSTER: [&str; 10] = [
     "meta.data_groups=1",
 ];
 
-/// Makes a node the leader of the data group. Another node leads the root group, so that the cluster has no
-/// reason to move either.
+/// Makes a node the leader of the data group. `meta-2` is made the leader of the root group, so that the
+/// leaders are balanced and the cluster does not move them.
 fn lead(cluster: &Cluster, name: &str) {
     for (group, name) in [("0", "meta-2"), ("1", name)] {
         assert!(wait::until(TIMEOUT, || cluster
@@ -48,7 +48,7 @@ fn full_follower_stops_new_data_but_not_deletions_and_elections() {
     let count = objects.fill(0);
     assert!(count > 100, "only {count} objects fit");
 
-    // From here on, nothing is committed without the full node.
+    // From here on, every commit needs the node whose disk is full.
     cluster.kill(&["meta-1", "meta-3"]);
     cluster.control("start", &["meta-3"]);
     objects.check(0..count);
@@ -86,7 +86,8 @@ fn damaged_node_is_replaced_only_while_the_others_are_a_majority() {
     lead(&cluster, "meta-3");
     objects.check(0..20);
 
-    // A restart moves the objects to a file whose damage only a read finds.
+    // A restart moves the objects to a `.blob` file. Damage in such a file is detected only when an object is
+    // read.
     cluster.control("stop", &["meta-3"]);
     cluster.control("start", &["meta-3"]);
     lead(&cluster, "meta-3");

@@ -15,7 +15,7 @@ use crate::sdk_user::SdkUser;
 
 const DATA_GROUPS: usize = 2;
 
-/// Returns the arguments for a cluster with this number of metadata nodes and little else.
+/// Returns the arguments for a cluster with this number of metadata nodes, one storage node and one gateway.
 fn arguments(metadata_nodes: &str) -> Vec<&str> {
     let others = "--storage 1 --gateways 1 --set meta.data_groups=2".split(' ');
     others.chain(["--meta", metadata_nodes]).collect()

@@ -80,9 +80,9 @@ fn change_ports(cluster: &Cluster) {
     fs::write(cluster.file(), state.to_string()).unwrap();
 }
 
-/// Writes a script for `CLUSTER_EXEC` (see `deploy/local/cluster`) and returns its path. The script gives all
-/// processes except the metadata nodes the addresses of the proxies as members. These addresses never change,
-/// like host names in DNS.
+/// Writes a script for `CLUSTER_EXEC` (see `deploy/local/cluster`) and returns its path. For all processes
+/// except the metadata nodes, the script sets `cluster.members` to the addresses of the proxies. These
+/// addresses never change, like host names in DNS.
 fn write_exec_wrapper(scratch: &Path, members: &str) -> PathBuf {
     let wrapper = scratch.join("with-proxies");
     let text = format!(

@@ -1,11 +1,13 @@
-//! Gateways and workers log the start and the end of a node's outage once, without any request.
+//! Gateways and workers log the start and the end of a node's outage exactly once, even if no client sends
+//! requests.
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::wait;
 
 use crate::fixture::TIMEOUT;
 
-/// Process that logs, and node that fails. Workers run in the metadata processes.
+/// Pairs of a process and a node whose outage that process must log. A metadata process is included because
+/// it runs the workers.
 const OBSERVATIONS: [(&str, &str); 3] = [
     ("gateway-1", "storage-1"),
     ("gateway-1", "meta-2"),

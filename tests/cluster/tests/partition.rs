@@ -15,9 +15,10 @@ use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const REGISTERS: usize = 16;
 const READERS: usize = 6;
-/// Long enough for elections, expired leases and timeouts of single RPC attempts.
+/// Duration of an isolation. It is long enough for elections to finish, leases to expire and RPC attempts to
+/// time out.
 const ISOLATION_TIME: Duration = Duration::from_secs(5);
-/// More processes than any role has.
+/// Upper bound on the number of processes of any one role.
 const MAX_PROCESSES_PER_ROLE: u32 = 12;
 
 #[test]

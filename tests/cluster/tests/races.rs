@@ -135,7 +135,7 @@ fn most_leading(cluster: &Cluster) -> String {
 fn readers_never_get_mixture_of_two_bodies() {
     let mut rng = Rng::from_environment("torn reads");
     let runtime = runtime();
-    // Some readers pause for longer than the short read grace of the other tests.
+    // This test uses a longer read grace than the others, because some of its readers pause for a while.
     let arguments = [
         &STANDARD_CLUSTER[..8],
         &["--set", "storage.read_grace_ms=3000"],
@@ -176,7 +176,7 @@ struct BackgroundState {
     over: Mutex<Vec<FinishedRace>>,
 }
 
-/// Race with the results of its writers and the final object.
+/// A finished race, with the result of each writer and the object that was stored in the end.
 struct FinishedRace {
     race: CreateRace,
     results: Vec<WriteResult>,
@@ -231,8 +231,8 @@ impl BackgroundRaces {
     }
 }
 
-/// Returns the race of a round. Most objects are small, others are stored in shards or uploaded in parts.
-/// Some buckets are versioned.
+/// Returns the race to run in a round. Most objects are small; others are stored in shards or uploaded in
+/// parts. Some buckets are versioned.
 fn race(buckets: &[String], round: usize, rng: &mut Rng) -> CreateRace {
     let methods: &[WriteMethod] = match round % 20 {
         7 => &[WriteMethod::Parts],
@@ -327,7 +327,7 @@ fn rounds() -> usize {
         .unwrap_or(DEFAULT_ROUNDS)
 }
 
-/// Timeout for all rounds together: one second for each, and [`TIMEOUT`] in addition.
+/// Returns the timeout for all rounds together: [`TIMEOUT`] plus one second per round.
 fn timeout() -> Duration {
     TIMEOUT + Duration::from_secs(1) * u32::try_from(rounds()).unwrap()
 }

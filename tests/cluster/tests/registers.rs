@@ -56,8 +56,8 @@ struct RegisterState {
 
 struct Register {
     bucket: String,
-    // After a write of unknown outcome, the writer continues with a new key, because that write may still
-    // take effect at any time.
+    // Key that is currently written. After a write with an unknown outcome, the writer switches to a new key,
+    // because that write may still take effect at any time.
     key: Mutex<Arc<Key>>,
     writes: AtomicU64,
 }
@@ -282,7 +282,7 @@ fn stale_unsent_and_refused_versions_are_detected() {
     assert!(check_read(&key, 3, 2).unwrap_err().contains("stale"));
     assert!(check_read(&key, 3, 8).unwrap_err().contains("sent"));
     assert!(check_read(&key, 3, 6).unwrap_err().contains("refused"));
-    // A version that a read returns is the minimum for later reads.
+    // Once a read has returned a version, later reads must not return an older one.
     assert_eq!(check_read(&key, 3, 5), Ok(()));
     assert_eq!(key.seen.load(Ordering::SeqCst), 5);
     let written = body("bucket", "key", 5);

@@ -62,8 +62,9 @@ fn wiped_metadata_node_rejoins_by_snapshots_despite_ten_kills() {
             "the node joins too fast to be interrupted"
         );
         cluster.control("start", &[&victim]);
-        // The random pause ends between the node's first contact and the middle of the snapshots. After
-        // several restarts, the node already has the data of some groups.
+        // The pause is random, so that the kill happens anywhere between the node's first contact with the
+        // cluster and the middle of the snapshot transfer. After several restarts, the node already has the
+        // data of some groups.
         sleep(Duration::from_millis(50 + rng.below(300)));
         update_peaks(&cluster, &mut after);
         let status = cluster.try_status();
@@ -172,7 +173,7 @@ fn assert_joined_by_snapshot(status: &Status, name: &str) {
     }
 }
 
-/// Stops another node, so that writes need the vote of this node.
+/// Asserts that a node votes: stops another metadata node, so that writes can succeed only with this one.
 fn assert_votes(runtime: &Runtime, cluster: &Cluster, name: &str) {
     let names = cluster.description().names(Role::Meta);
     let other = names.iter().find(|other| *other != name).unwrap();

@@ -1,4 +1,5 @@
-//! A lost storage node or disk is counted, can be replaced, and is no problem once no data depends on it.
+//! When a storage node or disk is lost, the status counts the affected blobs. The node or disk can be
+//! replaced, and is no longer reported as a problem once no data depends on it.
 
 use std::fs;
 

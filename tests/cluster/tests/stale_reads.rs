@@ -1,4 +1,5 @@
-//! A leader may restart before the others elect a new one. It must not serve reads from its old state then.
+//! A leader may restart before the other nodes elect a new one. In that case it must not serve reads from its
+//! old state.
 
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ fn leaders_restarted_within_300_ms_serve_no_stale_read() {
 
     let mut gaps = Vec::new();
     for _ in 0..ATTEMPTS {
-        // The groups of the last victim may still have no leader; the test does not wait for them.
+        // The groups that the last killed node led may still have no leader. The test does not wait for them.
         let status = cluster.wait_for_status("most groups are led", |status| {
             let led: usize = status.led().values().map(Vec::len).sum();
             led * 2 > status.groups.len()

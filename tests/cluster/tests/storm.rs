@@ -14,7 +14,7 @@ use crate::sdk_user::SdkUser;
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const WRITERS: usize = 4;
-/// Number of acknowledged operations that prove that the cluster works.
+/// Number of operations that must be acknowledged to show that the cluster works.
 const MIN_OPERATIONS: u64 = 40;
 const ROUNDS: usize = 2;
 
@@ -45,8 +45,8 @@ fn acknowledged_writes_survive_kills_of_every_role_and_of_all_processes() {
     traffic.wait_for_operations(MIN_OPERATIONS);
     let names = process_names(&cluster);
     cluster.kill(&names);
-    // The writers have continued without a cluster. New operations were refused, and operations in flight
-    // have an unknown outcome.
+    // The writers kept running while the cluster was down. Their new operations were refused, and those that
+    // were in flight have an unknown outcome.
     let mut written = traffic.stop(&runtime);
     assert!(written.counts().2 > 0, "nothing was interrupted");
     cluster.control("start", &names);
@@ -104,8 +104,9 @@ fn kill_storage(cluster: &Cluster, traffic: &Traffic, rng: &mut Rng) -> Vec<Stri
     victims
 }
 
-/// Kills a gateway that has received only the first halves of two bodies. These writes must have no effect.
-/// Another gateway must be able to complete a multipart upload that was started at the killed one.
+/// Kills a gateway in the middle of two writes, when it has received half of each body. These writes must
+/// have no effect. Another gateway must be able to complete a multipart upload that was started through the
+/// killed one.
 fn kill_gateway_in_upload(runtime: &Runtime, cluster: &Cluster, traffic: &Traffic) {
     let description = cluster.description();
     let (victim, other) = (

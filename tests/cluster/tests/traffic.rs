@@ -73,7 +73,7 @@ impl Traffic {
         Self::resume(runtime, cluster, rng, ledgers, mix)
     }
 
-    /// Starts writers with the expected state of earlier writers.
+    /// Starts new writers that continue from the expected state left by earlier writers.
     pub(crate) fn resume(
         runtime: &Runtime,
         cluster: &Cluster,
@@ -300,9 +300,11 @@ impl Writer {
         ObjectKind::Tiny
     }
 
-    /// Returns a key without an unknown outcome for this kind of object; `None` if there is none.
+    /// Returns a key for this kind of object that has no operation with an unknown outcome; `None` if there
+    /// is no such key.
     fn free_key(&self, kind: ObjectKind, number: u64) -> Option<String> {
-        // Unknown outcomes are resolved at the end only, so there are spare keys.
+        // A key with an unknown outcome stays blocked until the end of the test, so spare keys are tried in
+        // its place.
         let candidates = (0..64).map(|step| Ledger::key(self.number, kind, number + step * 1_000));
         let mut free = candidates.filter(|key| !self.ledger.has_unknown_outcome(key));
         free.next()

@@ -129,7 +129,7 @@ pub fn endpoint_with_dialect(dialect: Dialect) -> Option<&'static Endpoint> {
 
 /// Creates an AWS SDK client that never retries, so that no error is hidden.
 ///
-/// Create one client per test, because a client works only in the runtime of its first request.
+/// Create one client per test, because all requests of a client must run on the same Tokio runtime.
 pub fn sdk_client() -> Client {
     sdk_client_at(endpoint())
 }
@@ -212,7 +212,7 @@ impl Bucket {
         bucket
     }
 
-    /// Refers to a bucket that the test creates by itself. Dropping the value deletes the bucket.
+    /// Wraps a bucket that the test creates itself. Dropping the value deletes the bucket.
     pub fn named(name: String, endpoint: &'static Endpoint) -> Self {
         Self {
             name,
@@ -391,7 +391,7 @@ impl Bucket {
     }
 }
 
-/// Creates the document of `CompleteMultipartUpload`.
+/// Creates the request body for `CompleteMultipartUpload`.
 pub fn completed_upload(parts: Vec<CompletedPart>) -> CompletedMultipartUpload {
     CompletedMultipartUpload::builder()
         .set_parts(Some(parts))
@@ -491,7 +491,7 @@ fn start_endpoint(dialect: Dialect) -> Endpoint {
         Dialect::Ceph => ("conformance-ceph", "ceph"),
     };
     let scratch = Scratch::new(name);
-    // Six directories are the smallest set with the default cluster profile, 4+2.
+    // Six directories are the minimum for 4+2, the default erasure profile of clusters.
     let options = Options::new(&scratch, scratch.disks(6));
     let options = options.env("CAIRN_S3_DIALECT", setting);
     let server = Server::start(&options);
@@ -525,7 +525,7 @@ fn runtime() -> tokio::runtime::Runtime {
 
 async fn remove(name: &str, endpoint: &Endpoint) -> Option<()> {
     let client = sdk_client_at(endpoint);
-    // One by one: the SDK cannot write every key into the document of DeleteObjects.
+    // Keys are deleted one by one, because the SDK cannot encode some keys in the XML body of DeleteObjects.
     for key in keys(&client, name).await? {
         let delete = client.delete_object().bucket(name).key(key);
         delete.send().await.ok()?;
@@ -554,8 +554,8 @@ async fn remove_versions(client: &Client, name: &str) -> Option<()> {
     }
 }
 
-/// Returns the versions and then the delete markers of a page of the SDK. Each row has the key, the version
-/// id, and whether it is a delete marker.
+/// Returns the versions and then the delete markers from one page of an SDK listing. Each row has the key,
+/// the version id, and whether it is a delete marker.
 pub fn version_rows(page: &ListObjectVersionsOutput) -> Vec<(String, String, bool)> {
     let row = |key: Option<&str>, version: Option<&str>, is_marker| {
         let text = |text: Option<&str>| text.unwrap_or_default().to_owned();

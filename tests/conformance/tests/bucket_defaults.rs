@@ -1,4 +1,5 @@
-//! Reads of configurations that nobody has set. Those without a default are in `documented_errors`.
+//! Reads of bucket configurations that were never set and have a default. Configurations without a default
+//! are tested in `documented_errors`.
 
 use cairn_conformance::{Bucket, endpoint};
 use cairn_dev_tests::request::Request;

@@ -1,4 +1,4 @@
-//! Bucket policies: returned as written, and effective from the next request on.
+//! Bucket policies are returned exactly as written, and take effect with the next request.
 
 use cairn_conformance::{Bucket, assert_refused, endpoint, sdk_client, unique_name};
 use cairn_dev_tests::checksum::md5_base64;
@@ -261,7 +261,8 @@ fn conditions_match_source_address_and_headers() {
     for (condition, request, status) in [
         (from("127.0.0.0/8"), get(), 200),
         (from("192.0.2.0/24"), get(), 403),
-        // Clients can set this header to any value, so it does not change the source address.
+        // Clients can set `X-Forwarded-For` to any value, so the server must not use it as the source
+        // address.
         (
             from("192.0.2.0/24"),
             get().header("x-forwarded-for", "192.0.2.1"),

@@ -1,4 +1,4 @@
-//! Public status of buckets by their policies, and error messages for invalid policies.
+//! Whether a bucket's policy makes it public, and the error messages for invalid policies.
 
 use cairn_conformance::{Bucket, assert_refused, endpoint, sdk_client, unique_name};
 use cairn_dev_tests::connection::Response;

@@ -1,4 +1,5 @@
-//! Request payment, transfer acceleration, and server access logging, which is not implemented.
+//! Bucket settings for request payment, transfer acceleration and server access logging. Logging itself is
+//! not implemented.
 
 use aws_sdk_s3::types::{
     AccelerateConfiguration, BucketAccelerateStatus, ObjectCannedAcl, Payer,

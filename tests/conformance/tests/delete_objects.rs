@@ -49,7 +49,7 @@ async fn quiet_mode_reports_only_errors() {
 #[tokio::test]
 async fn keys_with_special_characters_are_deleted() {
     let bucket = Bucket::create().await;
-    // Without U+0001, which XML 1.0 cannot represent, and without U+007F, which XML 1.0 discourages.
+    // Skips keys that contain U+0001, which XML 1.0 cannot represent, or U+007F, which XML 1.0 discourages.
     let writable = |key: &&str| !key.contains(['\u{1}', '\u{7f}']);
     let keys: Vec<&str> = ODD_KEYS.into_iter().filter(writable).collect();
     for key in &keys {

@@ -27,7 +27,7 @@ struct ErrorCase {
     message: &'static str,
 }
 
-/// Name of an operation. The methods create error cases for it.
+/// Builder of error cases for the operation with this name.
 struct ErrorsOf(&'static str);
 
 impl ErrorsOf {

@@ -56,9 +56,9 @@ fn conditions_apply_alone_and_combined() {
         (&[(since, now)], 304),
         (&[(unchanged, now)], 200),
         (&[(unchanged, &old)], 412),
-        // As documented for GetObject: a true If-Match outweighs a false If-Unmodified-Since.
+        // As documented for GetObject, a true If-Match takes precedence over a false If-Unmodified-Since.
         (&[(matches, etag), (unchanged, &old)], 200),
-        // A false If-None-Match outweighs a true If-Modified-Since.
+        // A false If-None-Match takes precedence over a true If-Modified-Since.
         (&[(none, etag), (since, &old)], 304),
         (&[(none, "\"x\""), (since, now)], 200),
         (&[(since, "yesterday, more or less")], 200),

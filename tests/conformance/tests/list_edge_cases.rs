@@ -1,4 +1,5 @@
-//! Listings with unusual keys, delimiters and markers, on which other S3 servers have broken clients.
+//! Listings with unusual keys, delimiters and markers. Other S3 servers have had bugs in these cases that
+//! broke clients.
 
 use aws_sdk_s3::types::{BucketVersioningStatus, EncodingType};
 use cairn_conformance::{Bucket, endpoint, url_decoded};
@@ -19,8 +20,9 @@ fn list(bucket: &Bucket, query: &[(&str, &str)]) -> Request {
     })
 }
 
-/// Returns the decoded keys and common prefixes of all pages of a listing without a prefix. `markers` maps
-/// elements of a page to parameters of the next request.
+/// Lists all pages and returns the decoded keys and common prefixes. The request must have no prefix. Each
+/// pair in `markers` names a response element and the query parameter that passes its value to the next
+/// request.
 fn names(first: &Request, markers: &[(&str, &str)]) -> Vec<String> {
     let (mut names, mut request) = (Vec::new(), first.clone());
     for _ in 0..20 {

@@ -134,8 +134,8 @@ async fn metadata_over_2_kib_is_rejected() {
     };
     assert_refused(put(2_048).await, 400, "MetadataTooLarge");
     assert!(!bucket.has("key").await);
-    // AWS does not document whether `x-amz-meta-` counts towards the limit of 2,048 bytes, so this value
-    // leaves 48 bytes for it.
+    // AWS does not document whether the prefix `x-amz-meta-` counts towards the limit of 2,048 bytes, so this
+    // value stays 48 bytes below the limit.
     put(2_000).await.unwrap();
 }
 

@@ -55,7 +55,7 @@ fn truncated_body_keeps_old_object() {
         let mut connection = endpoint.connect();
         connection.send(&put.head());
         connection.send(&body[..body.len() / 2]);
-        // The connection is dropped without a shutdown, as by a crashed client.
+        // The connection is dropped without a shutdown, as if the client had crashed.
         drop(connection);
         let get = endpoint.exchange(Request::key("GET", bucket.name(), "key"));
         assert_bytes(&get.body, &old);
@@ -148,7 +148,7 @@ fn length_with_chunked_coding_does_not_smuggle_request() {
             }
             status => assert!(matches!(status, 400 | 501), "{coding}: {}", response.text()),
         }
-        // The server must not serve what follows: it may be a smuggled request of another sender.
+        // The server must not process the bytes that follow, because they may be a smuggled request.
         assert!(connection.read_response("PUT").is_err(), "{coding}");
         let head = endpoint.exchange(Request::key("HEAD", bucket.name(), "smuggled"));
         assert_eq!(head.status, 404);
@@ -282,7 +282,8 @@ fn chunked_body_without_length_is_stored_completely() {
         connection.send(b"0\r\n\r\n");
         let response = connection.read_response("PUT").unwrap();
         assert_eq!(response.status, 200, "{}", response.text());
-        // Data after such a body is not read as a request.
+        // The server closes the connection after a body with chunked transfer coding, so later data is never
+        // read as a request.
         assert_eq!(response.header("connection"), Some("close"));
         let get = endpoint.exchange(Request::key("GET", bucket.name(), "key"));
         assert_bytes(&get.body, &body);
@@ -327,7 +328,7 @@ fn content_length_with_chunked_coding_is_rejected() {
         let put = endpoint.sign(put);
         let smuggled = endpoint.sign(Request::key("PUT", bucket.name(), "smuggled"));
         let mut connection = endpoint.connect();
-        // The request follows another one on the same connection.
+        // A valid request is sent first, so that the bad one is not the first on its connection.
         connection.send(&endpoint.sign(Request::new("GET", "/")).head());
         assert_eq!(connection.read_response("GET").unwrap().status, 200);
         let head = put.head();

@@ -7,8 +7,8 @@ use std::time::Duration;
 use cairn_conformance::{Bucket, endpoint};
 use cairn_dev_tests::request::Request;
 
-/// Asserts that the response has these headers in this spelling, and that exactly its `x-` headers are in
-/// lower case.
+/// Asserts that the response has the `expected` headers with exactly this capitalization. Also asserts that
+/// all `x-` headers are in lower case, and that no others are.
 #[track_caller]
 fn assert_spelling(request: Request, expected: &[&str]) {
     let mut stream = TcpStream::connect(endpoint().address).unwrap();

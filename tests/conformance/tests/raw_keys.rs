@@ -1,4 +1,4 @@
-//! Keys byte by byte, in paths and in listings.
+//! Encoding of keys in request paths and in listings, checked byte by byte.
 
 use cairn_conformance::{Bucket, endpoint, url_decoded};
 use cairn_dev_tests::request::Request;
@@ -8,7 +8,7 @@ use cairn_dev_tests::xml;
 fn keys_may_contain_every_character_below_u_0800() {
     let endpoint = endpoint();
     let bucket = Bucket::create_blocking();
-    // Without U+0000: its handling by S3 is not documented.
+    // U+0000 is left out, because AWS does not document how S3 handles it.
     let characters = (1..0x800).filter_map(char::from_u32);
     let mut keys: Vec<String> = characters
         .map(|character| format!("k{character}k"))
@@ -80,7 +80,8 @@ fn differently_encoded_paths_name_same_key() {
     let lower: String = canonical.path.replace("%2A", "%2a").replace("%3A", "%3a");
     let excessive = canonical.path.replace("/a%", "/%61%");
     for path in [plain, lower, excessive] {
-        // The signature covers the decoded key, not its encoding by the client.
+        // The signature stays valid however the client encodes the path, because the server decodes the key
+        // before it verifies the signature.
         let mut request = canonical.clone();
         request.path.clone_from(&path);
         let response = endpoint.connect().exchange(&request);

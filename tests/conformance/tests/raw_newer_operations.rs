@@ -1,4 +1,5 @@
-//! Operations and headers that are newer than the server are rejected, not mistaken for older ones.
+//! Operations and headers that S3 added recently and the server does not support must be rejected, not
+//! mistaken for older ones.
 
 use cairn_conformance::{Bucket, endpoint};
 use cairn_dev_tests::request::Request;

@@ -43,7 +43,7 @@ fn not_implemented() -> (u16, String) {
     (501, "NotImplemented".to_owned())
 }
 
-/// Subresources without a `DELETE` in S3, or with one that requires an `id` parameter.
+/// Subresources for which S3 has no `DELETE` operation, or only one that requires an `id` parameter.
 const WITHOUT_DELETE: [&str; 6] = [
     "analytics",
     "intelligent-tiering",
@@ -53,7 +53,7 @@ const WITHOUT_DELETE: [&str; 6] = [
     "torrent",
 ];
 
-/// Subresources without a `PUT` in S3, or with one that requires an `id` parameter.
+/// Subresources for which S3 has no `PUT` operation, or only one that requires an `id` parameter.
 const WITHOUT_PUT: [&str; 5] = [
     "analytics",
     "intelligent-tiering",
@@ -62,7 +62,7 @@ const WITHOUT_PUT: [&str; 5] = [
     "torrent",
 ];
 
-/// Returns `NotImplemented` for operations of S3, and `MethodNotAllowed` for others.
+/// Returns the expected error: `NotImplemented` if S3 has this operation, and `MethodNotAllowed` if not.
 fn expected_error(method: &str, resource: &str) -> (u16, String) {
     let is_of_s3 = match method {
         "DELETE" => !WITHOUT_DELETE.contains(&resource),

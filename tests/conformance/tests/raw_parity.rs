@@ -1,4 +1,4 @@
-//! Elements and headers that responses of AWS have, no more and no fewer.
+//! Responses have exactly the same XML elements and headers as those of AWS.
 
 use cairn_conformance::{Bucket, Dialect, endpoint, unique_name};
 use cairn_dev_tests::request::Request;

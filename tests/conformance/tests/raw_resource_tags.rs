@@ -1,4 +1,4 @@
-//! Tags of buckets through S3 Control.
+//! Bucket tagging through the S3 Control API.
 
 use std::thread;
 
@@ -8,7 +8,7 @@ use cairn_dev_tests::xml;
 
 const ACCOUNT: &str = "123456789012";
 
-/// Creates a request of S3 Control for the tags of a bucket.
+/// Creates an S3 Control request for the tags of a bucket.
 pub(crate) fn tags_request(method: &'static str, bucket: &str) -> Request {
     let path = format!("/v20180820/tags/arn%3Aaws%3As3%3A%3A%3A{bucket}");
     Request::new(method, path).header("x-amz-account-id", ACCOUNT)
@@ -63,7 +63,7 @@ fn invalid_and_excess_tags_change_nothing() {
         assert!(response.text().contains("<ErrorResponse><Error><Code>"));
     }
     assert_eq!(listed_keys(&bucket), keys);
-    // Room for a tag can be used at once.
+    // After a tag is removed from a full set, another one can be added immediately.
     let untag = tags_request("DELETE", bucket.name()).query("tagKeys", &keys[0]);
     assert_eq!(endpoint().exchange(untag).status, 204);
     assert_eq!(

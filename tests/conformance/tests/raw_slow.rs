@@ -8,7 +8,8 @@ use cairn_dev_tests::wait;
 
 use crate::samples::{assert_bytes, content};
 
-/// Longer than the server waits for the rest of a request: at most 30 seconds by default.
+/// Time to wait for the server to disconnect a stalled client. It exceeds the server's own timeout, which is
+/// at most 30 seconds by default.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[test]
@@ -21,7 +22,7 @@ fn slowly_sent_body_is_stored_completely() {
     connection.send(&put.head());
     for piece in body.chunks(1_500) {
         connection.send(piece);
-        // The pause is the tested condition: a slow sender.
+        // This sleep is part of the scenario: it simulates a slow sender.
         std::thread::sleep(Duration::from_millis(25));
     }
     assert_eq!(connection.read_response("PUT").unwrap().status, 200);
@@ -85,7 +86,7 @@ fn slow_client_is_disconnected_after_idle_timeout() {
     let started = Instant::now();
     for (what, connection) in [("headers", &mut in_head), ("body", &mut in_body)] {
         connection.set_read_timeout(Duration::from_secs(1));
-        // An error response may come first; only the closed connection counts.
+        // The server may send an error response first. The test only requires that it closes the connection.
         let ended = wait::until(TIMEOUT, || connection.is_closed());
         assert!(ended, "{what}: still open after {:?}", started.elapsed());
     }

@@ -9,7 +9,7 @@ use crate::upload_requests::{
 
 const HEADER: &str = "x-amz-storage-class";
 
-/// Asserts the class in every response that describes the bucket's only object.
+/// Asserts that every response that describes the bucket's only object reports this storage class.
 fn assert_class(bucket: &Bucket, class: &str) {
     for method in ["GET", "HEAD"] {
         let response = succeed(bucket, object(method, bucket));

@@ -1,4 +1,5 @@
-//! Checksums of multipart uploads: the default, what each type requires, and what responses show.
+//! Checksums of multipart uploads: the default checksum, the requirements of each checksum type, and the
+//! checksums in responses.
 
 use cairn_conformance::{Bucket, Dialect, MIN_PART_BYTES};
 use cairn_dev_tests::checksum::Algorithm;

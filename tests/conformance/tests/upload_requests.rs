@@ -85,7 +85,7 @@ pub(crate) fn attributes(bucket: &Bucket, names: &str) -> Request {
         .header("x-amz-object-attributes", names)
 }
 
-/// Makes a request copy from the key `key`.
+/// Adds a header that makes the object `key` the copy source of a request.
 pub(crate) fn copying(bucket: &Bucket, request: Request) -> Request {
     request.header("x-amz-copy-source", format!("{}/key", bucket.name()))
 }

@@ -1,4 +1,5 @@
-//! Versions and locks in sequences on which other S3 servers have broken clients.
+//! Unusual sequences of versioning and lock operations. Other S3 servers have had bugs in these cases that
+//! broke clients.
 
 use std::time::{Duration, Instant, SystemTime};
 

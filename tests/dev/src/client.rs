@@ -32,7 +32,7 @@ pub struct S3Client {
     signs_bodies: bool,
 }
 
-/// Effect of an operation, as far as its response shows it.
+/// Effect of an operation, as far as the client can determine from the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Acknowledged.
@@ -117,7 +117,7 @@ impl S3Client {
     /// Signs and sends a request, and reads the whole response into memory.
     ///
     /// # Errors
-    /// If there is no complete response. An HTTP error status is a response.
+    /// If there is no complete response. A response with an HTTP error status is returned as `Ok`.
     pub async fn send(&self, request: Request) -> SendResult {
         let mut body = Vec::new();
         let mut response = self.stream(request, |piece| body.extend(piece)).await?;

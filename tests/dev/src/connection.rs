@@ -120,7 +120,8 @@ impl Connection {
     /// If the connection breaks before the response is complete.
     pub fn exchange(&mut self, request: &Request) -> Response {
         self.send(&request.head());
-        // A server may respond and close before it has read the body; the response counts.
+        // Send errors are ignored, because a server may respond and close the connection before it has read
+        // the body.
         let _ = self.try_send(&request.body);
         let response = self.read_response(request.method);
         response.unwrap_or_else(|error| panic!("{} {}: {error}", request.method, request.path))

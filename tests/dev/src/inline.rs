@@ -1,4 +1,4 @@
-//! Numbered objects that are stored in the metadata, and damage to the files that hold them.
+//! Helpers that write numbered inline objects, and that damage the metadata files which hold them.
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
@@ -93,7 +93,8 @@ impl InlineObjects {
         );
     }
 
-    /// Writes objects from `first` on until one is refused, and returns its number.
+    /// Writes objects, starting with number `first`, until a write is refused. Returns the number of the
+    /// refused object.
     pub fn fill(&self, first: u32) -> u32 {
         (first..100_000)
             .find(|number| !self.try_put(*number))
@@ -126,14 +127,14 @@ impl InlineObjects {
     }
 }
 
-/// Flips the bits of `mask` in one byte of an object, in a file with this extension in a metadata directory.
-/// Returns the file.
+/// Damages an object by flipping the bits of `mask` in one of its bytes. The object is searched for in those
+/// files of the metadata directory `meta` that have this extension. Returns the path of the damaged file.
 ///
 /// # Panics
 /// If no such file contains the object.
 pub fn damage(meta: &Path, extension: &str, number: u32, mask: u8) -> PathBuf {
     let content = content(number);
-    // One of two samples may be split by a header of the file's format.
+    // Two samples are searched for, because the file format may split one of them with a block header.
     let samples = [content.slice(100..116), content.slice(200..216)];
     let files = fs::read_dir(meta.join("db")).expect("list the database");
     let files = files.flatten().map(|file| file.path());

@@ -15,7 +15,7 @@ const PART_BYTES: u64 = 8 * MIB;
 /// Version number of a key's object, or `None` if the key has no object.
 pub type KeyState = Option<u64>;
 
-/// Object sizes that the server writes or stores in different ways.
+/// Size class of a test object. The server writes or stores each class in a different way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ObjectKind {
     /// 1 KiB: stored in the metadata record.
@@ -220,7 +220,7 @@ impl Ledger {
 }
 
 impl Entry {
-    /// Returns the state that a response shows. Panics if the key cannot have it.
+    /// Returns the key's state according to a response. Panics if the ledger does not allow that state.
     fn find(&self, key: &str, status: u16, body: &[u8]) -> KeyState {
         let len = u64::try_from(body.len()).unwrap_or(u64::MAX);
         let mut candidates = self.possible.iter().chain([&self.acknowledged]);

@@ -3,8 +3,8 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-// All ports are below 32768, because the kernel uses higher ones for outgoing connections. It could take such
-// a port after the check here and before the server binds it.
+// All test ports are below 32768, because the kernel assigns higher ones to outgoing connections. It could
+// assign such a port between the check that the port is free and the server's bind.
 const FIRST: u16 = 12_000;
 const COUNT: u16 = 20_000;
 

@@ -1,4 +1,4 @@
-//! Random numbers that are reproducible by a printed seed.
+//! Pseudo-random numbers that can be reproduced from a printed seed.
 
 /// Random number generator of one test.
 #[derive(Debug)]

@@ -61,8 +61,8 @@ pub fn binaries() -> PathBuf {
 
 struct Root {
     path: PathBuf,
-    // Keeps the janitor's input open. The input ends when this process exits, and the janitor starts to clean
-    // up.
+    // Janitor process, held here to keep its standard input open. When this process exits, the input is
+    // closed and the janitor cleans up.
     _janitor: Option<Child>,
 }
 
@@ -76,7 +76,7 @@ fn make_root() -> Root {
         .map_or_else(|| binaries().join("scratch"), PathBuf::from);
     let path = base.join(format!("cairn-{}", std::process::id()));
     std::fs::create_dir_all(&path).expect("create the scratch root");
-    // Servers print their directories without symbolic links.
+    // The path is canonicalized to match the paths that servers print, which have symbolic links resolved.
     let path = path.canonicalize().expect("resolve the scratch root");
     let janitor = (!keep_directories()).then(|| start_janitor(&path));
     Root {
@@ -85,11 +85,11 @@ fn make_root() -> Root {
     }
 }
 
-/// Starts a shell that removes the directory when this process exits. The shell notices the exit by the end
-/// of its input.
+/// Starts a shell that removes the directory when this process exits. The shell detects the exit when its
+/// standard input is closed.
 ///
-/// This process cannot clean up itself: statics are never dropped, and a killed process drops nothing. The
-/// shell retries for 10 seconds, because a server that is being killed may still write.
+/// This process cannot do the cleanup itself: statics are never dropped, and a killed process drops nothing.
+/// The shell retries for 10 seconds, because a server that is being killed may still write.
 fn start_janitor(path: &Path) -> Child {
     let script = "cat >/dev/null; tries=0; \
                   until rm -rf -- \"$1\" 2>/dev/null || [ $tries -ge 100 ]; do tries=$((tries+1)); sleep 0.1; done";

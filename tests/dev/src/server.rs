@@ -25,8 +25,8 @@ pub const SECRET_KEY: &str = "only-for-tests-4f1d8e0b7a2c";
 /// Region that requests are signed for.
 pub const REGION: &str = "us-east-1";
 
-/// A healthy start takes well under a second, but recovery after a kill can be slow on a busy machine with
-/// two cores.
+/// Timeout for a server to become ready. A normal start takes well under a second, but recovery after a kill
+/// can be slow on a busy machine with two cores.
 const READY_TIMEOUT: Duration = Duration::from_mins(1);
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -46,7 +46,7 @@ pub struct Options {
     pub console: SocketAddr,
     /// Working directory, with `stdout.log` and `stderr.log`.
     pub home: PathBuf,
-    /// Command that replaces itself by the server, such as `prlimit --as=…`; may be empty.
+    /// Wrapper command that execs the server, such as `prlimit --as=…`; may be empty.
     pub prefix: Vec<String>,
 }
 
@@ -129,8 +129,8 @@ impl Options {
     }
 
     fn command(&self, binary: &Path) -> io::Result<Command> {
-        // `setpriv` makes the kernel kill the server when the parent dies. It then replaces itself by the
-        // server, so the process id stays the same.
+        // `setpriv` makes the kernel kill the server when the parent dies. It then execs the server, so the
+        // process id stays the same.
         let mut command = Command::new("setpriv");
         command
             .args(["--pdeathsig", "KILL", "--"])

@@ -92,7 +92,8 @@ impl SigningTime {
 }
 
 impl Signer {
-    /// Returns the value of `Authorization`, and the bare signature, which the first chunk signature covers.
+    /// Returns the value of the `Authorization` header, and the signature by itself. The signature is needed
+    /// to sign the first chunk of an aws-chunked body.
     pub fn authorization(
         &self,
         time: SigningTime,

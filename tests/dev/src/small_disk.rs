@@ -15,7 +15,7 @@ const FILLER: &str = "filler";
 /// Mounted tmpfs.
 #[derive(Debug)]
 pub struct SmallDisk {
-    /// Process that keeps the namespace until its input ends.
+    /// Process that keeps the mount namespace alive until its standard input is closed.
     holder: Child,
     mount_point: Scratch,
 }
@@ -49,7 +49,7 @@ impl SmallDisk {
         mounted
     }
 
-    /// Returns the command prefix for a process that uses `mount_point`.
+    /// Returns a command prefix that runs a process inside the namespace, where it can use `mount_point`.
     pub fn prefix(&self) -> Vec<String> {
         let target = format!("--target={}", self.holder.id());
         [
@@ -68,7 +68,8 @@ impl SmallDisk {
         self.mount_point.path()
     }
 
-    /// Path of the file system for other processes. It must not be canonicalized.
+    /// Path by which processes outside the namespace reach the file system. It leads through `/proc`, so it
+    /// must not be canonicalized.
     pub fn path(&self) -> PathBuf {
         format!(
             "/proc/{}/root{}",
@@ -78,7 +79,7 @@ impl SmallDisk {
         .into()
     }
 
-    /// Acts as another program that uses all space except `left_bytes`.
+    /// Simulates another program that uses up all free space except `left_bytes`.
     ///
     /// # Panics
     /// If the space cannot be allocated.
@@ -107,7 +108,8 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Closes the holder's input first. Fails only if the process no longer exists.
+        // `wait` first closes the holder's standard input, which makes it exit. It fails only if the process
+        // no longer exists.
         let _ = self.holder.wait();
     }
 }

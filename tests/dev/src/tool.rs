@@ -1,4 +1,4 @@
-//! Programs that tests run: with a timeout, and never left running.
+//! Runs external programs for tests. Each run has a timeout, and no program is left running.
 
 use std::io::Read;
 use std::path::Path;

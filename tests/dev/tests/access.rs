@@ -83,7 +83,7 @@ impl TeamServer {
 
 const ALLOW_ALL: &str = "'Effect': 'Allow', 'Principal': '*'";
 
-/// Returns a statement that allows everybody everything under a condition.
+/// Returns a policy statement that allows all actions to all principals if a condition holds.
 fn allow_if(operator: &str, key: &str, value: &str) -> String {
     format!("{ALLOW_ALL}, 'Condition': {{'{operator}': {{'{key}': '{value}'}}}}")
 }

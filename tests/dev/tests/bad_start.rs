@@ -47,7 +47,7 @@ fn start_reports_port_in_use() {
     for address in [options.s3, options.console] {
         let _listener = TcpListener::bind(address).unwrap();
         assert_start_fails(&options, &address.port().to_string());
-        // Otherwise, the next start would append to this file.
+        // The log is removed, because the next start would append to it.
         fs::remove_file(options.home.join("stderr.log")).unwrap();
     }
     // The failed starts must leave nothing behind that prevents a later start.

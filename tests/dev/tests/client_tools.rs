@@ -12,7 +12,7 @@ use cairn_dev_tests::tool;
 
 use crate::fixture::{MIB, six_disks};
 
-/// The longest command takes several seconds.
+/// Timeout for one run of a tool. The slowest command normally takes several seconds.
 const TOOL_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Server, and an environment that configures tools for it.

@@ -20,7 +20,8 @@ const LARGE: u64 = 6;
 const SMALL_WRITERS: u64 = 16;
 /// Allowed growth of the disk usage over the whole test. The metadata's logs and tables grow by less.
 const GROWTH_LIMIT_BYTES: u64 = 64 * MIB;
-/// Long enough for a busy machine: the collector runs ten times per second in this test.
+/// Timeout for the waits in this test. The collector runs ten times per second here, so this is enough even
+/// on a busy machine.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[test]

@@ -21,7 +21,7 @@ const REPLACED: &str = "added the new metadata replicas as voters";
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum length of an inline object.
 const INLINE_BYTES: u64 = 16 * KIB;
-/// Smaller files are labels or locks, not segments.
+/// Minimum size of a segment file. Smaller files are labels or locks.
 const SEGMENT_MIN_BYTES: u64 = 64 * KIB;
 
 #[test]
@@ -227,7 +227,7 @@ fn flip_bits_of_file(file: &File, stretch: u64, rng: &mut Rng) -> u64 {
         let offset = start + rng.below(stretch);
         let mut byte = [0];
         file.read_exact_at(&mut byte, offset).unwrap();
-        // Most zeros are reserved space or holes, not data.
+        // Zero bytes are skipped, because most of them are reserved space or holes rather than data.
         if byte[0] != 0 {
             byte[0] ^= 1 << rng.below(8);
             file.write_all_at(&byte, offset).unwrap();

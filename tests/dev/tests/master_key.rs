@@ -1,4 +1,5 @@
-//! A missing or wrong master key stops the start, and a lost one can be replaced on purpose.
+//! The server refuses to start if the master key is missing or wrong. An operator can explicitly replace a
+//! lost key.
 
 use std::fs;
 use std::time::Duration;
@@ -34,7 +35,7 @@ fn server_with_users_starts_only_with_their_master_key() {
             "a new key has taken the place of the old one"
         );
     }
-    // The key is restored with Notepad.
+    // Restores the key file as Notepad would save it, with a byte-order mark and CRLF.
     fs::write(&file, format!("\u{feff}{}\r\n", key.trim())).unwrap();
     assert_eq!(status_for_user(&Server::start(&options)), 200);
 }

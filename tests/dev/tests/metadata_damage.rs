@@ -1,4 +1,5 @@
-//! Damaged metadata: the place is named, intact copies take over, and a single copy can be salvaged.
+//! Damaged metadata: errors name the location of the damage, intact copies take over, and a single copy can
+//! be salvaged.
 
 use std::fs;
 use std::io::Write as _;
@@ -106,8 +107,8 @@ fn intact_copies_take_over_wherever_one_of_three_is_damaged() {
                 damage(&store.meta(0), extension, number, 4);
             }
         }
-        // Some damage is found only by a leader. A copy that finds it while it runs is replaced at the next
-        // start.
+        // Some damage is detected only when the replica is the leader, so several starts may be needed. A
+        // replica that detects damage while running is replaced at the next start.
         let mut logs = (0..10).map(|_| store.check());
         let log = logs
             .find(|log| log.contains("replaced a damaged"))
@@ -130,7 +131,7 @@ fn unsynced_end_of_the_log_with_a_missing_page_is_no_damage() {
         .append(true)
         .open(store.file(".log"))
         .unwrap();
-    // The header of a record of 4 KiB reached the disk, but its payload did not.
+    // Simulates a torn write: the header of a 4 KiB record reached the disk, but its payload did not.
     log.write_all(&[1, 2, 3, 4, 0, 16, 1]).unwrap();
     log.write_all(&[0; 4096]).unwrap();
     store.check();
@@ -208,7 +209,8 @@ fn single_copy_serves_intact_rows_and_gets_the_others_back_from_its_log() {
     store.salvage(&[], 0);
     store.check();
 
-    // Now the log no longer has the objects.
+    // After the salvage, the Raft log no longer contains the objects, so a second salvage cannot restore this
+    // one.
     damage(&store.meta(0), "blob", 0, 255);
     assert!(store.salvage(&[], 0).stdout.contains("Still damaged"));
     let server = Server::start(&store.options);

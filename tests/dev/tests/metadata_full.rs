@@ -45,7 +45,8 @@ fn space_of_deleted_inline_objects_is_used_again_and_again() {
 
     let server = Server::start(&options);
     let objects = InlineObjects::new(server.client());
-    // Each file of the database keeps some of its objects. Together, the rounds write more than fits.
+    // Each round deletes every other object, so that no database file becomes entirely obsolete. In total,
+    // the rounds write more than the disk can hold.
     for round in 0..4 {
         let numbers = (0..count).filter(|number| number % 2 == round % 2);
         objects.delete(numbers.clone());

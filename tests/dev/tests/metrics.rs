@@ -84,7 +84,7 @@ fn expiry_time_follows_the_certificate_in_use() {
             .count("cairn_tls_certificate_expiry_time_seconds", &[])
     };
     assert_eq!(expiry(), 2_208_988_800);
-    // Certificates encode years from 2050 on in another format.
+    // X.509 uses a different time format for years from 2050 on.
     issue_until(2100);
     assert!(wait::until(TIMEOUT, || expiry() == 4_102_444_800));
 }

@@ -11,7 +11,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::fixture::{BUCKET, KIB, six_disks};
 
-/// Longer than the kernel's delay before it retries a connection.
+/// Timeout for a connection. It is longer than the kernel's delay before it retries a connection attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts a server with this limit on open files and opens `connections` connections. Writes and reads must

@@ -1,4 +1,5 @@
-//! More clients than memory: slow ones hinder nobody else, and fast ones stay within the memory limit.
+//! Tests with more clients than the server has memory for. Slow clients must not block others, and fast
+//! clients must not push the server over its memory limit.
 
 use std::time::Duration;
 
@@ -150,7 +151,8 @@ fn hundred_uploads_at_once_need_less_than_512_mib() {
     const LIMIT_BYTES: u64 = 512 * MIB;
     let body = Pattern::of("large", 0, 16 * MIB).bytes();
     let (_scratch, options) = six_disks("many-uploads");
-    // The budget that the server chooses in a container with this limit.
+    // A quarter of the limit is the budget that the server would choose in a container with this memory
+    // limit.
     let server = start(options, LIMIT_BYTES / 4);
     let upload = || {
         let mut connection = PausedRequest::start(&server, put("key", &body), 0).connection;

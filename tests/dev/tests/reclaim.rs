@@ -16,7 +16,8 @@ use crate::fixture::{BUCKET, KIB, MIB, runtime, six_disks};
 
 const OBJECTS: u64 = 24;
 const LARGE_BYTES: u64 = 12 * MIB;
-/// Enough for the read grace set below, collection and hole punching on a busy machine.
+/// Timeout for disk space to be freed. It covers the read grace set below, garbage collection and hole
+/// punching on a busy machine.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 struct Setup {
@@ -95,7 +96,7 @@ impl Setup {
 }
 
 pub(crate) fn disk_usage(path: &Path) -> u64 {
-    // A file may disappear between listing and reading its size: RocksDB compacts.
+    // A file may disappear before its size is read, because RocksDB deletes files during compaction.
     let Ok(metadata) = path.symlink_metadata() else {
         return 0;
     };
@@ -215,7 +216,7 @@ fn slow_reader_gets_complete_object_after_its_deletion() {
     // run.
     setup.put("other", LARGE_BYTES);
     setup.delete("other");
-    // The pause is the tested condition: a reader slower than the read grace.
+    // This sleep is part of the scenario: it simulates a reader that stalls for longer than the read grace.
     std::thread::sleep(Duration::from_secs(3));
     let body = connection.read_rest("GET", head).unwrap().body;
     assert_eq!(body.len() as u64, len);

@@ -109,7 +109,8 @@ fn server_is_not_ready_during_shutdown() {
 
 #[test]
 fn starting_server_reports_starting_and_exits_on_sigterm() {
-    // A start is short, so repeat it until the first response arrives before its end.
+    // Startup is quick, so the test repeats it until a readiness check arrives while the server is still
+    // starting.
     let was_starting = wait::until(6 * TIMEOUT, || {
         let (_scratch, options) = six_disks("starting");
         let server = Server::spawn(&options).unwrap();
@@ -117,7 +118,7 @@ fn starting_server_reports_starting_and_exits_on_sigterm() {
             connection::fetch(options.console, "/-/ready", TIMEOUT).ok()
         });
         let response = response.unwrap_or_else(|| panic!("{}", server.log()));
-        // A metadata call of the interrupted start may run into its timeout of 10 s.
+        // A metadata call that was in progress during startup may delay the exit by its timeout of 10 s.
         let ended = server.terminate(3 * TIMEOUT);
         assert_eq!(ended.code(), Some(0), "{ended}");
         assert!(Server::start(&options).terminate(TIMEOUT).success());

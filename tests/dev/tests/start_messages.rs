@@ -1,4 +1,4 @@
-//! Messages of a start name what is wrong, once.
+//! Startup messages name the problem, and do not repeat its cause.
 
 use std::fs;
 use std::time::Duration;

@@ -98,7 +98,7 @@ fn disks_that_fill_up_cause_a_warning_and_then_a_problem() {
     let scratch = Scratch::new("status-full");
     let mut options = Options::new(&scratch, scratch.disks(1));
     let directory = options.disks[0].display().to_string();
-    // Metadata and shards get one small file system each, which only the server's mount namespace has.
+    // Metadata and shards each get a small file system, which exists only in the server's mount namespace.
     let mount = r#"for d in "$0" "$0/disk"; do mkdir -p "$d" && mount -t tmpfs -o size=400m tmpfs "$d" || exit; done; exec "$@""#;
     let prefix = ["unshare", "--mount", "sh", "-c", mount, &directory];
     let probe = Command::new(prefix[0])
@@ -186,7 +186,8 @@ fn server_runs_when_nobody_reads_its_output() {
     assert!(start_with_objects(&options).terminate(TIMEOUT).success());
 }
 
-/// Runs `cairn admin` with standard output and standard error on a pipe whose reader has left.
+/// Runs `cairn admin` with its standard output and standard error connected to a pipe whose read end is
+/// closed.
 fn exit_code_without_reader(server: &Server, arguments: &[&str]) -> Option<i32> {
     let (_, writer) = std::io::pipe().unwrap();
     let status = Command::new(binary().unwrap())

@@ -1,4 +1,4 @@
-//! Files of users and keys, as people type them and as editors save them.
+//! Provisioning files and key files as people write them and as editors save them.
 
 use std::fs;
 use std::process::Command;
@@ -40,8 +40,8 @@ pub(crate) fn with_file(options: Options, flag: &str, bytes: &[u8]) -> Options {
     options.args(&[flag, &path])
 }
 
-/// Returns the error line of a start that must fail. Asserts that the output contains no secret; those of
-/// these tests contain `canary`.
+/// Starts a server that must fail, and returns its error line. Also asserts that the output leaks no secret,
+/// by searching for `canary`, which all secrets in these tests contain.
 pub(crate) fn refusal(options: &Options) -> String {
     let exit = run_until_exit(options, STEP_TIMEOUT).unwrap();
     assert_eq!(exit.status.code(), Some(1), "{}", exit.stderr);

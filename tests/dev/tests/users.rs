@@ -155,7 +155,7 @@ fn users_access_only_their_own_buckets() {
     assert_eq!(root.buckets(), ["of-root"]);
     let taken = (409, "BucketAlreadyExists".to_owned());
     assert_eq!(bob.send(Request::new("PUT", "/a-1")), taken);
-    // Creating an existing own bucket succeeds in us-east-1, which is the default region.
+    // Creating a bucket that the user already owns succeeds in us-east-1, which is the default region.
     assert_eq!(alice.send(Request::new("PUT", "/a-1")), ok());
 
     let put = || Request::key("PUT", "a-1", "key").body("of alice's");
@@ -234,7 +234,8 @@ fn users_survive_restart_and_lost_directory_and_no_secret_is_stored() {
         assert!(!server.log().contains(secret), "{}", server.log_tail());
     }
     assert!(server.terminate(Duration::from_secs(20)).success());
-    // The access key is not secret: it proves that the search finds stored text.
+    // The access key id is stored in plain text. Finding it proves that this search would also find a leaked
+    // secret.
     let files = files(&options.disks);
     assert!(files.iter().any(|file| has(file, ALICE[0])));
     for file in files {

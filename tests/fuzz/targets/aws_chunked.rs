@@ -29,7 +29,8 @@ fuzz_target!(|input: &[u8]| {
     );
 });
 
-/// Returns the events other than data, the joined data, whether the body was complete, and the error.
+/// Decodes a body. Returns the non-data events, the concatenated data, whether the body was complete, and the
+/// error, if any.
 fn decode(
     mut decoder: ChunkDecoder,
     pieces: PiecewiseBody,
@@ -52,7 +53,7 @@ fn decode(
     (events, data, decoder.is_complete(), None)
 }
 
-/// Returns the content of an unsigned body with a trailing checksum, and the error.
+/// Reads an unsigned body and verifies its trailing checksum. Returns the content and the error, if any.
 fn verify(pieces: PiecewiseBody, len: u64) -> (Vec<u8>, Option<String>) {
     let text = format!(
         "PUT /bucket/key\nhost:h\nx-amz-content-sha256:STREAMING-UNSIGNED-PAYLOAD-TRAILER\n\

@@ -60,7 +60,7 @@ fn halves(text: &str) -> (&str, &str) {
     text.split_at(middle)
 }
 
-/// Parses rows: key length, value length, key, value.
+/// Builds a store from the fuzz input. Each row is encoded as key length, value length, key and value.
 fn store(mut input: &[u8]) -> BTreeStore {
     let mut rows = Vec::new();
     while let [key_len, value_len, rest @ ..] = input {

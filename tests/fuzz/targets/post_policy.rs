@@ -10,7 +10,7 @@ use cairn_s3::form::{Fields, PostPolicy};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: &str| {
-    // Mostly invalid Base64, which must be rejected without a panic.
+    // The raw input is rarely valid Base64. Parsing it must not panic.
     drop(PostPolicy::parse(input));
     let (lines, document) = input.split_once("\n\n").unwrap_or(("", input));
     let mut fields = Fields::default();
@@ -21,7 +21,8 @@ fuzz_target!(|input: &str| {
         return;
     };
     if policy.check(&fields, "bucket", NOW).is_ok() {
-        // A policy rejects this field, unless the fuzzer has found its name and added a condition for it.
+        // A policy must reject a field that it does not mention. The exception is a policy in which the
+        // fuzzer has guessed this field's name.
         fields.push("unforeseen\u{0}field", String::new());
         let foreseen = document.contains("nforeseen");
         assert!(policy.check(&fields, "bucket", NOW).is_err() || foreseen);

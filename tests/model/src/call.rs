@@ -25,7 +25,7 @@ pub(crate) trait Call: fmt::Debug + Send + Sync {
 
 pub(crate) type CheckResult = Result<FollowUp, Difference>;
 
-/// Call that continues an earlier call, if its response has more pages.
+/// The call that fetches the next page of an earlier call's response, if there is one.
 #[derive(Debug)]
 pub(crate) enum FollowUp {
     None,
@@ -35,7 +35,7 @@ pub(crate) enum FollowUp {
     Deferred(Box<dyn Call>),
 }
 
-/// Time at which a listing requests its next page.
+/// Schedule for requesting the next page of a listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextPage {
     Never,
@@ -85,7 +85,7 @@ pub(crate) enum ErrorForm {
     Document,
     /// Status without a body, therefore without an error code.
     StatusOnly,
-    /// Document with an error code, possibly with status 200: S3 sends the status of a long call before the
+    /// Error document that may arrive with status 200, because S3 sends the status of a slow call before its
     /// outcome is known.
     MayFollow200,
 }
@@ -128,7 +128,7 @@ impl Difference {
 }
 
 impl Refusals {
-    /// `NoSuchBucket` if the bucket does not exist; otherwise no refusal.
+    /// Returns `NoSuchBucket` as the expected error if the bucket does not exist, and no errors otherwise.
     pub(crate) fn of_bucket(model: &Model, bucket: &str) -> Self {
         let mut refusals = Self::default();
         refusals.add_if(!model.buckets.contains_key(bucket), NO_SUCH_BUCKET);
@@ -179,6 +179,8 @@ impl Refusals {
     }
 }
 
+/// Compares an actual value with the expected one.
+///
 /// # Errors
 /// Returns a difference when the values are not equal.
 pub(crate) fn expect_equal<Value: PartialEq + fmt::Debug>(
@@ -192,8 +194,10 @@ pub(crate) fn expect_equal<Value: PartialEq + fmt::Debug>(
     Err(Difference::new(what, expected, actual))
 }
 
+/// Checks a response header. If `expected` is `None`, the header must be absent.
+///
 /// # Errors
-/// Returns a difference when the header is not `expected`; `None` expects that the header is absent.
+/// Returns a difference when the header does not match `expected`.
 pub(crate) fn expect_header(
     response: &Response,
     name: &str,
@@ -275,7 +279,7 @@ pub(crate) fn expect_version(
     }
 }
 
-/// Shortened response for the text of a difference.
+/// Returns a short summary of a response, for the message of a difference.
 fn described(response: &Response) -> String {
     let text = response.text();
     let text: String = text.chars().take(600).collect();

@@ -8,7 +8,7 @@ use crate::{model, text};
 
 /// Number of bucket names in a run.
 const BUCKETS: u64 = 5;
-/// Number of versions above which a bucket gets few new keys.
+/// Threshold for the number of versions in a bucket. Above it, new keys are rarely drawn for the bucket.
 const MANY_VERSIONS: usize = 60;
 
 /// Text that is not a valid version or upload id.
@@ -209,7 +209,8 @@ impl Draw<'_> {
         Pattern { prefix, delimiter }
     }
 
-    /// Text to compare keys with (a prefix or marker): a key, a text similar to a key, or a new key.
+    /// Draws a prefix or a marker for a listing. It is an existing key, a string similar to one, or a new
+    /// key.
     pub(crate) fn text(&mut self, bucket: &str) -> String {
         let bucket = self.model.buckets.get(bucket);
         let known: Vec<&String> = bucket.into_iter().flat_map(listed_keys).collect();

@@ -2,7 +2,7 @@
 
 use cairn_dev_tests::sign::SigningTime;
 
-/// Time of one event as returned so far, in the formats of XML and of headers.
+/// Timestamp of one event, as the server has reported it so far in XML documents and in headers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ObservedTime {
     exact: Option<String>,
@@ -13,7 +13,8 @@ impl ObservedTime {
     /// Records a time from an XML document.
     ///
     /// # Errors
-    /// Returns the expected text: the earlier value or, if the format is wrong, an example.
+    /// If the time differs from the earlier one, returns the earlier one. If it is malformed, returns an
+    /// example of the correct format.
     pub(crate) fn observe(&mut self, exact: &str) -> Result<(), String> {
         if let Some(known) = self.exact.as_deref().filter(|known| *known != exact) {
             return Err(known.to_owned());

@@ -1,4 +1,4 @@
-//! A test run: makes calls until their number is reached or the server and the model disagree.
+//! A test run, which makes calls until it reaches the requested number or the server and the model disagree.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -30,8 +30,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_LINE_CHARS: usize = 600;
 /// Maximum number of retries of a call that the cluster certainly did not execute.
 const MAX_RETRIES: usize = 5;
-/// If calls take longer than this, an unknown outcome is no error of the cluster: the machine is too slow.
-/// The run then continues with new buckets.
+/// Duration after which an unknown outcome is attributed to a slow machine rather than to a bug in the
+/// cluster. The run then continues with new buckets.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Settings of a run.
@@ -53,7 +53,7 @@ pub struct Summary {
     pub steps: u64,
     /// Duration of the run.
     pub elapsed: Duration,
-    /// Number of retries after a 503 that reported that the call had no effect.
+    /// Number of retries after a 503 response which stated that the call had no effect.
     pub retries: u64,
     /// Number of times that the run started over with new buckets. It does so when the cluster has not
     /// reported the outcome of a call in time.
@@ -323,8 +323,8 @@ fn random_bucket_prefix() -> String {
     format!("model-{:x}", random_seed())
 }
 
-/// Whether the response leaves open whether the call had an effect. Such a response may have status 200 and
-/// contain an error code, if it started before the outcome was known.
+/// Whether the call's outcome is unknown after this response. This includes a 200 response with an error
+/// code, which the server sends if it started responding before the outcome was known.
 fn has_unknown_outcome(response: &Response) -> bool {
     let code = response.code();
     let is_fault = ["InternalError", "ServiceUnavailable"]

@@ -12,7 +12,7 @@ use crate::cluster::usage::Usage;
 use crate::load::Tally;
 use crate::report::Report;
 
-/// Time for background work after the start or after load.
+/// Time to wait before measuring, so that background work from startup or from earlier load can finish.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Compares the counters at the start and at the end of an idle period.

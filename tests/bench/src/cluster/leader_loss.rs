@@ -25,8 +25,9 @@ use crate::workload::{create_bucket, expect, remove_bucket};
 const BUCKETS: usize = 16;
 const BODY_BYTES: usize = 1_024;
 
-/// Kills leaders while SDK clients with default retries are running. Right after each kill, it writes to
-/// every group. The time until all of these writes have succeeded counts as the duration of the loss.
+/// Kills leaders while SDK clients with default retries are running. Right after each kill, the benchmark
+/// writes to every group. It reports the time until all of these writes have succeeded as the duration of the
+/// outage.
 pub(crate) async fn measure(cluster: &Cluster, args: &ClusterArgs) -> Result<Vec<Report>, Failure> {
     let clients = cluster.clients();
     let first = clients

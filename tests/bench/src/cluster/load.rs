@@ -1,4 +1,5 @@
-//! Load on a complete cluster, through a single gateway, and without some storage nodes.
+//! Load benchmarks for a cluster: with all processes running, through a single gateway, and with some storage
+//! nodes down.
 
 use std::time::Duration;
 
@@ -44,7 +45,7 @@ pub(crate) async fn small_writes(
     Ok(vec![report])
 }
 
-/// Writes and reads 64 MiB objects, and reports the bytes between roles per object byte.
+/// Writes and reads 64 MiB objects, and reports how many bytes the roles send each other per object byte.
 pub(crate) async fn large_objects(
     cluster: &Cluster,
     args: &TargetArgs,
@@ -97,7 +98,7 @@ pub(crate) async fn gateways(
     Ok(reports)
 }
 
-/// Reads the same objects with all storage nodes and without some of them.
+/// Reads the same objects twice: with all storage nodes up, and with some of them down.
 pub(crate) async fn dead_storage(
     cluster: &Cluster,
     args: &TargetArgs,

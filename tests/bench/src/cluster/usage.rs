@@ -52,7 +52,7 @@ impl Usage {
         self.increase(before, None, &[SENT]).values().sum()
     }
 
-    /// Syncs of log and watermark since `before`, by metadata node.
+    /// Returns how often each metadata node has synced its Raft log and its watermark file since `before`.
     pub(crate) fn metadata_syncs(&self, before: &Self) -> BTreeMap<String, f64> {
         let syncs = [LOG_SYNCS, WATERMARK_SYNCS];
         self.increase(before, Some(Role::Meta), &syncs)

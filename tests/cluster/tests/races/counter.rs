@@ -14,7 +14,8 @@ use super::PAUSE_AFTER_REFUSAL;
 use crate::traffic::reason;
 
 const KEY: &str = "counter";
-/// Multiples of this value get a body that is large enough to be stored in shards.
+/// Counter values that are multiples of this number are written with a body large enough to be stored in
+/// shards.
 const LARGE_EVERY: u64 = 8;
 const LARGE_BYTES: usize = 20 * 1024;
 
@@ -27,9 +28,9 @@ pub(super) struct Counter {
 /// Responses that the clients got.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    /// Client whose write was acknowledged, by value.
+    /// For each counter value, the client whose write of that value was acknowledged.
     pub(super) acknowledged: BTreeMap<u64, usize>,
-    /// Clients whose writes have an unknown outcome, by value.
+    /// For each counter value, the clients whose writes of that value have an unknown outcome.
     pub(super) unknown: BTreeMap<u64, BTreeSet<usize>>,
     /// Number of writes that lost to a concurrent write.
     pub(super) lost: u64,

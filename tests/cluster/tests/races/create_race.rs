@@ -53,7 +53,7 @@ pub(super) enum WriteResult {
     Unknown(String),
 }
 
-/// Identity of an object, as in the responses to its writer and to readers.
+/// ETag and version id of an object, as returned to its writer and to readers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ObjectIdentity {
     pub(super) etag: String,
@@ -167,7 +167,7 @@ impl CreateRace {
         Pattern::of(&name, number, self.len_bytes + number)
     }
 
-    /// Returns the writer of a body. Each writer's body has its own length and bytes.
+    /// Identifies the writer that sent a body. Each writer's body has a unique length and content.
     fn writer_of(&self, body: &[u8]) -> Result<usize, String> {
         let len = body.len();
         let first = usize::try_from(self.len_bytes).unwrap();

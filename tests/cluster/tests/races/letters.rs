@@ -249,7 +249,8 @@ impl LetterState {
         }
     }
 
-    /// Returns the response if it shows the state of the object.
+    /// Returns the response if its status reflects the state of the object. Otherwise records a failure and
+    /// returns `None`.
     fn response_about_object<'a>(&self, what: &str, sent: &'a SendResult) -> Option<&'a Response> {
         match sent {
             // The keys always exist, so a 404 is a violation. The callers detect and record it.
@@ -261,7 +262,7 @@ impl LetterState {
         }
     }
 
-    /// Returns the body that has the `ETag` of a response.
+    /// Returns the known body whose `ETag` matches the response.
     fn letter_of(&self, response: &Response) -> Result<&Letter, String> {
         let etag = response.header("etag").unwrap_or_default();
         let etag = etag.trim_matches('"');

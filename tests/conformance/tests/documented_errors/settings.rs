@@ -155,7 +155,7 @@ fn missing_configuration_cases(bucket: &Bucket) -> Vec<ErrorCase> {
     .collect()
 }
 
-/// Creates cases with documents of a wrong type.
+/// Creates error cases whose request body is the wrong kind of XML document.
 fn wrong_document_cases(bucket: &Bucket) -> Vec<ErrorCase> {
     let mut cases = Vec::new();
     for (operation, parameter) in [

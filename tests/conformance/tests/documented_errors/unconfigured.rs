@@ -1,4 +1,4 @@
-//! Error cases of reads of configurations that cannot be set.
+//! Error cases for reading bucket configurations that Cairn does not let clients set.
 
 use cairn_conformance::{Bucket, unique_name};
 

@@ -38,7 +38,7 @@ impl CompleteUpload {
         let mut target = Target::draw(draw);
         let has_none = |upload: &Upload| upload.parts.is_empty();
         if target.find(draw.model).is_some_and(has_none) {
-            // Draws once more, because uploads without parts test little.
+            // Draws another upload, because completing one without parts would test very little.
             target = Target::draw(draw);
         }
         let bucket = draw.model.buckets.get(&target.bucket);
@@ -121,8 +121,8 @@ impl CompleteUpload {
         Ok(())
     }
 
-    /// Checks the response for an upload that is no longer open. If the upload was completed and that version
-    /// still exists, the same request gets the first response again.
+    /// Checks the response for an upload that is no longer open. If the upload was completed and its version
+    /// still exists, repeating the same request must return the original response.
     fn check_closed(&self, model: &Model, response: &Response) -> CheckResult {
         let target = &self.target;
         let bucket = model.buckets.get(&target.bucket);

@@ -19,7 +19,7 @@ pub(crate) enum WriteCondition {
     IfMatch(String),
 }
 
-/// Conditions of a read, or of a copy on its source.
+/// Conditional headers of a read, or the conditions that a copy places on its source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReadConditions {
     matches: Option<String>,
@@ -28,7 +28,7 @@ pub(crate) struct ReadConditions {
     unmodified_since: Option<String>,
 }
 
-/// Result of the conditions for an object.
+/// Result of evaluating the conditions against an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Proceed,
@@ -74,7 +74,7 @@ impl WriteCondition {
 }
 
 impl ReadConditions {
-    /// Draws conditions on a version; mostly none.
+    /// Draws random conditions for reading a version. Most calls get no conditions.
     pub(crate) fn draw(
         draw: &mut Draw<'_>,
         bucket: &str,

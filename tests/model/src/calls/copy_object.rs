@@ -61,8 +61,8 @@ impl CopyObject {
         refusals
     }
 
-    /// Returns the expected copy. It has no parts, even if the source has, and it gets its locks and
-    /// its storage class from the request.
+    /// Returns the object that the copy is expected to create. It has no parts, even if the source does. Its
+    /// locks and storage class come from the request.
     fn copied(&self, original: &Object) -> Object {
         let mut settings = self.settings.clone();
         if !self.replaces_headers {

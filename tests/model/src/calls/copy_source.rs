@@ -12,7 +12,7 @@ use crate::call::{
 use crate::draw::{Draw, INVALID_ID};
 use crate::model::{Lookup, Model, Object, Version};
 
-/// Version in a bucket, with conditions on it.
+/// The object version that a copy reads, and the conditions that it must meet.
 #[derive(Clone, Debug)]
 pub(crate) struct CopySource {
     pub(crate) bucket: String,

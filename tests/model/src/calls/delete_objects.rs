@@ -61,8 +61,8 @@ impl DeleteObjects {
         }
     }
 
-    /// Creates a call that removes versions from a bucket that is to be deleted. Returns `None` if XML can
-    /// express none of the remaining keys.
+    /// Creates a call that removes versions from a bucket that is to be deleted. Returns `None` if none of
+    /// the remaining keys can be written in XML.
     pub(crate) fn drain(model: &Model, bucket: &str) -> Option<Self> {
         let keys = &model.buckets.get(bucket)?.keys;
         let mut entries = Vec::new();
@@ -153,7 +153,7 @@ impl Call for DeleteObjects {
 
     fn check(&self, model: &mut Model, response: &Response) -> CheckResult {
         let refusals = Refusals::of_bucket(model, &self.bucket);
-        // Error codes in a successful response belong to its entries.
+        // In a 200 response, error codes describe individual entries, not the request as a whole.
         if !refusals.is_empty() || response.status != 200 {
             refusals.check(response, 200, ErrorForm::Document)?;
             return Ok(FollowUp::None);

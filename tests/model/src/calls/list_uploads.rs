@@ -16,8 +16,8 @@ pub(crate) struct ListUploads {
     bucket: String,
     parameters: ListParameters,
     key_marker: String,
-    /// Id of an open upload. Other ids are not used, because AWS does not document where a listing then
-    /// continues.
+    /// Upload id marker, always the id of an open upload. AWS does not document where a listing continues
+    /// after any other id.
     upload_marker: Option<String>,
     continues: bool,
 }
@@ -51,7 +51,8 @@ impl ListUploads {
         }
     }
 
-    /// Upload id marker, if the server uses it.
+    /// Returns the upload id marker, or `None` if there is no key marker, in which case the server ignores
+    /// it.
     fn upload_marker(&self) -> Option<&str> {
         let marker = self.upload_marker.as_deref();
         marker.filter(|_| !self.key_marker.is_empty())

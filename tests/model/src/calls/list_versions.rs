@@ -143,8 +143,8 @@ impl ListVersions {
         }))
     }
 
-    /// Whether other calls may run before this page is requested. They may not if the marker is the null
-    /// version, because a write could replace it.
+    /// Whether other calls may run before this page is requested. This is not allowed if the marker is the
+    /// null version, because a write could replace that version.
     fn may_wait(&self) -> bool {
         let marker = self.version_marker.as_ref();
         marker.is_none_or(|marker| marker.id != NULL)

@@ -86,7 +86,7 @@ impl Lock {
                 refusals.add_if(settings.retained_until.is_none(), NO_LOCK_CONFIGURATION);
             }
             Change::PutRetention(until, bypasses) => {
-                // In this format, dates can be compared as text.
+                // All dates have the same ISO 8601 format, so they can be compared as strings.
                 let known = settings.retained_until.as_ref();
                 let shortens = known.is_some_and(|known| until < known);
                 refusals.add_if(shortens && !bypasses, ACCESS_DENIED);

@@ -128,7 +128,8 @@ impl ReadObject {
     ) -> Result<(), Difference> {
         let len = object.body.len();
         let (range, is_partial) = match self.selection(object) {
-            // `Content-Range` cannot express an empty part.
+            // An empty part is not returned as partial content, because `Content-Range` cannot express an
+            // empty range.
             Selection::Bytes(range) => (range.clone(), !range.is_empty()),
             _ => (0..len, false),
         };
@@ -161,8 +162,8 @@ impl ReadObject {
         self.check_checksum(response, object, range.len() < len)
     }
 
-    /// Checks the checksum headers: present only if requested, and only with all bytes. Reads by part number
-    /// are not checked.
+    /// Checks the checksum headers, which must be present only if they were requested and the whole object is
+    /// returned. Reads by part number are not checked.
     fn check_checksum(
         &self,
         response: &Response,

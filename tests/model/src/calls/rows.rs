@@ -146,9 +146,10 @@ impl ListParameters {
 
 const ROWS: [&str; 4] = ["Contents", "Version", "DeleteMarker", "Upload"];
 
+/// Checks the text of a child element. If `expected` is `None`, the element must be absent.
+///
 /// # Errors
-/// Returns a difference when the child element does not have the text `expected`; `None` expects no such
-/// element.
+/// Returns a difference when the element does not match `expected`.
 pub(crate) fn expect_text(
     root: &Element,
     name: &str,
@@ -157,6 +158,8 @@ pub(crate) fn expect_text(
     crate::call::expect_equal(name, &expected, &root.child(name))
 }
 
+/// Compares two lists item by item.
+///
 /// # Errors
 /// Returns the first item that differs.
 pub(crate) fn expect_list<Item: PartialEq + std::fmt::Debug>(

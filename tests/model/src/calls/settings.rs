@@ -57,7 +57,7 @@ pub(crate) const fn hold_status(is_held: bool) -> &'static str {
     if is_held { "ON" } else { "OFF" }
 }
 
-/// Adds the error for locks in a bucket without object lock.
+/// Adds the expected error for a request that sets a lock in a bucket without object lock.
 pub(crate) fn add_refusals(
     refusals: &mut Refusals,
     settings: &Settings,

@@ -62,7 +62,7 @@ impl Tagging {
     }
 }
 
-/// Returns the errors of calls that read or change tags or locks of a version.
+/// Returns the expected errors for a call that reads or changes a version's tags or locks.
 pub(crate) fn version_refusals(
     model: &Model,
     bucket: &str,

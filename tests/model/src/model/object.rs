@@ -1,4 +1,4 @@
-//! Objects with everything that a client can read.
+//! Model of an object: its body and all attributes that a client can read.
 
 use std::collections::BTreeMap;
 use std::fmt;

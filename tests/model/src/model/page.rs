@@ -32,7 +32,7 @@ pub(crate) struct Position(pub(crate) u64);
 pub(crate) struct Page<Row> {
     pub(crate) rows: Vec<(String, Row)>,
     pub(crate) prefixes: Vec<String>,
-    /// Last entry, if more entries follow.
+    /// Last entry of the page if the listing is truncated. The next page continues after it.
     pub(crate) next: Option<Entry<Row>>,
 }
 
