@@ -39,8 +39,8 @@ use version_two::ClaimV2;
 /// Largest accepted difference between a request's time and the server's: 15 minutes, as in S3.
 const SKEW_LIMIT_MS: u64 = 15 * 60 * 1000;
 
-/// Verifies signatures for one service in one region. It caches signing keys, so a process has only one
-/// authenticator per service.
+/// Verifier of request signatures for one service in one region. It caches signing keys, so a process should
+/// share one authenticator per service.
 #[derive(Debug)]
 pub struct Authenticator {
     service: &'static str,
@@ -53,18 +53,19 @@ pub struct Authenticator {
 /// Options of an authenticator. Their initial values match what AWS does for a new account.
 #[derive(Debug)]
 struct Options {
-    /// Finds the bucket in requests signed with Version 2; `None`: Version 2 is rejected.
+    /// Addressing rules that find the bucket in a request signed with Version 2. If this is `None`, Version 2
+    /// signatures are rejected.
     version_two: Option<Addressing>,
     /// Error code for presigned URLs with a validity period that S3 does not allow.
     expires_code: Code,
 }
 
-/// Unverified signature of a request, together with the head that it covers.
+/// Unverified signature of a request, together with the request head that the signature covers.
 #[derive(Debug)]
 pub struct RequestClaim<'a> {
     parts: &'a Parts,
     query: &'a Query,
-    /// `None` for an anonymous request.
+    /// Parsed signature, or `None` for an anonymous request.
     claim: Option<Claim>,
 }
 
@@ -84,7 +85,8 @@ pub enum Caller {
     Anonymous,
     /// Holder of an access key who signed the request in its `Authorization` header or in form fields.
     Signed(AccessKey, Arc<Identity>),
-    /// User of a presigned URL, which the holder of an access key created.
+    /// Sender of a request with a presigned URL. The access key and the identity are those of the URL's
+    /// signer.
     Presigned(AccessKey, Arc<Identity>),
 }
 
@@ -161,8 +163,10 @@ impl Authenticator {
         }
     }
 
-    /// Accepts Signature Version 2 too. Version 2 signs the bucket as part of the path, even if the request
-    /// has it in the host name. `addressing` finds it there.
+    /// Enables Signature Version 2 in addition to Version 4.
+    ///
+    /// Version 2 signs the bucket as part of the path, even if the request names the bucket in its host name.
+    /// `addressing` is used to extract the bucket from the host name.
     #[must_use]
     pub fn with_version_two(mut self, addressing: Addressing) -> Self {
         self.options.version_two = Some(addressing);
@@ -176,15 +180,16 @@ impl Authenticator {
         self
     }
 
-    /// Sets a service other than S3. A signature for one service is rejected by all others.
+    /// Sets the service name that signatures must contain, instead of `s3`. Signatures for any other service
+    /// are rejected.
     #[must_use]
     pub fn of_service(mut self, service: &'static str) -> Self {
         self.service = service;
         self
     }
 
-    /// Parses the signature of a request and checks its syntax, service and region. `verify_claim` checks its
-    /// time.
+    /// Parses the signature of a request and checks its syntax, service and region. The time of the request
+    /// is checked later, by `verify_claim`.
     ///
     /// A request without a signature is anonymous. A malformed signature is an error.
     ///
@@ -210,7 +215,7 @@ impl Authenticator {
     /// Verifies a signature at the time `now`. `credential` is the credential of `RequestClaim::access_key`,
     /// or `None` if that key is unknown.
     ///
-    /// Does not read the body. `VerifiedBody` checks it later.
+    /// The body is not read here; `VerifiedBody` verifies it later.
     ///
     /// Cost: about ten SHA-256 blocks, and one more for each 64 bytes of the head. Never waits, except for a
     /// short lock.
@@ -245,8 +250,8 @@ impl Authenticator {
         }
     }
 
-    /// Authenticates a request in one call. `look_up` returns the credential of an access key without
-    /// waiting.
+    /// Authenticates a request in one call, by combining `parse_claim` and `verify_claim`. `look_up` must
+    /// return the credential of an access key without blocking.
     ///
     /// # Errors
     /// See `parse_claim` and `verify_claim`.
@@ -377,7 +382,7 @@ impl Verified {
         self.method
     }
 
-    /// Protection of the body: its hash, its signed chunks, or nothing.
+    /// Returns how the body is signed: by its hash, chunk by chunk, or not at all.
     pub const fn payload(&self) -> PayloadForm {
         self.payload
     }
@@ -401,7 +406,7 @@ impl Verified {
         }
     }
 
-    /// Start of the chain of chunk signatures; `None` if the chunks of the body are not signed.
+    /// Returns the initial state for verifying chunk signatures, or `None` if the body has no signed chunks.
     pub(crate) fn chunks(&self) -> Option<ChunkChain> {
         self.chunks.clone()
     }
@@ -422,7 +427,7 @@ impl ClaimLocation {
     }
 }
 
-/// Returns the credential of an access key, and the key as a checked type.
+/// Returns the parsed access key together with its credential.
 ///
 /// # Errors
 /// `InvalidAccessKeyId` if the key is unknown.
@@ -448,8 +453,8 @@ fn anonymous(parts: &Parts) -> Result<Verified, S3Error> {
     })
 }
 
-/// Returns how the body of a request without a Version 4 signature is protected. Signed chunks are an error,
-/// because the first chunk's signature is computed from the request's Version 4 signature.
+/// Returns the payload form of a request that has no Version 4 signature. Such a request cannot have signed
+/// chunks, because the first chunk's signature is computed from the request's Version 4 signature.
 fn unsigned_payload(parts: &Parts) -> Result<PayloadForm, S3Error> {
     let payload = match parts.headers.get(claim::PAYLOAD_HEADER) {
         Some(value) => PayloadForm::parse(value.to_str().unwrap_or_default())?,
@@ -476,7 +481,8 @@ fn has_unannounced_chunks(parts: &Parts) -> bool {
 }
 
 /// Returns `SignatureDoesNotMatch` with the canonical request and the string to sign, so that the author of a
-/// client can compare them with what the client signed. They contain no secret, only what the client sent.
+/// client can compare them with what the client signed. Both texts are built from what the client sent, so
+/// they reveal no secret.
 fn mismatch(claim: &ClaimV4, canonical: &[u8], string_to_sign: &str) -> S3Error {
     S3Error::new(Code::SignatureDoesNotMatch)
         .detail("AWSAccessKeyId", claim.access_key.clone())

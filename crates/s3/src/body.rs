@@ -1,4 +1,5 @@
-//! Request bodies: declared protection, and verification while the body is streamed.
+//! Request bodies: parses the length and checksums that a request declares, and verifies them while the body
+//! is streamed.
 
 mod chunks;
 mod declaration;

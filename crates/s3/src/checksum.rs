@@ -22,7 +22,8 @@ const MAX_ENCODED_LEN: usize = 88;
 #[derive(Clone)]
 pub struct Hasher {
     algorithm: ChecksumAlgorithm,
-    /// Boxed, because some states have several hundred bytes, and hashers are part of request futures.
+    /// State of the algorithm. It is boxed to keep request futures small: they contain hashers, and some
+    /// states take several hundred bytes.
     state: Box<HashState>,
 }
 

@@ -184,7 +184,7 @@ codes! {
 impl Code {
     /// HTTP status of an error response with this code.
     pub fn status(self) -> StatusCode {
-        StatusCode::from_u16(self.status_number()).expect("every row has a status of three digits")
+        StatusCode::from_u16(self.status_number()).expect("every code has a three-digit status")
     }
 }
 

@@ -21,15 +21,15 @@ pub struct Rules(Vec<Rule>);
 /// CORS rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// Name of the rule, for humans.
+    /// Optional name of the rule. It has no effect on matching.
     pub id: Option<String>,
-    /// Request headers that pages may send, case-insensitive.
+    /// Request headers that web pages may send. They are matched case-insensitively.
     pub allowed_headers: Vec<Pattern>,
-    /// Methods that pages may use, at least one.
+    /// Methods that web pages may use. There is at least one.
     pub allowed_methods: Vec<CorsMethod>,
-    /// Origins of the pages, at least one.
+    /// Origins of the web pages that the rule applies to. There is at least one.
     pub allowed_origins: Vec<Pattern>,
-    /// Response headers that pages may read.
+    /// Response headers that web pages may read.
     pub expose_headers: Vec<String>,
     /// Number of seconds for which a browser may cache the preflight response.
     pub max_age_seconds: Option<u32>,
@@ -98,7 +98,7 @@ impl Rules {
     }
 
     /// Returns the headers of a preflight response that allows pages from `origin` to use `method` and to
-    /// send `headers`. `None` if no rule allows this.
+    /// send `headers`. Returns `None` if no rule allows this.
     ///
     /// Cost: proportional to rules × patterns × headers.
     pub fn preflight(
@@ -121,7 +121,7 @@ impl Rules {
         Some(response)
     }
 
-    /// Returns the headers for the response to a request that is not a preflight request; none if no rule
+    /// Returns the CORS response headers for an actual (non-preflight) request. The map is empty if no rule
     /// matches.
     pub fn actual(&self, origin: &str, method: CorsMethod) -> HeaderMap {
         let matching = self
@@ -230,9 +230,11 @@ pub fn preflight(
         .ok_or_else(|| forbidden(resource_type))
 }
 
-/// Returns the CORS headers for the response to any request except a preflight request. They are needed even
-/// if the request was rejected. The map is empty if no rule matches. `Access-Control-Request-Method` takes
-/// precedence over the method of the request, as on AWS.
+/// Returns the CORS response headers for an actual (non-preflight) request. The map is empty if no rule
+/// matches. Error responses need these headers too.
+///
+/// As on AWS, a request with `Access-Control-Request-Method` is matched by that header instead of its own
+/// method.
 pub fn actual(rules: &Rules, method: &Method, request: &HeaderMap) -> HeaderMap {
     let Some(origin) = text(request, &header::ORIGIN) else {
         return HeaderMap::new();
@@ -247,8 +249,8 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name)?.to_str().ok().map(str::trim)
 }
 
-/// Sets a header, or omits it if `value` is invalid. Header names in rules were already checked by the
-/// parser.
+/// Sets a header, or omits it if `value` is not a valid header value. The header names listed in rules are
+/// always valid here, because the parser has checked them.
 fn set(headers: &mut HeaderMap, name: HeaderName, value: &str) {
     if let Ok(value) = HeaderValue::from_str(value) {
         headers.insert(name, value);

@@ -79,8 +79,8 @@ pub fn format_iso8601(time: Timestamp) -> String {
     )
 }
 
-/// Formats a time of creation or modification like `format_iso8601`, rounded down to whole seconds. Clients
-/// compare such times with `Last-Modified`, which has no fraction.
+/// Formats a creation or modification time like `format_iso8601`, but rounded down to whole seconds. Clients
+/// compare such times with `Last-Modified`, which has no fractional seconds.
 pub fn format_iso8601_seconds(time: Timestamp) -> String {
     format_iso8601(Timestamp::from_millis(time.as_secs() * 1000))
 }

@@ -8,7 +8,8 @@ use cairn_iam::ownership::Ownership;
 
 use crate::code::Code;
 
-/// S3 server whose behaviour Cairn follows where AWS and Ceph differ. Set for the whole cluster.
+/// S3 server whose behaviour Cairn follows where AWS and Ceph differ. The dialect is set for the whole
+/// cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Dialect {
     /// Behaviour of AWS.
@@ -69,8 +70,8 @@ impl Dialect {
     /// Returns the outcome of `CreateBucket` for a bucket that the caller already owns.
     ///
     /// - AWS: an error, except in `us-east-1`.
-    /// - Ceph: success if the ACL in the request is the same as the bucket's. Otherwise, the error that other
-    ///   accounts get.
+    /// - Ceph: success if the ACL in the request is the same as the bucket's. Otherwise
+    ///   `BucketAlreadyExists`, as if another account owned the bucket.
     pub fn recreate_owned_bucket(self, region: &str, has_same_acl: bool) -> BucketRecreation {
         match self {
             Self::Aws if region == "us-east-1" => BucketRecreation::Succeeds,
@@ -127,7 +128,8 @@ impl Dialect {
         matches!(self, Self::Ceph)
     }
 
-    /// Error for reading an object with a different customer key than the one it was encrypted with.
+    /// Error code for reading an object with a customer-provided key that differs from the key it was
+    /// encrypted with.
     pub const fn wrong_customer_key(self) -> Code {
         match self {
             Self::Aws => Code::AccessDenied,
@@ -148,8 +150,8 @@ impl Dialect {
         matches!(self, Self::Ceph)
     }
 
-    /// Whether a listing's response repeats `StartAfter` even if a continuation token was used instead
-    /// (Ceph).
+    /// Whether a `ListObjectsV2` response repeats `StartAfter` even if the request also has a continuation
+    /// token, which takes precedence (Ceph).
     pub const fn echoes_start_after_beside_token(self) -> bool {
         matches!(self, Self::Ceph)
     }
@@ -229,8 +231,8 @@ impl Dialect {
         matches!(self, Self::Ceph)
     }
 
-    /// Whether an upload with a composite checksum requires the checksum of each part from the client, with
-    /// the part and again at the completion (AWS).
+    /// Whether the client must send the checksum of each part if the upload has a composite checksum (AWS).
+    /// It must then send it twice: in `UploadPart` and in `CompleteMultipartUpload`.
     pub const fn requires_composite_part_checksums(self) -> bool {
         matches!(self, Self::Aws)
     }
@@ -253,9 +255,9 @@ impl Dialect {
         matches!(self, Self::Ceph)
     }
 
-    /// Whether the owner can give up the right to change a bucket policy again, by sending
-    /// `x-amz-confirm-remove-self-bucket-access` with `PutBucketPolicy` (Ceph). On AWS, the owner always
-    /// keeps this right.
+    /// Whether a bucket owner can lock itself out of changing the bucket policy, by sending
+    /// `x-amz-confirm-remove-self-bucket-access` with `PutBucketPolicy` (Ceph). On AWS, the owner can always
+    /// change the policy.
     pub const fn allows_policies_to_lock_out_owner(self) -> bool {
         matches!(self, Self::Ceph)
     }

@@ -24,11 +24,12 @@ pub struct S3Error {
 /// Layout of an error document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ErrorFormat {
-    /// `Error` with the ids of the request.
+    /// An `Error` element that contains the request id and the host id.
     Plain,
-    /// Like `Plain`, with this path of the request in `Resource`.
+    /// Like `Plain`, plus a `Resource` element that contains this request path.
     WithResource(String),
-    /// `ErrorResponse` around `Error` and the ids, as the SDKs of S3 Control expect.
+    /// An `ErrorResponse` element that contains `Error` and the request's ids. The SDKs for S3 Control expect
+    /// this layout.
     Control,
 }
 
@@ -122,8 +123,9 @@ impl S3Error {
         self
     }
 
-    /// Adds an explanation to an error whose message is fixed by AWS. It is sent in the header `x-cairn-hint`,
-    /// so that the document stays the same as AWS's. Characters other than printable ASCII become `?`.
+    /// Adds an explanation to an error whose message is fixed by AWS. The explanation is sent in the header
+    /// `x-cairn-hint`, so that the document stays the same as AWS's. Characters other than printable ASCII
+    /// become `?`.
     #[must_use]
     pub fn hint(mut self, hint: &str) -> Self {
         let hint = shortened(hint).replace(|letter| !matches!(letter, ' '..='~'), "?");
@@ -215,7 +217,7 @@ impl From<Code> for S3Error {
     }
 }
 
-/// Cuts a value sent by the client to the 256 characters that a response may repeat.
+/// Truncates a value sent by the client to 256 characters, the most that an error response repeats.
 fn shortened(value: &str) -> String {
     value.chars().take(256).collect()
 }

@@ -1,10 +1,10 @@
 //! Typed input of each operation, checked against the limits of S3.
 //!
 //! An input is parsed from the head of a request after routing and authentication. If the request has an XML
-//! document, `xml` parses it first, and the input contains the result.
+//! document, the `xml` module parses it first, and the input contains the result.
 //!
-//! Some checks need more than the request and follow later. Examples are `check_retention_is_in_future`,
-//! which needs the time, and `resolve_grants`, which needs the accounts.
+//! Checks that need information from outside the request run later. For example,
+//! `check_retention_is_in_future` needs the current time, and `resolve_grants` needs to look up accounts.
 
 mod acl;
 mod attributes;

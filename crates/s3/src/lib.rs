@@ -7,8 +7,8 @@
 //! 4. `input` parses the head into one typed value.
 //! 5. `body` verifies the bytes while they are streamed.
 //!
-//! `output` builds responses, and `error` builds error responses from a `code`. The crate does no I/O, reads
-//! no clock and has no access to the cluster.
+//! `output` builds successful responses. `error` builds error responses from the codes defined in `code`. The
+//! crate does no I/O, reads no clock and has no access to the cluster.
 
 pub mod auth;
 pub mod body;

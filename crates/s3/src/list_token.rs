@@ -15,7 +15,7 @@ use crate::error::S3Error;
 
 /// First byte of a token: version of the format.
 const VERSION: u8 = 1;
-/// Maximum length of a token in bytes, longer than the token of any key.
+/// Maximum length of a token in bytes. The token for the longest possible key is shorter than this.
 const TEXT_LIMIT: usize = 2048;
 
 /// Returns the token for the page that starts after the name `after`. `bucket` is the bucket whose objects
@@ -27,7 +27,7 @@ pub fn encode(bucket: Option<&BucketName>, after: &str) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// Decodes a token and returns its `after`.
+/// Decodes a token and returns the name after which the next page starts.
 ///
 /// # Errors
 /// `InvalidArgument` if `token` is malformed or belongs to another listing.

@@ -25,7 +25,8 @@ pub enum TargetKind {
     ControlTags,
 }
 
-/// Query parameter or header that selects one of the operations with the same method and kind of target.
+/// Query parameter or header that distinguishes an operation from others with the same method and kind of
+/// target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum OperationSelector {
     /// Query parameter with any value.
@@ -236,8 +237,8 @@ impl Operation {
         self.row().name
     }
 
-    /// Returns the operation of a request, or `None` if no row matches. If several rows match, the one with
-    /// the most selectors in the query wins; in a tie, the one with the most selectors in headers.
+    /// Returns the operation of a request, or `None` if no row matches. If several rows match, the row with
+    /// the most query selectors wins. A tie is broken by the number of header selectors.
     ///
     /// Cost: one pass over the table.
     pub(crate) fn find(

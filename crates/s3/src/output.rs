@@ -1,4 +1,4 @@
-//! HTTP responses of the operations, with the XML elements in the order of S3.
+//! HTTP responses of the operations. XML elements appear in the same order as in S3's responses.
 //!
 //! The gateway's pipeline adds the headers that every response has (`x-amz-request-id`, `Date`, `Server`).
 
@@ -50,7 +50,7 @@ use crate::xml::writer::{XML_DECLARATION, XmlWriter};
 pub struct Owner {
     /// Canonical id.
     pub id: String,
-    /// Name for humans.
+    /// Human-readable name of the account.
     pub display_name: String,
 }
 
@@ -63,7 +63,7 @@ pub struct Owners {
 }
 
 impl Owner {
-    /// Creates the owner that stands for unsigned requests.
+    /// Creates the placeholder owner that represents anonymous callers.
     pub fn anonymous() -> Self {
         Self {
             id: "anonymous".to_owned(),
@@ -82,7 +82,8 @@ impl From<&Identity> for Owner {
 }
 
 impl Owners {
-    /// Creates the owners of a listing from the bucket's owner and the other accounts in the listing.
+    /// Creates the set of owners for a listing. `bucket` is the bucket's owner, and `others` are the other
+    /// accounts that the listing names.
     pub fn new(bucket: Owner, others: Vec<Owner>, dialect: Dialect) -> Self {
         Self {
             bucket,

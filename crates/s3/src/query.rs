@@ -14,7 +14,8 @@ pub struct Query {
 }
 
 impl Query {
-    /// Decodes the text after the `?` of a request target. `+` is a space, as in S3. `a` is the same as `a=`.
+    /// Decodes the text after the `?` of a request target. As in S3, `+` decodes to a space. A parameter
+    /// without `=` has an empty value.
     ///
     /// # Errors
     /// `InvalidURI` when a name or value is not percent-encoded UTF-8, or there are more than 256 parameters.
@@ -43,7 +44,7 @@ impl Query {
             .map(|(_, value)| value.as_str())
     }
 
-    /// Returns the first value of a parameter that stands for a header, whatever the case of its name.
+    /// Returns the first value of a parameter that carries a header. The name is matched case-insensitively.
     pub fn get_header(&self, name: &str) -> Option<&str> {
         let found = self.iter().find(|(own, _)| own.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value)

@@ -25,8 +25,8 @@ const STANDARD_HEADERS: [&str; 13] = [
     "range",
 ];
 
-/// `x-amz-` parameters that are not headers: those of the signature, and the checksum algorithm that SDKs
-/// declare for the body.
+/// `x-amz-` query parameters that are not treated as headers. They are the signature parameters, and the
+/// checksum algorithm that SDKs declare for the body.
 const PARAMETERS: [&str; 8] = [
     "x-amz-algorithm",
     "x-amz-content-sha256",
@@ -38,16 +38,19 @@ const PARAMETERS: [&str; 8] = [
     "x-amz-signedheaders",
 ];
 
-/// Copies the query parameters that stand for headers into `headers`, whatever the case of their names:
-/// `x-amz-` headers of any request, and standard headers of a presigned one. Checksum values are left out, as
-/// on AWS, because SDKs presign the checksum of an empty body.
+/// Copies headers that the query carries into `headers`. Their names are matched case-insensitively.
 ///
-/// A parameter replaces a header that the holder of the URL could have added, so that the holder cannot lift
-/// a condition. Call this after `signature` is verified.
+/// `x-amz-` parameters are copied for every request, and standard headers only for presigned requests.
+/// Checksum values are skipped, as on AWS, because SDKs presign the checksum of an empty body.
+///
+/// A parameter overrides an unsigned header of the same name. Otherwise the holder of a URL could add such a
+/// header to bypass a signed condition. Call this after `signature` is verified.
 ///
 /// # Errors
-/// - `InvalidArgument` if a parameter is not a valid header, or contradicts a value that it cannot replace
-/// - `NotImplemented` for `x-amz-copy-source`: this header selects the operation, but one is already selected
+/// - `InvalidArgument` if a parameter is not a valid header, or conflicts with a header that it may not
+///   override
+/// - `NotImplemented` for `x-amz-copy-source`: this header would select another operation, but the request is
+///   already routed
 pub fn hoist(
     headers: &mut HeaderMap,
     query: &Query,
@@ -70,7 +73,8 @@ pub fn hoist(
     Ok(())
 }
 
-/// Returns the headers in a query. `presigned` is the version of the signature in the query, if any.
+/// Returns the headers that a query carries. `presigned` is the signature version if the request is
+/// presigned.
 fn headers_in(query: &Query, presigned: Option<SignatureVersion>) -> Result<HeaderMap, S3Error> {
     let mut headers = HeaderMap::new();
     for (parameter, value) in query.iter() {
@@ -83,7 +87,8 @@ fn headers_in(query: &Query, presigned: Option<SignatureVersion>) -> Result<Head
         if headers.get(&name) == Some(&value) {
             continue;
         }
-        // Version 2 signs all values of an `x-amz-` parameter, but only the first one of other parameters.
+        // Reject conflicting values of a standard header, because Version 2 signs only the first value. It
+        // signs all values only for `x-amz-` parameters.
         if headers.append(&name, value) && STANDARD_HEADERS.contains(&name.as_str()) {
             return Err(conflict(&name));
         }
@@ -105,8 +110,9 @@ fn is_header(name: &str, presigned: Option<SignatureVersion>) -> bool {
     }
 }
 
-/// Returns the value of a header if a parameter must not replace it: the length of the body, or a header that
-/// the signature always covers.
+/// Returns the value that a query parameter must match because it may not override the header `name`. This
+/// applies to the body length and to headers that the signature always covers. Returns `None` for other
+/// headers.
 fn binding_value(
     headers: &HeaderMap,
     name: &HeaderName,
@@ -136,12 +142,12 @@ fn joined(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
 }
 
 fn invalid(parameter: &str) -> S3Error {
-    let message = "A query parameter that stands for a header must be a valid HTTP header";
+    let message = "A header sent as a query parameter must be a valid HTTP header";
     S3Error::invalid_argument("Query", parameter, message)
 }
 
 fn conflict(name: &HeaderName) -> S3Error {
-    let message = "The request has conflicting values for a header in its query";
+    let message = "A header sent as a query parameter has conflicting values";
     S3Error::invalid_argument("Query", name.as_str(), message)
 }
 

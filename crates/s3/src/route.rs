@@ -39,29 +39,33 @@ pub struct Route {
     pub operation: Operation,
     /// Resource that the operation applies to.
     pub target: RequestTarget,
-    /// Tenant that must own the bucket, from a `/tenant:bucket` path:
-    /// - `None`: the path names no tenant, so a bucket of any tenant matches
-    /// - empty: the bucket's owner must be an account without a tenant
+    /// Tenant that must own the bucket, taken from a `/tenant:bucket` path:
+    ///
+    /// - If it is `None`, the path names no tenant, and a bucket of any tenant matches.
+    /// - If it is empty, the bucket's owner must be an account without a tenant.
     pub tenant: Option<String>,
     /// Decoded query.
     pub query: Query,
 }
 
 impl Route {
-    /// Returns whether the request may address a bucket of `tenant`: `self.tenant` is `None` or the same.
+    /// Returns whether the request may address a bucket of `tenant`. It may if its path names this tenant or
+    /// no tenant.
     pub fn allows_tenant(&self, tenant: &str) -> bool {
         self.tenant.as_deref().is_none_or(|named| named == tenant)
     }
 }
 
 impl Addressing {
-    /// Accepts path style, and virtual-host style below `domains`, such as `s3.localhost` (without a port).
+    /// Creates addressing rules that accept path style, and virtual-host style for subdomains of `domains`. A
+    /// domain has no port, as in `s3.localhost`.
     pub fn new(domains: impl IntoIterator<Item = String>) -> Self {
         let mut domains: Vec<String> = domains
             .into_iter()
             .map(|domain| domain.to_ascii_lowercase())
             .collect();
-        // Longest first: with the domains `localhost` and `s3.localhost`, `a.s3.localhost` is the bucket `a`.
+        // Try the longest domain first. With the domains `localhost` and `s3.localhost`, the host
+        // `a.s3.localhost` must name the bucket `a`, not `a.s3`.
         domains.sort_by_key(|domain| std::cmp::Reverse(domain.len()));
         Self {
             domains,
@@ -119,7 +123,8 @@ impl Addressing {
         })
     }
 
-    /// Returns the bucket name in front of a configured domain in the host.
+    /// Returns the bucket of a virtual-host-style request: the part of the host name that precedes a
+    /// configured domain.
     pub(crate) fn bucket_in_host(&self, parts: &Parts) -> Option<String> {
         let host = host_without_port(host(parts)?).to_ascii_lowercase();
         for domain in &self.domains {
@@ -136,7 +141,7 @@ impl Addressing {
 }
 
 impl RequestTarget {
-    /// Returns the bucket, or `None` for the service.
+    /// Returns the bucket, or `None` if the request addresses the service itself.
     pub const fn bucket(&self) -> Option<&BucketName> {
         match self {
             Self::Service => None,
@@ -144,7 +149,7 @@ impl RequestTarget {
         }
     }
 
-    /// Returns the key, or `None` for the service and for buckets.
+    /// Returns the key, or `None` if the request does not address an object.
     pub const fn key(&self) -> Option<&ObjectKey> {
         match self {
             Self::Service | Self::Bucket(_) => None,
@@ -191,7 +196,8 @@ pub(crate) fn parse_bucket(name: &str) -> Result<BucketName, S3Error> {
     })
 }
 
-/// Parses a key. It may contain any character except three that no version of XML allows, not even escaped.
+/// Parses an object key. NUL, U+FFFE and U+FFFF are rejected, because XML cannot represent them, even with
+/// escapes.
 pub(crate) fn parse_key(key: &str) -> Result<ObjectKey, S3Error> {
     if key.contains(['\0', '\u{fffe}', '\u{ffff}']) {
         return Err(S3Error::new(Code::InvalidURI));
@@ -219,7 +225,8 @@ fn host_without_port(host: &str) -> &str {
     host.split_once(':').map_or(host, |(host, _)| host)
 }
 
-/// Rejects a request with two body lengths, which two parsers could read differently (request smuggling).
+/// Rejects a request that declares its body length in two ways. Two HTTP parsers could disagree about where
+/// such a body ends, which allows request smuggling.
 fn check_framing(parts: &Parts) -> Result<(), S3Error> {
     let lengths = parts.headers.get_all(header::CONTENT_LENGTH).iter().count();
     let chunked = parts.headers.contains_key(header::TRANSFER_ENCODING);
@@ -305,8 +312,8 @@ fn is_subresource(method: &Method, name: &str) -> bool {
     }
 }
 
-/// Returns whether a selector is a sub-resource. Some parameters are not: they only refine another parameter
-/// (`select-type`), or clients add them for their own use (`x-id`).
+/// Returns whether a selector is a sub-resource. Parameters that only refine another parameter
+/// (`select-type`) are not sub-resources, nor are those that clients add for their own use (`x-id`).
 fn is_subresource_selector(selector: crate::operations::OperationSelector) -> bool {
     let refines = [
         "annotationName",

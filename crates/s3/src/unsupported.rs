@@ -14,7 +14,7 @@ use crate::query::Query;
 enum HeaderRule {
     /// Reject the header whatever its value.
     Reject,
-    /// Reject the header unless it has one of these values, which request the default behaviour.
+    /// Reject the header unless it has one of these values. Each of them only requests the default behaviour.
     AllowOnly(&'static [&'static str]),
 }
 
@@ -61,7 +61,7 @@ pub fn refuse(parts: &Parts, query: &Query) -> Result<(), S3Error> {
     refuse_upload_conditions(&parts.headers, query)
 }
 
-/// Rejects conditions on size and time, which only deletions support.
+/// Rejects conditions on an object's size or modification time, unless the request is a deletion.
 fn refuse_delete_conditions(parts: &Parts) -> Result<(), S3Error> {
     for name in ["x-amz-if-match-last-modified-time", "x-amz-if-match-size"] {
         if parts.method != Method::DELETE && parts.headers.contains_key(name) {

@@ -8,18 +8,18 @@ pub(crate) struct DecodeError;
 /// Meaning of a plus sign in encoded text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Plus {
-    /// A plus sign, in paths.
+    /// `+` is a literal plus sign. This applies to paths.
     Literal,
-    /// A space, in queries, as HTML forms encode it.
+    /// `+` stands for a space, as in HTML form encoding. This applies to query strings.
     Space,
 }
 
-/// Encoding of slashes.
+/// Whether percent-encoding applies to slashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Slash {
-    /// Slashes are not encoded, in paths.
+    /// Slashes stay as they are. This is used for paths.
     Keep,
-    /// Slashes are encoded, in queries.
+    /// Slashes become `%2F`. This is used for query strings.
     Encode,
 }
 

@@ -9,7 +9,8 @@ use subtle::ConstantTimeEq;
 
 use super::signing_key::SigningKey;
 
-/// Chain of the signatures in a body. Each signature also covers the one before it, stored in `previous`.
+/// State for verifying the chunk signatures of a body. Each signature also covers the preceding signature,
+/// which is stored in `previous`.
 #[derive(Debug, Clone)]
 pub(crate) struct ChunkChain {
     key: SigningKey,
@@ -41,7 +42,8 @@ impl ChunkChain {
         self.verify("AWS4-HMAC-SHA256-PAYLOAD", &content, signature)
     }
 
-    /// Returns whether `signature` is valid for the trailers. `lines` has `name:value\n` for each.
+    /// Returns whether `signature` is valid for the trailers. `lines` contains one line `name:value\n` per
+    /// trailer.
     pub(crate) fn accept_trailers(&mut self, lines: &str, signature: [u8; 32]) -> bool {
         let content = hex::encode(Sha256::digest(lines.as_bytes()));
         self.verify("AWS4-HMAC-SHA256-TRAILER", &content, signature)

@@ -18,7 +18,7 @@ pub(super) const PAYLOAD_HEADER: &str = "x-amz-content-sha256";
 pub(super) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// Longest validity of a presigned URL: a week.
 const EXPIRES_LIMIT_SECS: u64 = 604_800;
-/// Parameters that a presigned URL of Version 4 has exactly once.
+/// Query parameters that must each occur exactly once in a Version 4 presigned URL.
 const PRESIGNED_PARAMETERS: [&str; 6] = [
     "X-Amz-Algorithm",
     "X-Amz-Credential",
@@ -41,7 +41,7 @@ pub(super) struct ClaimV4 {
     pub(super) access_key: String,
     pub(super) scope: Scope,
     pub(super) time: Timestamp,
-    /// Lowercase names, in the order of the request.
+    /// Lowercase names of the signed headers, in the order in which the request lists them.
     pub(super) signed_headers: Vec<String>,
     pub(super) signature: [u8; 32],
     /// Payload hash in the canonical request (`x-amz-content-sha256`).
@@ -56,17 +56,17 @@ pub(super) enum ClaimLocation {
     Query { expires_secs: u64 },
 }
 
-/// Credential scope: day, region and service that a signing key is valid for.
+/// Credential scope: the day, region and service for which a signing key is valid.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Scope {
-    /// `YYYYMMDD`.
+    /// Day in the format `YYYYMMDD`.
     pub(super) date: String,
     pub(super) region: String,
     pub(super) service: String,
 }
 
 impl Scope {
-    /// Returns the scope in the format that is signed.
+    /// Formats the scope as it appears in the string to sign.
     pub(super) fn text(&self) -> String {
         format!(
             "{}/{}/{}/aws4_request",
@@ -222,12 +222,13 @@ impl ClaimV4 {
         Ok(claim)
     }
 
-    /// Time of the request in the format that is signed.
+    /// Formats the time of the request as it appears in the string to sign.
     pub(super) fn amz_date(&self) -> String {
         date::format_amz_date(self.time)
     }
 
-    /// Returns the error for a malformed credential, which depends on the location of the signature.
+    /// Returns the error for a malformed credential. The error code depends on whether the signature is in a
+    /// header or in the query.
     pub(super) fn malformed(&self, message: &str) -> S3Error {
         match self.location {
             ClaimLocation::Header => malformed_header(message),

@@ -1,4 +1,5 @@
-//! Authentication of HTML forms by the fields that sign their policy.
+//! Authentication of HTML form uploads. Such a form contains a policy, and fields with a signature of that
+//! policy.
 //!
 //! Source: AWS, "Authenticating requests in browser-based uploads using POST" (versions 4 and 2).
 
@@ -29,7 +30,7 @@ pub struct FormClaim<'a> {
 #[derive(Debug)]
 struct FormSignature<'a> {
     algorithm: FormAlgorithm<'a>,
-    /// The policy in base64: the signed text.
+    /// Base64-encoded policy. This is the text that the signature covers.
     policy: &'a str,
     /// The signature as it was sent.
     provided: &'a str,
@@ -57,8 +58,8 @@ impl Authenticator {
     /// policy and without signature fields is anonymous.
     ///
     /// # Errors
-    /// See `parse_claim`; also `InvalidArgument` naming a missing field, and `AccessDenied` for a policy
-    /// without any field of a signature.
+    /// See `parse_claim`; also `InvalidArgument` naming a missing field, and `AccessDenied` if the form has a
+    /// policy but no signature fields.
     pub fn parse_form_claim<'a>(&self, fields: &'a Fields) -> Result<FormClaim<'a>, S3Error> {
         let v4_fields = ["x-amz-algorithm", "x-amz-credential", "x-amz-signature"];
         let v2_fields = ["awsaccesskeyid", "signature"];
@@ -78,7 +79,7 @@ impl Authenticator {
     /// Verifies the signature of a form. `credential` is the credential of `FormClaim::access_key`, or `None`
     /// if that key is unknown.
     ///
-    /// `PostPolicy::check` checks the conditions and the expiry of the policy.
+    /// The policy's conditions and expiry are checked separately, by `PostPolicy::check`.
     ///
     /// # Errors
     /// `InvalidAccessKeyId`, `SignatureDoesNotMatch`.

@@ -23,8 +23,8 @@ pub struct Purpose<'a> {
     pub region: &'a str,
 }
 
-/// Signs a request without a body at the time `now`, and adds the signature as `Authorization` header. The
-/// request must have a `Host` header.
+/// Signs a request without a body at the time `now`, and adds the signature in the `Authorization` header.
+/// The request must have a `Host` header.
 ///
 /// # Panics
 /// When the path or the query is not percent-encoded UTF-8, or `access_key` is not ASCII text.
@@ -42,7 +42,7 @@ pub fn sign_request(
         service: purpose.service.to_owned(),
     };
     let ascii = |text: &str| {
-        HeaderValue::from_str(text).expect("digits, letters and the caller's key are header text")
+        HeaderValue::from_str(text).expect("the caller's access key and all other parts are ASCII")
     };
     let date_name = HeaderName::from_static("x-amz-date");
     parts.headers.insert(date_name, ascii(&amz_date));

@@ -38,7 +38,7 @@ const SIGNED_PARAMETERS: [&str; 8] = [
     "versionId",
 ];
 
-/// Parameters that select or refine an operation but are not signed.
+/// Query parameters that select or refine an operation, but that Version 2 does not sign.
 const UNSIGNED_SELECTORS: [&str; 5] = ["annotationName", "id", "list-type", "part", "x-id"];
 
 /// Unverified signature of Version 2.
@@ -62,7 +62,8 @@ enum ClaimLocationV2 {
     Query { expires: Timestamp, text: String },
 }
 
-/// Signed form of a sub-resource that is sent with an empty value, such as `?uploads=`.
+/// Way in which a client writes a sub-resource with an empty value, such as `?uploads=`, in the string to
+/// sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum EmptyValue {
     /// `?uploads=`, as botocore signs it.
@@ -82,7 +83,7 @@ impl ClaimV2 {
             )
         })?;
         let time = time_of_header(parts)?;
-        // The parser turns dates before 1970 into 1970, which is not a valid date for a request.
+        // The date parser maps all dates before 1970 to time 0. No valid request has that time.
         if time.as_millis() == 0 {
             return Err(S3Error::with_message(
                 Code::AccessDenied,
@@ -128,7 +129,7 @@ impl ClaimV2 {
         })
     }
 
-    /// Whether the signature is in the query: then anybody who has the URL can use it.
+    /// Whether the signature is in the query string, so that anybody who has the URL can send the request.
     pub(super) const fn is_presigned(&self) -> bool {
         matches!(self.location, ClaimLocationV2::Query { .. })
     }
@@ -152,7 +153,8 @@ impl ClaimV2 {
         }
     }
 
-    /// Checks that the request was signed with `secret`. `bucket` is the bucket in the host name.
+    /// Checks that the request was signed with `secret`. `bucket` is the bucket that the host name contains,
+    /// if any.
     pub(super) fn check_signature(
         &self,
         secret: &SecretKey,
@@ -217,7 +219,8 @@ impl ClaimV2 {
         text
     }
 
-    /// Returns `Content-MD5` or `Content-Type`. SDKs put these headers into the query of a presigned URL.
+    /// Returns the value of the header `name`, which is `Content-MD5` or `Content-Type`. If a presigned
+    /// request lacks the header, the value is taken from the query, where SDKs put it.
     fn standard_header<'a>(&self, parts: &'a Parts, query: &'a Query, name: &str) -> &'a [u8] {
         match header_value(parts, name) {
             b"" if self.is_presigned() => query.get_header(name).unwrap_or_default().as_bytes(),
@@ -230,7 +233,7 @@ impl Signature {
     fn parse(text: &str) -> Self {
         let decoded = STANDARD.decode(text.trim()).unwrap_or_default();
         Self {
-            // Shortened, because the client gets this text back if the signature does not match.
+            // Truncate the text, because the error response repeats it if the signature does not match.
             text: text.chars().take(256).collect(),
             bytes: decoded.try_into().unwrap_or_default(),
         }
@@ -250,7 +253,8 @@ fn header_value<'a>(parts: &'a Parts, name: &str) -> &'a [u8] {
     value.map_or(b"", |value| value.as_bytes().trim_ascii())
 }
 
-/// Appends a line for each `x-amz-` header and for each parameter that replaces one, sorted by name.
+/// Appends one line for each `x-amz-` header, sorted by name. An `x-amz-` query parameter counts as a header
+/// unless the request has a header of the same name.
 fn push_amz_headers(text: &mut Vec<u8>, parts: &Parts, query: &Query) {
     let mut lines: BTreeMap<String, Vec<&[u8]>> = BTreeMap::new();
     for (name, value) in &parts.headers {
@@ -274,11 +278,12 @@ fn push_amz_headers(text: &mut Vec<u8>, parts: &Parts, query: &Query) {
     }
 }
 
-/// Returns the end of the string to sign: the sorted sub-resources with decoded values, as a query.
+/// Returns the last part of the string to sign: the signed sub-resources in query syntax, sorted by name and
+/// with decoded values.
 fn subresources(parts: &Parts, empty: EmptyValue) -> Result<String, S3Error> {
     let mut signed = Vec::new();
     for pair in parts.uri.query().unwrap_or_default().split('&') {
-        // The parsed query does not distinguish `acl` from `acl=`.
+        // Split the raw query, because the parsed query does not distinguish `acl` from `acl=`.
         let (name, value) = match pair.split_once('=') {
             Some((name, "")) if empty == EmptyValue::NameOnly => (name, None),
             Some((name, value)) => (name, Some(value)),
@@ -299,8 +304,10 @@ fn subresources(parts: &Parts, empty: EmptyValue) -> Result<String, S3Error> {
     Ok(format!("{start}{}", signed.join("&")))
 }
 
-/// Rejects a value that looks like further parameters in the string to sign, which escapes nothing. Otherwise,
-/// the holder of a URL could move a signed parameter into the previous value, where it has no effect.
+/// Rejects parameter values that would look like additional parameters or headers in the string to sign.
+///
+/// That string escapes nothing. Without this check, the holder of a URL could disable a signed parameter by
+/// moving it into the value of the previous one, and the signature would still match.
 fn reject_hidden_parameters(query: &Query) -> Result<(), S3Error> {
     for (name, value) in query.iter() {
         let hides_header = value.contains('\n') && name.to_ascii_lowercase().starts_with("x-amz-");
@@ -319,7 +326,8 @@ fn name_of(pair: &str) -> &str {
 }
 
 /// Whether a parameter is signed as a sub-resource. Parameters that select an operation are signed, so that a
-/// signed request cannot be changed into one for another operation. `UNSIGNED_SELECTORS` has the exceptions.
+/// signed request cannot be changed into one for another operation. The exceptions are listed in
+/// `UNSIGNED_SELECTORS`.
 fn is_signed(name: &str) -> bool {
     let mut selectors = Operation::rows().iter().flat_map(|row| row.selectors);
     SIGNED_PARAMETERS.contains(&name)

@@ -51,8 +51,8 @@ pub enum ChunkError {
     Excess,
 }
 
-/// Incremental decoder for aws-chunked bodies, fed in pieces of any size. Does no I/O, copies no data and
-/// verifies no signatures.
+/// Incremental decoder for aws-chunked bodies. It accepts input in pieces of any size. It does no I/O, copies
+/// no data and verifies no signatures.
 #[derive(Debug)]
 pub struct ChunkDecoder {
     signed: bool,
@@ -62,8 +62,8 @@ pub struct ChunkDecoder {
     line: Vec<u8>,
     trailers: Vec<(String, String)>,
     trailer_signature: Option<[u8; 32]>,
-    /// Bytes that may follow the end of the body. minio-go ends a trailer with a bare line feed, and then
-    /// sends two empty lines instead of one.
+    /// Bytes that are tolerated after the end of the body. They are needed for minio-go, which ends a trailer
+    /// with a bare line feed and then sends two empty lines instead of one.
     optional_end: &'static [u8],
 }
 
@@ -78,7 +78,8 @@ enum DecoderState {
 }
 
 impl ChunkDecoder {
-    /// Creates a decoder for a body with or without signed chunks and trailers.
+    /// Creates a decoder. `signed` is whether the chunks have signatures, and `trailing` is whether trailers
+    /// follow the last chunk.
     pub const fn new(signed: bool, trailing: bool) -> Self {
         Self {
             signed,
@@ -91,10 +92,11 @@ impl ChunkDecoder {
         }
     }
 
-    /// Returns the next event and removes its bytes from the front of `input`. `None` if `input` is used up.
+    /// Returns the next event and removes its bytes from the front of `input`. Returns `None` if more input
+    /// is needed.
     ///
-    /// Data is a slice of `input`. The content is the same however the body is divided into inputs; only the
-    /// lengths of the slices differ.
+    /// `Data` events contain slices of `input`. Splitting the body into different inputs changes the lengths
+    /// of these slices, but not the decoded content.
     ///
     /// # Errors
     /// The first error in the encoding. The decoder must not be used afterwards.
@@ -185,7 +187,7 @@ impl ChunkDecoder {
         Ok(Some(std::mem::take(&mut self.line)))
     }
 
-    /// Reads the line break after the data of a chunk. Returns whether it is complete.
+    /// Reads the line break after the data of a chunk. Returns whether the whole line break has arrived.
     fn read_chunk_end(&mut self, input: &mut Bytes) -> Result<bool, ChunkError> {
         while let Some(byte) = input.first().copied() {
             input.advance(1);

@@ -18,9 +18,9 @@ use crate::operations::Operation;
 pub enum DeclaredChecksum {
     /// No checksum.
     None,
-    /// Value in a header.
+    /// The checksum was sent in a header.
     Value(Checksum),
-    /// Algorithm of a value that follows in a trailer.
+    /// The checksum will follow in a trailer and uses this algorithm.
     Trailer(ChecksumAlgorithm),
 }
 
@@ -93,7 +93,7 @@ impl BodyDeclaration {
         })
     }
 
-    /// Returns the protection and encoding of the body.
+    /// Returns how the body is signed and encoded.
     pub const fn form(&self) -> PayloadForm {
         self.form
     }
@@ -108,8 +108,8 @@ impl BodyDeclaration {
         self.len
     }
 
-    /// Returns `Content-MD5`. The code that computes the ETag compares it with the MD5 of the content, before
-    /// the object becomes visible.
+    /// Returns the value of `Content-MD5`. The code that computes the ETag must compare it with the MD5 of
+    /// the content before the object becomes visible.
     pub const fn md5(&self) -> Option<[u8; 16]> {
         self.md5
     }
@@ -134,7 +134,8 @@ impl BodyDeclaration {
     }
 }
 
-/// Accepts names in upper or lower case. The error for an unknown name lists all algorithms.
+/// Parses the name of a checksum algorithm, in upper or lower case. The error for an unknown name lists all
+/// algorithms.
 pub(crate) fn parse_checksum_algorithm(name: &str) -> Result<ChecksumAlgorithm, S3Error> {
     ChecksumAlgorithm::parse(name).ok_or_else(|| {
         let mut names = ChecksumAlgorithm::ALL.map(ChecksumAlgorithm::name);
@@ -156,7 +157,7 @@ fn declared_checksum(
         let values = headers.get_all(checksum::header_name(algorithm));
         values.into_iter().map(move |value| (algorithm, value))
     });
-    // As in S3, a second checksum is reported before a malformed value.
+    // If a request has two checksums, report that error even if one of them is also malformed, as S3 does.
     let mut declared = match (values.next(), values.next()) {
         (None, _) => DeclaredChecksum::None,
         (Some((algorithm, value)), None) => {

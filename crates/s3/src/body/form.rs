@@ -1,9 +1,9 @@
-//! Payload forms of `x-amz-content-sha256`.
+//! Ways to sign and encode a request body, as declared in `x-amz-content-sha256`.
 
 use crate::code::Code;
 use crate::error::S3Error;
 
-/// Protection and encoding of a request body.
+/// Way in which a request body is signed and encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PayloadForm {
     /// Plain body with this SHA-256.
@@ -22,7 +22,8 @@ impl PayloadForm {
     /// Parses a value of `x-amz-content-sha256`.
     ///
     /// # Errors
-    /// `NotImplemented` for ECDSA, `InvalidRequest` for an empty value, `InvalidArgument` for others.
+    /// `NotImplemented` for ECDSA, `InvalidRequest` for an empty value, `InvalidArgument` for any other
+    /// unknown value.
     pub fn parse(value: &str) -> Result<Self, S3Error> {
         match value {
             "UNSIGNED-PAYLOAD" => Ok(Self::Unsigned),

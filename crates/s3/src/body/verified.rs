@@ -80,12 +80,12 @@ pub enum BodyError {
     /// The MD5 of the body differs from `Content-MD5`.
     #[error("the body does not match the declared MD5")]
     Md5,
-    /// The body is a file in an HTML form, and the form is malformed or violates its policy.
+    /// The body is the file of an HTML form upload, and that form is malformed or violates its policy.
     #[error(transparent)]
     Form(#[from] FormError),
 }
 
-/// Decoder of an aws-chunked body and state of its chain of signatures.
+/// Decoder for an aws-chunked body, with the state for verifying its chunk signatures.
 #[derive(Debug)]
 struct ChunkVerifier {
     decoder: ChunkDecoder,
@@ -94,7 +94,7 @@ struct ChunkVerifier {
     signature: Option<[u8; 32]>,
 }
 
-/// Length and hashes of the content.
+/// Running length and hashes of the content that was read so far.
 #[derive(Debug)]
 struct ContentVerifier {
     len: u64,
@@ -110,7 +110,7 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     /// Creates a body that is verified against its declaration and the request's signature. If the request
-    /// declares no checksum, `default_checksum` is computed.
+    /// declares no checksum, a checksum is computed with the algorithm `default_checksum`.
     pub fn new(
         body: B,
         declaration: BodyDeclaration,
@@ -141,7 +141,8 @@ where
         }
     }
 
-    /// Computes a second checksum, whatever the request declares. Call this before the body is read.
+    /// Makes the body compute an additional checksum with `algorithm`, regardless of the checksum that the
+    /// request declares. Call this before the body is read.
     #[must_use]
     pub fn with_second_checksum(mut self, algorithm: ChecksumAlgorithm) -> Self {
         self.content.second_hasher = Some(Hasher::new(algorithm));
@@ -153,7 +154,8 @@ where
         &self.declaration
     }
 
-    /// Returns the next bytes of the content, at least one, or `None` when all content is verified.
+    /// Returns the next non-empty piece of the content, or `None` once the whole content has been read and
+    /// verified.
     ///
     /// Cost: hashes the returned bytes on the polling thread. Cancel safe: no received bytes are lost.
     ///
@@ -220,8 +222,8 @@ where
         Ok(document.freeze())
     }
 
-    /// Returns the checksum that the client declared or, without one, the default checksum. `None` before the
-    /// end of the body, or if there is neither.
+    /// Returns the checksum that the client declared, or the default checksum if the client declared none.
+    /// Returns `None` if there is neither, or if the body has not been read to its end.
     pub const fn checksum(&self) -> Option<&ObjectChecksum> {
         self.content.verified.as_ref()
     }
@@ -232,7 +234,8 @@ where
         hasher.cloned().map(Hasher::finish)
     }
 
-    /// Decodes the next element of the pending bytes. `None` if it has no content, such as a chunk header.
+    /// Decodes the next piece of content from the pending bytes. Returns `None` if this step yields no
+    /// content, for example because it only consumed a chunk header.
     fn decode(&mut self) -> Result<Option<Bytes>, BodyError> {
         let Some(chunks) = &mut self.chunks else {
             return Ok(Some(std::mem::take(&mut self.pending)));
@@ -383,7 +386,8 @@ impl ChunkVerifier {
     }
 }
 
-/// Converts an error of the underlying body. If this body is a `FormFile`, the error may be one in the form.
+/// Converts an error of the underlying body. A `FormFile` can fail with a `FormError`; every other error is a
+/// transport error.
 fn read_error(error: Box<dyn std::error::Error + Send + Sync>) -> BodyError {
     match error.downcast::<FormError>() {
         Ok(error) => BodyError::Form(*error),

@@ -1,4 +1,4 @@
-//! Patterns for origins and headers with at most one wildcard.
+//! Patterns that match origins and header names. A pattern contains at most one wildcard.
 
 /// Text in which one `*` may stand for any text.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -42,19 +42,19 @@ pub enum FormEvent {
     End,
 }
 
-/// Incremental decoder for a form, fed in pieces of any size. Does no I/O, and copies bytes of the file only
-/// where a delimiter may be split between two pieces.
+/// Incremental decoder for a form. It accepts input in pieces of any size and does no I/O. It copies bytes of
+/// the file only where a delimiter may be split between two pieces.
 #[derive(Debug)]
 pub struct FormDecoder {
-    /// Line break, two hyphens and the boundary.
+    /// Sequence that separates the parts: a line break, two hyphens and the boundary.
     delimiter: Vec<u8>,
     state: DecoderState,
-    /// Received bytes that are not processed yet. Before the file, these are at most `FIELDS_LIMIT` bytes.
-    /// After that, they are only a possible start of a delimiter.
+    /// Received bytes that are not processed yet. Before the file starts, the buffer holds at most
+    /// `FIELDS_LIMIT` bytes. Within the file, it holds only bytes that may be the start of a delimiter.
     buffer: BytesMut,
     /// Number of bytes at the start of `buffer` that were already searched.
     searched: usize,
-    /// Number of bytes before the file that were processed.
+    /// Number of bytes processed so far, counting only those that precede the file.
     consumed: usize,
     field_count: usize,
 }
@@ -122,7 +122,8 @@ impl FormDecoder {
         }
     }
 
-    /// Returns the next event and removes its bytes from the front of `input`. `None` if `input` is used up.
+    /// Returns the next event and removes its bytes from the front of `input`. Returns `None` if more input
+    /// is needed.
     ///
     /// # Errors
     /// The first error in the form. The decoder must not be used afterwards.
@@ -181,8 +182,8 @@ impl FormDecoder {
                         Some(b"--") => return Err(FormError::NoFile),
                         Some(_) => return Err(FormError::Malformed),
                     }
-                    // The line break stays in the buffer: in a part without headers, it is the first half of
-                    // the `\r\n\r\n` that is searched for next.
+                    // Leave the line break in the buffer. The next step searches for `\r\n\r\n`, and in a
+                    // part without headers this line break is the first half of that sequence.
                     self.state = DecoderState::Head;
                 }
                 DecoderState::Head => {
@@ -213,8 +214,8 @@ impl FormDecoder {
         }
     }
 
-    /// Processes the headers of a part. Returns an event only if the part is the file. The event of a field
-    /// follows when its value is complete.
+    /// Processes the headers of a part. Returns an event only if the part is the file. For a field, the event
+    /// is returned later, once its value is complete.
     fn start_part(&mut self, head: &[u8]) -> Result<Option<FormEvent>, FormError> {
         let PartHead { name, filename } = parse_head(head)?;
         let name = name.ok_or(FormError::Malformed)?;
@@ -288,7 +289,7 @@ fn find_from(mut from: usize, haystack: &[u8], needle: &[u8]) -> Option<usize> {
     None
 }
 
-/// Returns the length of the longest proper prefix of `needle` at the end of `haystack`.
+/// Returns the length of the longest proper prefix of `needle` that `haystack` ends with.
 fn partial_match_len(haystack: &[u8], needle: &[u8]) -> usize {
     let longest = haystack.len().min(needle.len().saturating_sub(1));
     (1..=longest)
@@ -329,7 +330,7 @@ fn parse_head(head: &[u8]) -> Result<PartHead, FormError> {
 }
 
 /// Parses the next `name=value` or `name="value"`, and returns it with the rest of the text. Browsers escape
-/// a quote as `\"` or `%22`; the latter is not decoded.
+/// a quote as `\"` or `%22`. Only `\"` is decoded.
 fn next_parameter(text: &str) -> Result<Option<(&str, String, &str)>, FormError> {
     let text = text.trim_start_matches([' ', '\t', ';']);
     if text.is_empty() {
@@ -350,7 +351,8 @@ fn next_parameter(text: &str) -> Result<Option<(&str, String, &str)>, FormError>
                 let after = quoted.get(at + 1..).unwrap_or_default();
                 return Ok(Some((name, value, after)));
             }
-            // Only quotes are escaped: older browsers send Windows paths with single backslashes.
+            // A backslash is an escape only before a quote, because older browsers send Windows paths with
+            // unescaped backslashes.
             '\\' if quoted
                 .get(at + 1..)
                 .is_some_and(|rest| rest.starts_with('"')) =>

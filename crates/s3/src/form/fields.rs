@@ -1,9 +1,9 @@
-//! Fields of an HTML form before its file.
+//! Fields that precede the file in an HTML form.
 
 /// Fields of a form, in order. Names are case-insensitive.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Fields {
-    /// Lower-case names, and values.
+    /// Name and value of each field. The names are in lower case.
     fields: Vec<(String, String)>,
 }
 

@@ -1,4 +1,4 @@
-//! File of an HTML form, as a body.
+//! Presents the file in an HTML form as an HTTP body.
 
 use std::error::Error;
 use std::future::poll_fn;
@@ -17,8 +17,8 @@ use crate::body::BodyError;
 /// Maximum number of bytes after the file that are read and discarded to keep the connection usable.
 const TAIL_LIMIT: usize = 1024 * 1024;
 
-/// Body with the content of a form's file. It ends with an error if the closing boundary is missing or if the
-/// length is outside the range of the policy.
+/// HTTP body that streams the file of a form. It ends with an error if the closing boundary is missing, or if
+/// the file's length is outside the range that the policy allows.
 #[derive(Debug)]
 pub struct FormFile<B> {
     body: B,
@@ -27,11 +27,12 @@ pub struct FormFile<B> {
     pending: Bytes,
     range: LengthRange,
     len: u64,
-    /// Number of bytes received after the file; `None` before its end.
+    /// Number of bytes received after the end of the file, or `None` if the file has not ended yet.
     tail: Option<usize>,
 }
 
-/// Reads the fields of a form up to its file, and replaces `${filename}` in them with the name of the file.
+/// Reads the fields that precede the file in a form, and replaces `${filename}` in their values with the name
+/// of the file.
 ///
 /// Not cancel safe.
 ///

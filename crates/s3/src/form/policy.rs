@@ -19,8 +19,8 @@ const SIGNING_FIELDS: [&str; 5] = [
     "x-amz-signature",
 ];
 
-/// Prefixes of fields that need no condition. `x-ignore-` fields are ignored, and a checksum can only make an
-/// upload fail.
+/// Name prefixes of fields that need no condition in the policy. Such fields are harmless: `x-ignore-` fields
+/// are ignored, and a checksum field can only make an upload fail.
 const FREE_PREFIXES: [&str; 2] = ["x-ignore-", "x-amz-checksum-"];
 
 /// Parsed policy document.
@@ -51,7 +51,8 @@ enum Condition {
         value: String,
     },
     Length(LengthRange),
-    /// Text of a condition that no form meets: its field name lacks the `$`, or a length is not a number.
+    /// Malformed condition that no form can satisfy, kept as text. Either its field name lacks the `$`, or
+    /// one of its lengths is not a number.
     Unsatisfiable(String),
 }
 
@@ -207,7 +208,7 @@ impl Condition {
     }
 
     fn holds(&self, fields: &Fields, bucket: &str) -> bool {
-        // The request addresses the bucket by its URL; a form field of this name is ignored.
+        // Conditions on `bucket` apply to the bucket in the URL. A form field named `bucket` is ignored.
         let field = |name: &str| match name {
             "bucket" => bucket.to_owned(),
             name => fields.get(name).unwrap_or_default().to_owned(),
@@ -265,7 +266,8 @@ fn parse_expiration(text: &str) -> Option<Timestamp> {
         .map(Timestamp::from_millis)
 }
 
-/// Converts two escapes of AWS that JSON does not have: `\$` (dollar sign) and `\v` (vertical tab).
+/// Replaces `\$` (dollar sign) and `\v` (vertical tab) with standard JSON. AWS accepts these two escapes in
+/// policies, but JSON does not define them.
 fn standard_escapes(document: &str) -> String {
     let mut standard = String::with_capacity(document.len());
     let mut letters = document.chars();

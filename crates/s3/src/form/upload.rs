@@ -1,4 +1,4 @@
-//! Upload requested by an HTML form: a `PutObject` with its own kinds of responses.
+//! Uploads through HTML forms. Such an upload works like `PutObject`, but has different responses.
 
 use bytes::Bytes;
 use cairn_types::etag::ETag;
@@ -21,7 +21,8 @@ const SIGNING_FIELDS: [&str; 4] = [
     "x-amz-signature",
 ];
 
-/// Fields that become headers of the same name, in addition to `x-amz-` fields outside `SIGNING_FIELDS`.
+/// Fields that are converted to headers of the same name. All `x-amz-` fields except `SIGNING_FIELDS` are
+/// converted too.
 const HEADER_FIELDS: [&str; 7] = [
     "cache-control",
     "content-disposition",
@@ -46,7 +47,7 @@ pub struct PostUpload {
 /// Response to a successful form upload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PostResponse {
-    /// 200, 201 with an XML document, or 204.
+    /// Response with this status: 200, 201 or 204. Only 201 has a body, which is an XML document.
     Status(StatusCode),
     /// Redirect to this URL.
     Redirect(String),
@@ -83,7 +84,8 @@ impl PostUpload {
 }
 
 impl PostResponse {
-    /// Parses the requested response. Invalid URLs and unsupported statuses are ignored, as in S3.
+    /// Parses the fields that select the response to a successful upload. Invalid redirect URLs and
+    /// unsupported statuses are ignored, as in S3.
     fn parse(fields: &Fields) -> Self {
         let url = fields
             .get("success_action_redirect")

@@ -24,7 +24,8 @@ pub enum AclInput {
     Document(AclDocument),
 }
 
-/// Part of a request that contains grants. Selects the argument name in errors: `id` or `CanonicalUser/ID`.
+/// Part of a request that contains grants. It determines the argument name in error responses: `id` or
+/// `CanonicalUser/ID`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GrantSource {
     /// `x-amz-grant-*` headers.
@@ -38,7 +39,7 @@ pub enum GrantSource {
 pub struct PutBucketAclInput {
     /// Bucket that the request addresses.
     pub bucket: BucketName,
-    /// New ACL; never `Unspecified`.
+    /// New ACL. It is never `AclInput::Unspecified`.
     pub acl: AclInput,
 }
 
@@ -49,9 +50,9 @@ pub struct PutObjectAclInput {
     pub bucket: BucketName,
     /// Key that the request addresses.
     pub key: ObjectKey,
-    /// Requested version; `None`: the newest.
+    /// Requested version, or `None` for the newest version.
     pub version: Option<NamedVersion>,
-    /// New ACL; never `Unspecified`.
+    /// New ACL. It is never `AclInput::Unspecified`.
     pub acl: AclInput,
 }
 
@@ -59,8 +60,8 @@ impl AclInput {
     /// Parses the ACL headers of a request that creates a bucket, an object or an upload.
     ///
     /// # Errors
-    /// `InvalidArgument` for an unknown canned ACL or a malformed header, `InvalidRequest` for a canned ACL
-    /// with grants, and for more than 100 grants.
+    /// - `InvalidArgument` for an unknown canned ACL or a malformed header
+    /// - `InvalidRequest` for a canned ACL combined with grant headers, or for more than 100 grants
     pub fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         let canned = match request.header("x-amz-acl")?.as_deref() {
             None | Some("") => None,

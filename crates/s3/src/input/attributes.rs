@@ -18,11 +18,11 @@ pub struct ObjectAttributesInput {
     pub bucket: BucketName,
     /// Key that the request addresses.
     pub key: ObjectKey,
-    /// Requested version; `None`: the newest.
+    /// Requested version, or `None` for the newest version.
     pub version: Option<NamedVersion>,
     /// Attributes to return, at least one.
     pub attributes: Vec<ObjectAttribute>,
-    /// Part number after which the list of parts starts; 0: at the first part.
+    /// Part number after which the list of parts starts, or 0 to start at the first part.
     pub after: u16,
     /// Maximum number of parts, 0 to 1,000.
     pub limit: u32,
@@ -39,7 +39,7 @@ pub enum ObjectAttribute {
     Checksum,
     /// Parts of a multipart upload.
     ObjectParts,
-    /// Storage class that the writer named.
+    /// Storage class that was requested when the object was written.
     StorageClass,
     /// Length in bytes.
     ObjectSize,

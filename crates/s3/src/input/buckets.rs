@@ -18,13 +18,13 @@ const BUCKETS_LIMIT: u32 = 10_000;
 /// Input of `ListBuckets`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListBucketsInput {
-    /// Prefix of the listed names; empty: all names.
+    /// Prefix that the listed bucket names must have. If it is empty, all buckets are listed.
     pub prefix: String,
-    /// Name after which the listing starts; empty: at the first bucket.
+    /// Bucket name after which the listing starts, or empty to start at the first bucket.
     pub after: String,
     /// Maximum number of buckets, 1 to 10,000.
     pub limit: u32,
-    /// Region of the listed buckets; `None`: all regions.
+    /// Region whose buckets are listed, or `None` for all regions.
     pub region: Option<String>,
 }
 
@@ -33,15 +33,15 @@ pub struct ListBucketsInput {
 pub struct CreateBucketInput {
     /// Bucket that the request addresses.
     pub bucket: BucketName,
-    /// Requested region (`LocationConstraint`); `None`: the default region.
+    /// Requested region (`LocationConstraint`), or `None` for the default region.
     pub location: Option<String>,
     /// Tags of the new bucket, at most 50.
     pub tags: Tags,
     /// ACL of the new bucket.
     pub acl: AclInput,
-    /// Object ownership setting; `None`: the default of the dialect.
+    /// Object ownership setting, or `None` for the default of the dialect.
     pub ownership: Option<Ownership>,
-    /// Whether object lock, and with it versioning, is enabled.
+    /// Whether Object Lock is enabled. Enabling it also enables versioning.
     pub is_lock_enabled: bool,
 }
 
@@ -82,8 +82,8 @@ impl CreateBucketInput {
     /// Parses the input. `configuration` is the result of `parse_create_bucket`.
     ///
     /// # Errors
-    /// `InvalidBucketName` if the request contains no bucket or a name that S3 reserves, `InvalidArgument`
-    /// for malformed headers, and the errors of `AclInput` and of invalid tags.
+    /// `InvalidBucketName` if the bucket name is missing or reserved by S3, `InvalidArgument` for malformed
+    /// headers, and the errors of `AclInput` and of invalid tags.
     pub fn parse(
         request: &Request<'_>,
         configuration: BucketConfiguration,

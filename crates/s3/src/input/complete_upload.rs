@@ -20,11 +20,12 @@ pub struct CompleteUploadInput {
     pub parts: Vec<CompletedPart>,
     /// Condition on the key's current version.
     pub condition: WriteCondition,
-    /// Checksum that the object must have; `None`: the client sent none.
+    /// Checksum that the object must have, or `None` if the client sent none.
     pub checksum: Option<Checksum>,
-    /// Whether the checksum covers the whole object or the checksums of its parts; `None`: not specified.
+    /// Whether the checksum covers the whole object or the checksums of its parts, or `None` if the request
+    /// does not specify this.
     pub checksum_kind: Option<ChecksumKind>,
-    /// Length in bytes that the object must have; `None`: not specified.
+    /// Length in bytes that the object must have, or `None` if the request does not specify this.
     pub declared_len: Option<u64>,
 }
 
@@ -58,11 +59,12 @@ impl CompleteUploadInput {
         })
     }
 
-    /// Checks that the request lists parts, and that its checksums fit the algorithm and type of the upload.
-    /// The values of the checksums are compared by the commit.
+    /// Checks that the request lists at least one part, and that its checksums have the algorithm and type
+    /// chosen for the upload. The checksum values are compared later, when the upload is committed.
     ///
     /// # Errors
-    /// - `InvalidRequest` without parts, for another checksum type, and for a missing checksum of a part
+    /// - `InvalidRequest` if there are no parts, the checksum type differs, or a part lacks a required
+    ///   checksum
     /// - `BadDigest` for a part with a checksum of another algorithm
     pub fn check_against(&self, upload: &UploadInfo, dialect: Dialect) -> Result<(), S3Error> {
         if self.parts.is_empty() {

@@ -11,7 +11,8 @@ use crate::code::Code;
 use crate::date::{parse_http_date, parse_iso8601};
 use crate::error::S3Error;
 
-/// ETag that replaces a malformed one in a request. No object has it, because no upload has 65,535 parts.
+/// Placeholder for a malformed ETag in a request. It matches no object, because it is the ETag of an upload
+/// with 65,535 parts, which cannot exist.
 pub const IMPOSSIBLE_ETAG: ETag = ETag::from_parts([0; 16], u16::MAX);
 
 /// Conditions that an object must meet to be read.
@@ -28,9 +29,10 @@ pub struct ReadConditions {
 pub(super) enum Verdict {
     /// All conditions hold.
     Proceed,
-    /// The client already has the object: 304, or 412 for a copy.
+    /// The client already has the object. The response is 304 for a read, and 412 for a copy.
     NotModified,
-    /// A condition failed: 412. Contains the header's name, without the `x-amz-copy-source-` prefix of copies.
+    /// A condition failed, so the response is 412. Contains the name of the condition's header, without any
+    /// `x-amz-copy-source-` prefix.
     PreconditionFailed(&'static str),
 }
 
@@ -72,7 +74,7 @@ impl ReadConditions {
     /// Checks the conditions on the source of a copy.
     ///
     /// # Errors
-    /// `PreconditionFailed`, also where a read would return 304.
+    /// `PreconditionFailed` if a condition fails. This includes the cases in which a read would return 304.
     pub fn check_copy_source(&self, source: &ObjectVersion, now: Timestamp) -> Result<(), S3Error> {
         let name = match evaluate_read(self, &source.etag, source.last_modified, now) {
             Verdict::Proceed => return Ok(()),
@@ -108,7 +110,8 @@ pub(super) fn evaluate_read(
     }
     let is_known = match (&conditions.if_none_match, conditions.modified_since) {
         (Some(tags), _) => tags.match_weakly(etag),
-        // `last_modified` is from the clock of a metadata node, which may be ahead of `now`.
+        // Ignore a date in the future. `last_modified` does not count as the future: it comes from the clock
+        // of a metadata node, which may be ahead of `now`.
         (None, Some(date)) => !is_modified_after(date) && date <= now.max(last_modified),
         (None, None) => false,
     };
@@ -161,7 +164,8 @@ fn unsupported_value(header: &str) -> S3Error {
     S3Error::unsupported_header(header).detail("additionalMessage", message)
 }
 
-/// Returns the name of the conditional header of a write or deletion; `None` unless there is exactly one.
+/// Returns the name of the conditional header in a write or delete request. Returns `None` if the request has
+/// no such header, or several.
 pub fn write_condition_name(headers: &HeaderMap) -> Option<&'static str> {
     let names = [
         "If-Match",

@@ -30,7 +30,7 @@ pub struct CopySource {
     pub bucket: BucketName,
     /// Source key.
     pub key: ObjectKey,
-    /// Source version; `None`: the newest.
+    /// Source version, or `None` for the newest version.
     pub version: Option<NamedVersion>,
     /// Conditions on the source.
     pub conditions: ReadConditions,
@@ -60,13 +60,14 @@ pub struct CopyObjectInput {
     pub website_redirect: Option<String>,
     /// Storage class of the copy. It is never copied from the source.
     pub storage_class: StorageClass,
-    /// ACL, tags and lock of the copy. `tagging` decides whether the tags are used.
+    /// ACL, tags and lock settings in the request. The tags are used only if `tagging` is `Replace`.
     pub settings: ObjectSettingsInput,
     /// Whether the tags are copied or replaced.
     pub tagging: TaggingDirective,
     /// Condition on the destination key.
     pub condition: WriteCondition,
-    /// Checksum algorithm of the copy; `None`: that of the source or, if it has none, CRC-64/NVME.
+    /// Checksum algorithm of the copy. If this is `None`, the source's algorithm is used, or CRC-64/NVME if
+    /// the source has no checksum.
     pub checksum: Option<ChecksumAlgorithm>,
 }
 
@@ -79,7 +80,7 @@ pub struct UploadPartCopyInput {
     pub number: u16,
     /// Object to copy from.
     pub source: CopySource,
-    /// Bytes to copy; `None`: all.
+    /// Byte range to copy, or `None` for the whole source.
     pub range: Option<CopyRange>,
 }
 

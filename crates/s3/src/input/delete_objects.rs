@@ -19,7 +19,7 @@ pub struct DeleteObjectsInput {
     pub bucket: BucketName,
     /// 1 to 1,000 entries in request order.
     pub entries: Vec<DeleteEntry>,
-    /// Whether the response lists only failures.
+    /// Whether the response lists only the deletions that failed.
     pub quiet: bool,
 }
 

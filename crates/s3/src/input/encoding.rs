@@ -42,7 +42,7 @@ impl KeyEncoding {
         match self {
             Self::Plain => key.to_owned(),
             Self::Url { space: "%20" } => uri::encode(key, Slash::Keep),
-            // Percent signs of the key are encoded as %25, so every %20 is a space.
+            // A percent sign in the key is encoded as %25, so every %20 in the result stands for a space.
             Self::Url { space } => uri::encode(key, Slash::Keep).replace("%20", space),
         }
     }

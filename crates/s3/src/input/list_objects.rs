@@ -15,11 +15,11 @@ use crate::query::Query;
 pub struct ListObjectsInput {
     /// Bucket that the request addresses.
     pub bucket: BucketName,
-    /// Prefix of the listed keys; empty: all keys.
+    /// Prefix that the listed keys must have. If it is empty, all keys are listed.
     pub prefix: String,
-    /// Delimiter that ends common prefixes; empty: keys are not grouped.
+    /// Delimiter for grouping keys into common prefixes. If it is empty, keys are not grouped.
     pub delimiter: String,
-    /// Key or common prefix after which the listing starts; empty: at the first key.
+    /// Key or common prefix after which the listing starts, or empty to start at the first key.
     pub marker: String,
     /// Maximum number of listed keys and common prefixes, 0 to 1,000.
     pub limit: u32,
@@ -34,14 +34,14 @@ pub struct ListObjectsInput {
 pub struct ListObjectsV2Input {
     /// Bucket that the request addresses.
     pub bucket: BucketName,
-    /// Prefix of the listed keys; empty: all keys.
+    /// Prefix that the listed keys must have. If it is empty, all keys are listed.
     pub prefix: String,
-    /// Delimiter that ends common prefixes; empty: keys are not grouped.
+    /// Delimiter for grouping keys into common prefixes. If it is empty, keys are not grouped.
     pub delimiter: String,
-    /// Key or common prefix after which the listing starts. It is from the token or, without a token, from
-    /// `start_after`.
+    /// Key or common prefix after which the listing starts. It comes from the continuation token if there is
+    /// one, and otherwise from `start-after`.
     pub after: String,
-    /// `start-after` of the request, if the response repeats it.
+    /// Value of `start-after` to repeat in the response, or `None` if the response omits it.
     pub start_after: Option<String>,
     /// `continuation-token` of the request.
     pub token: Option<String>,
@@ -58,14 +58,15 @@ pub struct ListObjectsV2Input {
 pub struct ListUploadsInput {
     /// Bucket that the request addresses.
     pub bucket: BucketName,
-    /// Prefix of the listed keys; empty: all keys.
+    /// Prefix that the listed keys must have. If it is empty, all keys are listed.
     pub prefix: String,
-    /// Delimiter that ends common prefixes; empty: keys are not grouped.
+    /// Delimiter for grouping keys into common prefixes. If it is empty, keys are not grouped.
     pub delimiter: String,
-    /// Key after which the listing starts. With `upload_marker`, it starts with this key's uploads after that
-    /// marker.
+    /// Key after which the listing starts. If `upload_marker` is set, the listing instead starts within this
+    /// key, at the upload that follows `upload_marker`.
     pub key_marker: String,
-    /// Upload of `key_marker` after which the listing starts, if any. Ignored without a key marker.
+    /// Id of the upload after which the listing starts, among the uploads of the key `key_marker`. It is
+    /// ignored if there is no key marker.
     pub upload_marker: Option<UploadId>,
     /// Maximum number of listed uploads and common prefixes, 0 to 1,000.
     pub limit: u32,

@@ -38,9 +38,10 @@ pub struct PutRetentionInput {
     pub bucket: BucketName,
     /// Key that the request addresses.
     pub key: ObjectKey,
-    /// Requested version; `None`: the newest.
+    /// Requested version, or `None` for the newest version.
     pub version: Option<NamedVersion>,
-    /// New retention; `None` removes it. `check_retention_is_in_future` checks its end.
+    /// New retention, or `None` to remove the retention. Its end date is checked later, by
+    /// `check_retention_is_in_future`.
     pub retention: Option<Retention>,
     /// Whether the request overrides a governance-mode retention.
     pub bypass_governance: bool,
@@ -82,7 +83,8 @@ impl PutRetentionInput {
     }
 }
 
-/// Returns whether the request overrides governance-mode retentions. The gateway checks the permission.
+/// Returns whether the request has the header that bypasses governance-mode retention. The gateway checks
+/// separately that the caller is allowed to do so.
 pub fn bypasses_governance(headers: &HeaderMap) -> bool {
     headers
         .get("x-amz-bypass-governance-retention")

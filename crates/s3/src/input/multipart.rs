@@ -18,7 +18,7 @@ use crate::body::{BodyDeclaration, parse_checksum_algorithm};
 use crate::code::Code;
 use crate::error::S3Error;
 
-/// Upload id that replaces a malformed one in a request. No upload has it, because ids are random.
+/// Placeholder for a malformed upload id in a request. It matches no upload, because real ids are random.
 const IMPOSSIBLE_UPLOAD_ID: UploadId = UploadId::new(0);
 
 /// Input of `CreateMultipartUpload`.
@@ -28,7 +28,8 @@ pub struct CreateUploadInput {
     pub bucket: BucketName,
     /// Key that the request addresses.
     pub key: ObjectKey,
-    /// Headers, checksum type and condition. The other fields are still empty.
+    /// Properties of the new upload. Only the headers, the checksum settings and the write condition are set;
+    /// the other fields have their default values.
     pub upload: NewUpload,
     /// ACL, tags and lock of the future object.
     pub settings: ObjectSettingsInput,
@@ -54,7 +55,8 @@ pub struct UploadPartInput {
     pub number: u16,
     /// Declared length and checksums of the body.
     pub body: BodyDeclaration,
-    /// Whether the request must declare a checksum if the upload has a composite one.
+    /// Whether the request must declare a checksum for the part. This applies only if the upload has a
+    /// composite checksum.
     must_declare_checksum: bool,
 }
 
@@ -63,7 +65,7 @@ pub struct UploadPartInput {
 pub struct ListPartsInput {
     /// Upload whose parts are listed.
     pub target: UploadInput,
-    /// Part number after which the listing starts; 0: at the first part.
+    /// Part number after which the listing starts, or 0 to start at the first part.
     pub after: u16,
     /// Maximum number of listed parts, 0 to 1,000.
     pub limit: u32,

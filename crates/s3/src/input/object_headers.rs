@@ -13,12 +13,13 @@ const USER_PREFIX: &str = "x-amz-meta-";
 const USER_LIMIT: usize = 2048;
 /// Maximum length of a redirect location in bytes.
 const REDIRECT_LIMIT: usize = 2048;
-/// Maximum total length of all other stored headers in bytes, without their names.
+/// Maximum total length in bytes of the stored standard headers, such as `Content-Type`. Only their values
+/// are counted.
 ///
 /// Source: AWS limits all headers of a PUT request to 8 KB.
 const SYSTEM_LIMIT: usize = 8192;
 
-/// Parses the headers to be stored from the headers of a request.
+/// Extracts the request headers that are stored with the object.
 ///
 /// # Errors
 /// `MetadataTooLarge`, `RequestHeaderSectionTooLarge`, `InvalidRedirectLocation`, `InvalidStorageClass`,
@@ -62,7 +63,8 @@ pub(super) fn storage_class(headers: &HeaderMap) -> Result<Option<StorageClass>,
     })
 }
 
-/// Parses the location that a website endpoint redirects readers of the object to.
+/// Parses the website redirect location: the URL or path to which a website endpoint redirects requests for
+/// the object.
 pub(super) fn website_redirect(headers: &HeaderMap) -> Result<Option<String>, S3Error> {
     let text = header_text(headers, "x-amz-website-redirect-location")?;
     let Some(text) = text.filter(|text| !text.is_empty()) else {
@@ -76,7 +78,8 @@ pub(super) fn website_redirect(headers: &HeaderMap) -> Result<Option<String>, S3
     Ok(Some(text))
 }
 
-/// Removes `aws-chunked` from `Content-Encoding`: it encodes the request, not the object.
+/// Removes `aws-chunked` from `Content-Encoding`, because it describes the request body and not the stored
+/// object.
 fn stored_encoding(text: String) -> Option<String> {
     if !text.to_ascii_lowercase().contains("aws-chunked") {
         return Some(text).filter(|text| !text.is_empty());

@@ -1,4 +1,5 @@
-//! Settings of new objects, and the input of operations on one setting of an object.
+//! Settings of new objects (ACL, tags and lock), and the input of operations that access one setting of an
+//! existing object.
 
 use cairn_types::lock::ObjectLock;
 use cairn_types::name::{BucketName, ObjectKey};
@@ -20,7 +21,7 @@ pub struct ObjectInput {
     pub bucket: BucketName,
     /// Key that the request addresses.
     pub key: ObjectKey,
-    /// Requested version; `None`: the newest.
+    /// Requested version, or `None` for the newest version.
     pub version: Option<NamedVersion>,
 }
 

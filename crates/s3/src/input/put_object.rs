@@ -39,7 +39,8 @@ pub struct DeleteObjectInput {
     pub bucket: BucketName,
     /// Key that the request addresses.
     pub key: ObjectKey,
-    /// Version to delete permanently. `None` deletes the key, with a delete marker in a versioned bucket.
+    /// Version to delete permanently. If this is `None`, the key is deleted; in a versioned bucket, that
+    /// creates a delete marker.
     pub version: Option<NamedVersion>,
     /// Whether the request overrides a governance-mode retention.
     pub bypass_governance: bool,
@@ -60,7 +61,7 @@ impl PutObjectInput {
     /// Parses the input from a form that was converted to a `PutObject` request. The body length is unknown.
     ///
     /// # Errors
-    /// See `parse`, without the errors about the length.
+    /// The same as for `parse`, except those about the length of the body.
     pub fn of_form(request: &Request<'_>) -> Result<Self, S3Error> {
         let body = BodyDeclaration::of_form(request.headers(), request.verified, request.dialect)?;
         Self::with_body(request, body)

@@ -6,9 +6,10 @@ use crate::error::S3Error;
 /// Requested range, not yet compared with the length of the object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RangeSpec {
-    /// Offsets of the first and the last byte, both inclusive; `None`: to the end.
+    /// Offsets of the first and the last byte, both inclusive. Without a last byte, the range extends to the
+    /// end of the object.
     From(u64, Option<u64>),
-    /// Number of bytes at the end.
+    /// Suffix range: this many bytes at the end of the object.
     Last(u64),
 }
 
@@ -22,7 +23,7 @@ pub struct ByteRange {
 }
 
 impl RangeSpec {
-    /// Parses a `Range` header. Numbers above 64 bits become `u64::MAX`.
+    /// Parses a `Range` header. Numbers that do not fit into 64 bits become `u64::MAX`.
     ///
     /// Returns `None` for other units, several ranges and malformed values. The header must then be ignored,
     /// and the whole object returned.

@@ -24,13 +24,13 @@ pub struct ReadObjectInput {
     pub bucket: BucketName,
     /// Key that the request addresses.
     pub key: ObjectKey,
-    /// Requested version; `None`: the newest.
+    /// Requested version, or `None` for the newest version.
     pub version: Option<NamedVersion>,
     /// Conditions on the object.
     pub conditions: ReadConditions,
-    /// Requested range and the `Range` header; `None`: the whole object.
+    /// Requested range with the original text of the `Range` header, or `None` for the whole object.
     pub range: Option<(RangeSpec, String)>,
-    /// Requested part; `None`: the whole object.
+    /// Number of the requested part, or `None` for the whole object.
     pub part_number: Option<u16>,
     /// Whether the response contains the checksum.
     pub includes_checksum: bool,
@@ -81,8 +81,9 @@ impl ReadObjectInput {
     /// Parses the input.
     ///
     /// # Errors
-    /// `InvalidArgument` for a malformed part number or version id, `InvalidRequest` for a range together
-    /// with a part number and for overrides in an anonymous request.
+    /// - `InvalidArgument` for a malformed part number or version id
+    /// - `InvalidRequest` for a range combined with a part number, or for `response-*` parameters in an
+    ///   anonymous request
     pub fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         let (bucket, key) = request.object()?;
         let range = request.header("range")?;
@@ -110,7 +111,7 @@ impl ReadObjectInput {
         })
     }
 
-    /// Determines which bytes of an object to return. Uses only the list of parts from `object.content`.
+    /// Determines which bytes of an object to return. `object.content` is used only for its list of parts.
     ///
     /// # Errors
     /// `PreconditionFailed`, `InvalidRange`, `Dialect::part_out_of_range`.
@@ -150,7 +151,8 @@ impl ReadObjectInput {
 }
 
 impl ReadPlan {
-    /// Returns the byte range to return from an object of `len` bytes; `None` for no bytes.
+    /// Returns the byte range to return from an object of `len` bytes, or `None` if the response has no
+    /// content.
     pub const fn range(&self, len: u64) -> Option<ByteRange> {
         match self {
             Self::NotModified => None,
@@ -194,7 +196,8 @@ fn value(request: &Request<'_>, name: &'static str) -> Result<Option<HeaderValue
         })
 }
 
-/// Returns the plan for a part. An object that was not uploaded in parts consists of part 1.
+/// Returns the plan for a part. An object that was not uploaded in parts counts as a single part with the
+/// number 1.
 fn plan_part(number: u16, object: &ObjectVersion, out_of_range: Code) -> Result<ReadPlan, S3Error> {
     let not_satisfiable =
         || S3Error::new(out_of_range).detail("PartNumberRequested", number.to_string());

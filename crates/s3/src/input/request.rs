@@ -22,7 +22,7 @@ pub struct Request<'a> {
     pub parts: &'a Parts,
     /// Requested operation and resource.
     pub route: &'a Route,
-    /// Result of the authentication: the caller, and the protection of the payload.
+    /// Result of authentication: the caller, and how the body is signed.
     pub verified: &'a Verified,
     /// Dialect of the cluster.
     pub dialect: Dialect,

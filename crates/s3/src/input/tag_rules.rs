@@ -1,4 +1,5 @@
-//! Rules for tags. They are the same everywhere, but S3 words its errors differently for each operation.
+//! Validation of tags. The rules are the same for all operations, but S3's error messages differ between
+//! them.
 
 use std::collections::BTreeSet;
 
@@ -33,8 +34,8 @@ impl TagSource {
     /// Creates tags from pairs of key and value.
     ///
     /// # Errors
-    /// `InvalidTag` for a malformed, reserved or repeated tag. For too many tags, `Dialect::too_many_tags` on
-    /// an object and `BadRequest` on a bucket.
+    /// `InvalidTag` for a malformed, reserved or repeated tag. If there are too many tags, the code is
+    /// `Dialect::too_many_tags` for an object and `BadRequest` for a bucket.
     pub(super) fn check(self, pairs: Vec<(String, String)>) -> Result<Tags, S3Error> {
         let mut keys = BTreeSet::new();
         for (key, value) in &pairs {
@@ -72,6 +73,8 @@ impl TagSource {
         }
     }
 
+    /// Returns S3's error message for a violation in this kind of request.
+    ///
     /// Source: responses recorded from S3.
     const fn message(self, violation: Violation) -> &'static str {
         match (self, violation) {
@@ -98,6 +101,8 @@ impl TagSource {
     }
 }
 
+/// Returns whether a tag key or value has at most `chars_max` characters, and only allowed ones.
+///
 /// Source: AWS, "Categorizing your objects using tags".
 fn is_valid(text: &str, chars_max: usize) -> bool {
     let is_allowed = |letter: char| {

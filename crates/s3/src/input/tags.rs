@@ -30,7 +30,7 @@ pub struct PutObjectTaggingInput {
     pub bucket: BucketName,
     /// Key that the request addresses.
     pub key: ObjectKey,
-    /// Requested version; `None`: the newest.
+    /// Requested version, or `None` for the newest version.
     pub version: Option<NamedVersion>,
     /// New tags, at most 10.
     pub tags: Tags,
@@ -39,7 +39,7 @@ pub struct PutObjectTaggingInput {
 /// Input of `TagResource` and `UntagResource`, which change some tags of a bucket and keep the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TagChange {
-    /// Tags to add, or whose values to replace.
+    /// Tags to set. A tag replaces an existing tag with the same key.
     Set(Tags),
     /// Keys of the tags to remove. They do not have to exist.
     Remove(Vec<String>),
@@ -163,7 +163,7 @@ pub(super) fn header_tags(request: &Request<'_>) -> Result<Tags, S3Error> {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         let decode = |text| uri::decode(text, Plus::Space).map_err(|_| malformed());
         let (key, value) = (decode(key)?, decode(value)?);
-        // The length of headers and form fields is limited, which bounds the number of comparisons.
+        // This search is quadratic, but the length limits of headers and form fields keep it short.
         if pairs.iter().any(|(known, _)| *known == key) {
             return Err(malformed());
         }

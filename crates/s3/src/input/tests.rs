@@ -633,7 +633,7 @@ fn list_buckets_and_create_bucket_check_their_parameters() {
     };
     assert_eq!(create(b"").unwrap().location, None);
     assert_eq!(create(b"junk").unwrap_err().code(), Code::MalformedXML);
-    // A reserved name can be addressed, but no bucket can be created with it.
+    // Other requests may address a bucket with a reserved name, but `CreateBucket` rejects the name.
     let reserved = TestRequest::new("PUT", "/bucket--table-s3", &[], signed());
     assert!(BucketInput::parse(&reserved.request()).is_ok());
     let error =

@@ -1,4 +1,4 @@
-//! Parameters of Ceph's gateway that request quotas and statistics.
+//! Query parameters that request quotas and statistics. They are an extension of Ceph's gateway.
 
 use super::request::Request;
 

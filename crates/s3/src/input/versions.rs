@@ -14,14 +14,15 @@ use crate::error::S3Error;
 pub struct ListVersionsInput {
     /// Bucket that the request addresses.
     pub bucket: BucketName,
-    /// Prefix of the listed keys; empty: all keys.
+    /// Prefix that the listed keys must have. If it is empty, all keys are listed.
     pub prefix: String,
-    /// Delimiter that ends common prefixes; empty: keys are not grouped.
+    /// Delimiter for grouping keys into common prefixes. If it is empty, keys are not grouped.
     pub delimiter: String,
-    /// Key after which the listing starts. With `version_marker`, it starts with this key's versions after
-    /// that marker.
+    /// Key after which the listing starts. If `version_marker` is set, the listing instead starts within this
+    /// key, at the version that follows `version_marker`.
     pub key_marker: String,
-    /// Version of `key_marker` after which the listing starts; `None` without a key marker.
+    /// Version after which the listing starts, among the versions of the key `key_marker`. It is `None` if
+    /// there is no key marker.
     pub version_marker: Option<NamedVersion>,
     /// Maximum number of listed versions, delete markers and common prefixes, 0 to 1,000.
     pub limit: u32,
@@ -61,7 +62,7 @@ impl ListVersionsInput {
     }
 }
 
-/// Parses a version id. `name` is the parameter that contains it, for the error.
+/// Parses a version id. `name` is the name of the parameter that contains it, and is used in the error.
 pub(super) fn named_version(name: &'static str, text: &str) -> Result<NamedVersion, S3Error> {
     NamedVersion::parse(text)
         .map_err(|_| S3Error::invalid_argument(name, text, "Invalid version id specified"))

@@ -21,7 +21,7 @@ pub struct ListBucketsOutput<'a> {
     pub input: &'a ListBucketsInput,
     /// Owner of the buckets.
     pub owner: Owner,
-    /// Dialect, which decides whether the owner has a display name.
+    /// Dialect of the response. It determines whether the owner's display name is included.
     pub dialect: Dialect,
     /// Listed buckets, by name.
     pub entries: &'a [BucketEntry],

@@ -24,7 +24,7 @@ pub struct ListObjectsOutput<'a> {
     pub objects: &'a [ListedObject],
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
-    /// Key or common prefix after which the next page starts; `None`: this is the last page.
+    /// Key or common prefix after which the next page starts, or `None` on the last page.
     pub next: Option<&'a str>,
 }
 
@@ -39,7 +39,7 @@ pub struct ListObjectsV2Output<'a> {
     pub objects: &'a [ListedObject],
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
-    /// Key or common prefix after which the next page starts; `None`: this is the last page.
+    /// Key or common prefix after which the next page starts, or `None` on the last page.
     pub next: Option<&'a str>,
 }
 
@@ -54,7 +54,7 @@ pub struct ListUploadsOutput<'a> {
     pub uploads: &'a [ListedUpload],
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
-    /// Key marker and upload marker of the next page; `None`: this is the last page.
+    /// Key marker and upload marker of the next page, or `None` on the last page.
     pub next: Option<(&'a str, Option<UploadId>)>,
 }
 

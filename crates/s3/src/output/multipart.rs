@@ -41,7 +41,7 @@ pub struct ListPartsOutput<'a> {
     pub initiator: Owner,
     /// Owner of the future object.
     pub owner: Owner,
-    /// Dialect, which decides whether the owner has a display name.
+    /// Dialect of the response. It determines whether the owner's display name is included.
     pub dialect: Dialect,
     /// Listed parts, by number.
     pub parts: &'a [ListedPart],
@@ -71,7 +71,7 @@ pub fn upload_created(
     response
 }
 
-/// Returns the response of `UploadPart`. The checksum of a part has no type.
+/// Returns the response of `UploadPart`. It contains the part's checksum, but no checksum type.
 pub fn part_stored(etag: &ETag, checksum: Option<&ObjectChecksum>) -> Response<Bytes> {
     let mut response = empty(StatusCode::OK);
     let headers = response.headers_mut();
@@ -83,8 +83,8 @@ pub fn part_stored(etag: &ETag, checksum: Option<&ObjectChecksum>) -> Response<B
     response
 }
 
-/// Returns the root element of an `UploadPartCopy` response. Pass it to `xml_response`, or send it after
-/// `xml_head`.
+/// Returns the root element of an `UploadPartCopy` response. Pass the element to `xml_response`, or stream it
+/// as the body of a response from `xml_head`.
 pub fn part_copied(
     etag: &ETag,
     last_modified: Timestamp,
@@ -170,7 +170,7 @@ fn write_part(xml: &mut XmlWriter, part: &ListedPart, upload: &UploadInfo) {
     xml.close("Part");
 }
 
-/// Writes a checksum without its type and without the number of parts.
+/// Writes only the value of a checksum, without the checksum type or the suffix with the number of parts.
 pub(super) fn write_checksum_value(xml: &mut XmlWriter, checksum: &ObjectChecksum) {
     let name = checksum::element_name(checksum.checksum.algorithm());
     xml.text(name, &checksum::encode(&checksum.checksum));

@@ -26,7 +26,7 @@ const DEFAULT_TYPE: &str = "binary/octet-stream";
 /// Response of `DeleteObjects`.
 #[derive(Debug)]
 pub struct DeleteObjectsOutput {
-    /// Whether the response lists only failures.
+    /// Whether the response lists only the deletions that failed.
     pub quiet: bool,
     /// Result of each entry, in request order.
     pub entries: Vec<DeletedEntry>,
@@ -89,8 +89,8 @@ pub fn object_head(
         let text = range.content_range(object.len);
         set(headers, header::CONTENT_RANGE, &text);
     }
-    // The checksum covers the whole object. With a shorter range it is omitted, because clients would compare
-    // it with the bytes that they receive.
+    // The checksum covers the whole object, so omit it from a partial response. Clients would compare it with
+    // the bytes that they receive and report a mismatch.
     let is_whole = match plan {
         ReadPlan::Whole => true,
         ReadPlan::Range(range) => range.len == object.len,
@@ -148,8 +148,8 @@ pub fn object_deleted(named: Option<NamedVersion>, outcome: Deleted) -> Response
     response
 }
 
-/// Returns the root element of a `CopyObject` response. Pass it to `xml_response`, or send it after
-/// `xml_head`.
+/// Returns the root element of a `CopyObject` response. Pass the element to `xml_response`, or stream it as
+/// the body of a response from `xml_head`.
 pub fn object_copied(committed: &Committed) -> String {
     let mut xml = XmlWriter::fragment();
     xml.open_root("CopyObjectResult");

@@ -1,4 +1,4 @@
-//! Responses to reads of configurations that a bucket does not have.
+//! Responses to requests for a bucket configuration that has not been set.
 //!
 //! Source: responses recorded from S3. The exception is `GetBucketEncryption`: S3 reports `AES256`, but Cairn
 //! does not encrypt objects and returns the error that S3 returned before it encrypted all buckets.

@@ -7,7 +7,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use super::document;
 use crate::xml::writer::XmlWriter;
 
-/// Reported maximum number of buckets per user, the default of Ceph's gateway. Cairn does not enforce it.
+/// Limit on buckets per user that responses report. It is the default of Ceph's gateway, and Cairn does not
+/// enforce it.
 const BUCKETS_LIMIT: u32 = 1000;
 
 /// Returns the response to `GET /?usage`. Cairn has no quotas, so all are reported as unlimited, except the

@@ -27,7 +27,7 @@ pub struct ListVersionsOutput<'a> {
     pub versions: &'a [ListedVersion],
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
-    /// Key marker and version marker of the next page; `None`: this is the last page.
+    /// Key marker and version marker of the next page, or `None` on the last page.
     pub next: Option<(&'a str, Option<NamedVersion>)>,
 }
 
@@ -73,7 +73,7 @@ impl ListVersionsOutput<'_> {
     }
 }
 
-/// Sets the version id of a copy's source. `named` is the version id in the request.
+/// Sets the header with the version id of a copy's source. `named` is the version id in the request.
 pub fn set_copied_version(
     headers: &mut HeaderMap,
     named: Option<NamedVersion>,
@@ -84,14 +84,15 @@ pub fn set_copied_version(
     }
 }
 
-/// Sets the id of a new version, unless it is a null version (versioning is off or suspended).
+/// Sets the header with the id of a newly created version. A null version, created while versioning is off or
+/// suspended, gets no header.
 pub fn set_committed_version(headers: &mut HeaderMap, committed: &Committed) {
     if !committed.is_null {
         set(headers, VERSION_ID, &committed.version.to_string());
     }
 }
 
-/// Sets the id of the version that a read returns. `named` is the version id in the request.
+/// Sets the header with the id of the version that a read returns. `named` is the version id in the request.
 pub(super) fn set_read_version(
     headers: &mut HeaderMap,
     named: Option<NamedVersion>,

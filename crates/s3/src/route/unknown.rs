@@ -1,8 +1,8 @@
-//! Detection of operations that are newer than the table of operations.
+//! Detects requests for operations that AWS added after the operations table was written.
 //!
-//! AWS marks an operation with a query parameter without a value, such as `?tagging`. If an unknown one were
-//! ignored, `PUT /bucket/key?new` would replace the object with a document, and `DELETE /bucket?new` would
-//! delete the bucket.
+//! AWS selects an operation by a query parameter that has no value, such as `?tagging`. If an unknown
+//! parameter of this kind were ignored, `PUT /bucket/key?new` would replace the object with a document, and
+//! `DELETE /bucket?new` would delete the bucket.
 
 use http::header;
 use http::request::Parts;
@@ -11,7 +11,8 @@ use crate::error::S3Error;
 use crate::operations::Operation;
 use crate::query::Query;
 
-/// Arguments of known operations, which clients may send with an empty value.
+/// Query parameters of existing operations that are not sub-resources, even if a client sends them with an
+/// empty value.
 const ARGUMENTS: &[&str] = &[
     "allow-unordered",
     "bucket-region",

@@ -53,7 +53,8 @@ impl fmt::Debug for NamedGrantee {
     }
 }
 
-/// Parses an ACL. `None` for an empty document: the ACL may be in the headers.
+/// Parses an ACL document. Returns `None` if the body is empty, because the ACL may be in the headers
+/// instead.
 ///
 /// # Errors
 /// `MalformedACLError` for an invalid ACL or more than 100 grants.

@@ -1,4 +1,5 @@
-//! `BucketLoggingStatus` document. Access logs are not supported, so it can only state that logging is off.
+//! `BucketLoggingStatus` document. Cairn does not support access logs, so it only accepts and returns
+//! documents in which logging is off.
 
 use crate::code::Code;
 use crate::error::S3Error;

@@ -51,8 +51,8 @@ fn parse_part(part: &Element) -> Result<CompletedPart, S3Error> {
         ));
     };
     let etag = part.required("ETag")?.trim();
-    // A malformed ETag is not an error yet. It is replaced by one that matches no part, so the error is
-    // reported after the upload was looked up.
+    // Replace a malformed ETag with one that matches no part. The error is then reported later, after the
+    // upload has been looked up.
     let etag = ETag::parse(etag).unwrap_or(IMPOSSIBLE_ETAG);
     Ok(CompletedPart {
         number,

@@ -5,7 +5,8 @@ use crate::error::S3Error;
 use crate::xml::reader::Element;
 use crate::xml::tagging::read_tags;
 
-/// Maximum number of elements. High enough that too many tags are not reported as malformed.
+/// Maximum number of XML elements. It is generous, so that a request with too many tags gets a tag error
+/// instead of `MalformedXML`.
 const ELEMENT_LIMIT: usize = 4096;
 
 /// Content of a `CreateBucketConfiguration` document.

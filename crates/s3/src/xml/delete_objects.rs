@@ -1,4 +1,4 @@
-//! `Delete` document: the list of objects of `DeleteObjects`.
+//! `Delete` document, which lists the objects in a `DeleteObjects` request.
 
 use cairn_types::namespace::data::DeleteCondition;
 
@@ -8,7 +8,8 @@ use crate::xml::reader::{Element, Malformed};
 
 /// Maximum number of objects in one request.
 pub(crate) const OBJECT_LIMIT: usize = 1000;
-/// Maximum number of elements: the root, `Quiet`, and 6 for each object with key, version and conditions.
+/// Maximum number of XML elements: the root, `Quiet`, and 6 per object (enough for its key, version and
+/// conditions).
 const ELEMENT_LIMIT: usize = 2 + OBJECT_LIMIT * 6;
 
 /// Parsed `Delete` document.
@@ -16,7 +17,7 @@ const ELEMENT_LIMIT: usize = 2 + OBJECT_LIMIT * 6;
 pub struct DeleteDocument {
     /// 1 to 1,000 objects to delete, not checked yet.
     pub objects: Vec<DeleteLine>,
-    /// Whether the response lists only failures.
+    /// Whether the response lists only the deletions that failed.
     pub quiet: bool,
 }
 
@@ -25,16 +26,16 @@ pub struct DeleteDocument {
 pub struct DeleteLine {
     /// Key, not checked yet.
     pub key: String,
-    /// Version id, not checked yet; `None`: the newest version.
+    /// Version id, not validated yet, or `None` if the entry names no version.
     pub version: Option<String>,
     /// Condition on the object.
     pub condition: DeleteCondition,
 }
 
-/// Parses a list of 1 to 1,000 objects. Parsing stops soon after the limit.
+/// Parses a list of 1 to 1,000 objects. A much longer list is rejected before it is parsed completely.
 ///
 /// # Errors
-/// `MalformedXML`, also for an empty or too long list.
+/// `MalformedXML` if the document is malformed, or the list is empty or too long.
 pub fn parse_delete(document: &[u8]) -> Result<DeleteDocument, S3Error> {
     let root = Element::parse(document, "Delete", ELEMENT_LIMIT)?;
     let children = root.children(&["Object", "Quiet"])?;

@@ -8,7 +8,7 @@ use crate::error::S3Error;
 use crate::xml::reader::{Element, Malformed, invalid_text};
 use crate::xml::writer::XmlWriter;
 
-/// Maximum number of elements. The longest of these documents has six.
+/// Maximum number of XML elements. The largest valid document, an `ObjectLockConfiguration`, has six.
 const ELEMENT_LIMIT: usize = 16;
 
 /// Default retention in a request. The length of the period is not checked yet.
@@ -61,10 +61,12 @@ pub fn parse_hold(name: &str) -> Option<LegalHold> {
         .find(|hold| hold_name(*hold) == name)
 }
 
-/// Parses `ObjectLockConfiguration` and returns the default retention of new versions; `None`: no default.
+/// Parses `ObjectLockConfiguration` and returns the default retention of new versions, or `None` if there is
+/// no default.
 ///
 /// # Errors
-/// `MissingRequestBodyError`; `MalformedXML`, also if the document has both days and years.
+/// - `MissingRequestBodyError`
+/// - `MalformedXML` if the document is malformed, or has both days and years
 pub fn parse_object_lock(document: &[u8]) -> Result<Option<DefaultRetentionLine>, S3Error> {
     if document.is_empty() {
         return Err(Code::MissingRequestBodyError.into());
@@ -103,10 +105,11 @@ pub fn write_object_lock(lock: &BucketLock) -> String {
     xml.finish()
 }
 
-/// Parses `Retention`. `None` for an empty element, which removes the retention.
+/// Parses a `Retention` document. Returns `None` if the root element is empty, which is a request to remove
+/// the retention.
 ///
 /// # Errors
-/// `MalformedXML`, also for an empty document.
+/// `MalformedXML` if the document is malformed or empty.
 pub fn parse_retention(document: &[u8]) -> Result<Option<Retention>, S3Error> {
     let root = Element::parse(document, "Retention", ELEMENT_LIMIT)?;
     root.children(&["Mode", "RetainUntilDate"])?;
@@ -141,7 +144,7 @@ pub fn write_retention(retention: Retention) -> String {
 /// Parses `LegalHold`.
 ///
 /// # Errors
-/// `MalformedXML`, also for an empty document.
+/// `MalformedXML` if the document is malformed or empty.
 pub fn parse_legal_hold(document: &[u8]) -> Result<LegalHold, S3Error> {
     let root = Element::parse(document, "LegalHold", ELEMENT_LIMIT)?;
     root.children(&["Status"])?;

@@ -28,14 +28,15 @@ impl From<Malformed> for S3Error {
     }
 }
 
-/// Creates a `MalformedXML` error with a hint that names an element, its text and the valid texts.
+/// Creates a `MalformedXML` error for an element with an invalid value. The hint names the element, the value
+/// that was found and the expected values.
 pub(crate) fn invalid_text(element: &str, found: &str, expected: &str) -> S3Error {
     S3Error::from(Malformed).hint(&format!("{element} must be {expected}, not \"{found}\""))
 }
 
-/// Adds a hint to the error from parsing `document` if the document is not UTF-8.
+/// Adds a hint about the encoding to a parse error if `document` is not UTF-8.
 pub fn explain_encoding(error: S3Error, document: &[u8]) -> S3Error {
-    // UTF-16 without a byte-order mark can be valid UTF-8, but contains zeros.
+    // UTF-16 text without a byte-order mark can pass as valid UTF-8, so check for zero bytes too.
     if document.contains(&0) || std::str::from_utf8(document).is_err() {
         error.hint("the document must be encoded in UTF-8")
     } else {
@@ -233,8 +234,8 @@ fn kind_of(tag: &BytesStart<'_>) -> Option<String> {
     Some(kind.value.trim().to_owned())
 }
 
-/// Returns whether a character is forbidden even as a reference. Other control characters are allowed,
-/// because keys can contain them.
+/// Returns whether a character is forbidden even when it is written as a character reference. Control
+/// characters other than NUL are allowed, because object keys can contain them.
 fn is_noncharacter(letter: char) -> bool {
     matches!(letter, '\0' | '\u{fffe}' | '\u{ffff}')
 }

@@ -23,7 +23,7 @@ pub enum Payer {
 pub enum Acceleration {
     /// Transfer acceleration is on.
     Enabled,
-    /// Transfer acceleration was on and is off.
+    /// Transfer acceleration was enabled earlier and is now turned off.
     Suspended,
 }
 
@@ -78,7 +78,8 @@ pub fn parse_accelerate(document: &[u8]) -> Result<Acceleration, S3Error> {
     state.ok_or_else(|| invalid_text("Status", &name, "Enabled or Suspended"))
 }
 
-/// Returns the `AccelerateConfiguration` document. `None`: never configured, so the document is empty.
+/// Returns the `AccelerateConfiguration` document. If acceleration was never configured (`None`), the
+/// document has no status.
 pub fn write_accelerate(acceleration: Option<Acceleration>) -> String {
     let mut xml = XmlWriter::document();
     xml.open_root("AccelerateConfiguration");

@@ -7,8 +7,8 @@ use crate::error::S3Error;
 use crate::xml::reader::{Element, Malformed};
 use crate::xml::writer::XmlWriter;
 
-/// Maximum number of parsed tags. Higher than S3's limits, so that too many tags are not reported as
-/// malformed.
+/// Maximum number of tags that the parser accepts. It is above S3's limits, so that a request with too many
+/// tags gets a tag error instead of `MalformedXML`.
 const TAG_LIMIT: usize = 1000;
 /// Maximum number of elements: the root, the tag set, and 3 for each tag.
 const ELEMENT_LIMIT: usize = 2 + TAG_LIMIT * 3;

@@ -1,6 +1,6 @@
 //! XML writer with the conventions of S3: no indentation, one namespace, control characters as references.
 
-/// Namespace of most documents. Errors and a few others have none.
+/// XML namespace of most S3 documents. Error documents and a few others have no namespace.
 const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
 
 /// Namespace of the attribute `type`.
@@ -103,7 +103,7 @@ impl XmlWriter {
 }
 
 /// Appends escaped text. Control characters are written as references (`&#x1;`), as in S3, although XML 1.0
-/// forbids them. Clients can avoid them with `encoding-type=url`.
+/// forbids them. Clients can avoid such references by requesting `encoding-type=url`.
 fn push_escaped(text: &mut String, value: &str) {
     for letter in value.chars() {
         match letter {

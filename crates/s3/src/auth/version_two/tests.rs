@@ -57,7 +57,7 @@ fn signed_get<'a>(date: &'a str, authorization: &'a str) -> [(&'a str, &'a str);
     ]
 }
 
-/// Published request: method, target, host, date, other headers, signature.
+/// Example request from the AWS documentation: method, target, host, date, other headers and signature.
 type Published = (
     &'static str,
     &'static str,
@@ -67,7 +67,7 @@ type Published = (
     &'static str,
 );
 
-/// The requests of "Signing and authenticating REST requests", of March 2007.
+/// The example requests, dated March 2007, from the AWS page "Signing and authenticating REST requests".
 const PUBLISHED: &[Published] = &[
     (
         "GET",

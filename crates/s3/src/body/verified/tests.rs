@@ -393,7 +393,8 @@ async fn any_change_to_a_signed_body_is_detected() {
         for index in 0..wire.len() {
             let mut damaged = wire.clone();
             damaged[index] ^= 1;
-            // Spaces around a trailer are not signed. Damage there may pass, but the content is the same.
+            // Whitespace around a trailer is not signed, so damage there may go undetected. The content must
+            // still be correct.
             if let Ok(content) = read_whole(form, &pairs, &damaged).await {
                 assert_eq!(content, b"hello world", "{index}");
             }

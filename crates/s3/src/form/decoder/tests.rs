@@ -53,7 +53,8 @@ fn bytes_received_one_by_one_are_searched_once() {
     for byte in form.bytes() {
         let mut input = Bytes::copy_from_slice(&[byte]);
         assert_eq!(decoder.next(&mut input), Ok(None));
-        // All buffered bytes are already searched, except a possible start of a line break.
+        // The decoder has searched all buffered bytes, unless there are only a few that may start a line
+        // break.
         let buffered = decoder.buffer.len();
         assert!(decoder.searched == buffered || buffered < 4, "{decoder:?}");
     }
