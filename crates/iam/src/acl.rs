@@ -13,8 +13,9 @@ pub use cairn_types::acl::{Acl, Grant, Grantee, Group, Permission, TooManyGrants
 pub use canned::CannedAcl;
 pub(crate) use requirement::AclRequirement;
 
-/// Returns the grantee through which an ACL grants a permission to the requester; `None` if no grant matches.
-/// If several grants match, prefers `AllUsers`, then any other group, then an account.
+/// Returns the grantee through which an ACL gives the requester a permission, or `None` if no grant matches.
+/// If several grants match, `AllUsers` is preferred over other groups, and groups are preferred over
+/// accounts.
 ///
 /// Cost: one pass over the grants.
 pub fn allows<'a>(

@@ -1,4 +1,4 @@
-//! Actions, named as in policies.
+//! Names of actions, as policies spell them.
 
 use std::fmt;
 

@@ -8,7 +8,7 @@
 //!    action.
 //! 4. No grant lets another account read or change the bucket policy.
 //!
-//! The cluster's root identity only has to pass step 1.
+//! Only step 1 applies to the cluster's root identity.
 //!
 //! Source: AWS, "Policy evaluation logic" of the IAM user guide; "How Amazon S3 authorizes a request" of the
 //! S3 user guide.
@@ -31,22 +31,23 @@ use crate::resource::{Resource, ResourceKind};
 pub struct Request<'a> {
     /// Sender of the request.
     pub requester: &'a Requester<'a>,
-    /// Action to perform. If the request names a version, the variant for versions, such as
+    /// Action to perform. If the request names a version, this is the versioned form of the action, such as
     /// `s3:GetObjectVersion`.
     pub action: Action,
     /// Resource of the action.
     pub resource: Resource<'a>,
     /// Bucket of the resource. `None` if the bucket does not exist yet (`s3:CreateBucket`) or the action
-    /// concerns no bucket (`s3:ListAllMyBuckets`). Then the requester's own account decides alone.
+    /// concerns no bucket (`s3:ListAllMyBuckets`). In that case, only the permissions from the requester's
+    /// own account count.
     pub bucket: Option<BucketFacts<'a>>,
-    /// Object, version or upload that the action concerns, also one that the request creates. `None` if there
-    /// is none, or its properties do not matter.
+    /// Object, version or upload that the action applies to or creates. `None` if there is no such thing, or
+    /// if its properties do not affect the decision.
     pub object: Option<ObjectFacts<'a>>,
     /// Condition keys of the request. The tags of `object` are added automatically.
     pub context: &'a Context,
 }
 
-/// Properties of a bucket that decisions depend on.
+/// Properties of a bucket that affect authorization.
 #[derive(Debug, Clone, Copy)]
 pub struct BucketFacts<'a> {
     /// Account that owns the bucket, by its canonical id.
@@ -59,7 +60,7 @@ pub struct BucketFacts<'a> {
     pub acl: &'a Acl,
     /// Ownership of the bucket's objects, which also determines whether ACLs are in effect.
     pub ownership: Ownership,
-    /// Public access blocks of the bucket and its account, combined.
+    /// Combination of the bucket's public access block and that of the bucket owner's account.
     pub public_access: PublicAccessBlock,
     /// Whether the bucket policy can deny the owner access to the policy itself. This is only `true` if the
     /// dialect supports it (AWS does not) and the policy was set with
@@ -67,10 +68,10 @@ pub struct BucketFacts<'a> {
     pub is_owner_locked_out: bool,
 }
 
-/// Properties of an object, a version or an upload that decisions depend on.
+/// Properties of an object, version or upload that affect authorization.
 #[derive(Debug, Clone, Copy)]
 pub struct ObjectFacts<'a> {
-    /// Stored owner; for an upload, the account that created it.
+    /// Owner that is stored with the object. For an upload, this is the account that created it.
     pub owner: &'a CanonicalId,
     /// ACL of the object.
     pub acl: &'a Acl,
@@ -93,8 +94,8 @@ pub enum Decision {
 pub enum AllowReason {
     /// The requester is the cluster's root identity.
     ClusterRoot,
-    /// The requester is the root of the account that owns the resource, or of the account that the action
-    /// concerns.
+    /// The requester is the root of the account that owns the resource. If there is no bucket, it is enough
+    /// that the requester is the root of an account.
     Owner,
     /// An identity policy of the requester allows the action, and the requester's account owns the resource.
     IdentityPolicy(StatementName),
@@ -122,9 +123,13 @@ pub enum DenyReason {
     ReservedForOwner,
 }
 
-/// Actions on the bucket policy itself. The policy cannot grant them to other accounts. Unless
-/// `BucketFacts::is_owner_locked_out` is set, it also cannot deny them to the root of the bucket's account, who
-/// can therefore repair a faulty policy. Source: AWS, `PutBucketPolicy`.
+/// Actions that read or change the bucket policy itself.
+///
+/// The policy cannot grant these actions to other accounts. It also cannot deny them to the root of the
+/// bucket owner's account, unless `BucketFacts::is_owner_locked_out` is set. The owner can therefore repair a
+/// faulty policy.
+///
+/// Source: AWS, `PutBucketPolicy`.
 const POLICY_ACTIONS: [&str; 3] = [
     "s3:DeleteBucketPolicy",
     "s3:GetBucketPolicy",
@@ -146,7 +151,8 @@ enum OwnAccountAccess {
 /// Access that the bucket policy or an ACL grants.
 struct ResourceGrant {
     reason: AllowReason,
-    /// Whether the grant covers the requester itself, not only the root of the requester's account.
+    /// Whether the grant applies to the requester directly. Otherwise it applies only to the root of the
+    /// requester's account.
     is_direct: bool,
 }
 
@@ -159,8 +165,8 @@ impl Decision {
 
 /// Decides whether a request is allowed. Requests are denied by default.
 ///
-/// If the object does not exist, the caller must also authorize `s3:ListBucket` with the key as `s3:prefix`:
-/// the response is 404 if that is allowed, and 403 otherwise.
+/// If the object does not exist, the calling code must also authorize `s3:ListBucket`, with the key as
+/// `s3:prefix`. The response is 404 if listing is allowed, and 403 otherwise.
 ///
 /// Cost: one pass over the policies and one ACL. If the object has tags, the context is copied.
 pub fn decide(request: &Request<'_>) -> Decision {
@@ -209,7 +215,7 @@ fn with_tags<'a>(request: &Request<'a>) -> Cow<'a, Context> {
     let mut context = request.context.clone();
     for (key, value) in tags {
         let key = format!("s3:ExistingObjectTag/{key}");
-        // The stored tags take precedence over keys that the caller has set.
+        // The object's stored tags replace any values that the context already has for the same keys.
         context.remove(&key);
         context.add_text(&key, value);
     }
@@ -270,9 +276,11 @@ fn decide_without_bucket(own: OwnAccountAccess) -> Decision {
     }
 }
 
-/// Whether the request is exempt from denials of the bucket policy. Only `POLICY_ACTIONS` are exempt: always
-/// for the cluster's root identity, and for the root of the bucket's account unless `is_owner_locked_out` is
-/// set.
+/// Whether the request may proceed although the bucket policy denies it. This is only possible for
+/// `POLICY_ACTIONS`, and only for two requesters:
+///
+/// - the cluster's root identity
+/// - the root of the bucket owner's account, unless `is_owner_locked_out` is set
 fn is_exempt_from_denial(request: &Request<'_>, bucket: &BucketFacts<'_>) -> bool {
     let Some(principal) = request.requester.principal() else {
         return false;
@@ -287,7 +295,8 @@ fn is_exempt_from_denial(request: &Request<'_>, bucket: &BucketFacts<'_>) -> boo
     manages_policy && POLICY_ACTIONS.contains(&request.action.as_str())
 }
 
-/// Returns the object's owner if it is not the bucket owner and controls the requested action.
+/// Returns the object's owner if that account differs from the bucket owner and controls the requested
+/// action.
 ///
 /// An object's owner controls the actions that an object ACL can grant. The bucket owner controls all other
 /// actions: it can delete, tag and lock objects of other accounts, but needs a grant to read them or to
@@ -299,7 +308,7 @@ fn foreign_owner<'a>(request: &Request<'a>, bucket: &BucketFacts<'a>) -> Option<
     (required.resource == ResourceKind::Object && owner != bucket.owner).then_some(owner)
 }
 
-/// Whether the requester's account controls the action on the resource.
+/// Whether the requester belongs to the account that counts as the resource's owner for this action.
 fn is_owned_by_requester(request: &Request<'_>, bucket: &BucketFacts<'_>) -> bool {
     if let Some(owner) = foreign_owner(request, bucket) {
         return request.requester.is_of(owner);
@@ -311,8 +320,9 @@ fn is_owned_by_requester(request: &Request<'_>, bucket: &BucketFacts<'_>) -> boo
     created_upload || request.requester.is_of(bucket.owner)
 }
 
-/// Returns the grant of the bucket policy, or else of an ACL. If bucket and object belong to different
-/// accounts, the bucket policy has no effect on the actions that the object's owner controls.
+/// Returns the grant that the bucket policy gives the requester, or else the grant from an ACL. If the bucket
+/// and the object have different owners, the bucket policy cannot grant actions that the object's owner
+/// controls.
 fn resource_grant(
     request: &Request<'_>,
     bucket: &BucketFacts<'_>,
@@ -374,8 +384,8 @@ fn decide_within_account(own: OwnAccountAccess, grant: Option<ResourceGrant>) ->
     }
 }
 
-/// Decides a request from another account: the resource must grant the action, and so must the requester's
-/// account, if any.
+/// Decides a request from outside the account that owns the resource. The bucket policy or an ACL must grant
+/// the action. If the requester has an account, that account must grant the action too.
 fn decide_across_accounts(
     request: &Request<'_>,
     own: &OwnAccountAccess,

@@ -31,7 +31,7 @@ pub enum Value {
 ///
 /// Names of keys are case-insensitive up to the first slash. The part after the slash is the key of a tag,
 /// which is case-sensitive: `s3:ExistingObjectTag/Team` equals `s3:existingobjecttag/Team`, but not
-/// `s3:ExistingObjectTag/team`. The size is not limited here; the caller must limit what it adds.
+/// `s3:ExistingObjectTag/team`. This type has no size limit, so the calling code must limit what it adds.
 ///
 /// Source: AWS, "IAM JSON policy elements: Condition"; "Tagging objects" of the S3 user guide.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -70,7 +70,8 @@ impl Context {
         self.get_normalized(&normalize_key(key))
     }
 
-    /// Like [`Self::get`], for a key that `normalize_key` returned. Avoids a copy of the key.
+    /// Like [`Self::get`], but `key` must already be normalized by `normalize_key`. This avoids copying the
+    /// key.
     pub(crate) fn get_normalized(&self, key: &str) -> &[Value] {
         self.keys.get(key).map_or(&[], Vec::as_slice)
     }

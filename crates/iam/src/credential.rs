@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::identity::Identity;
 
-/// Secret half of a credential. `Debug` prints `***`. Secret keys cannot be compared, because that is never
-/// needed: clients send signatures, not secrets.
+/// Secret half of a credential. `Debug` prints `***`. The type does not implement `PartialEq`, because
+/// authentication compares signatures, not secrets.
 #[derive(Clone)]
 pub struct SecretKey(Arc<str>);
 
@@ -16,7 +16,7 @@ impl SecretKey {
         Self(secret.into())
     }
 
-    /// Returns the secret, to derive signing keys and to encrypt it.
+    /// Returns the secret as plain text. Never log the result.
     pub fn expose(&self) -> &str {
         &self.0
     }

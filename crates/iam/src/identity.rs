@@ -7,7 +7,7 @@ pub use cairn_types::account::{CanonicalId, CanonicalIdError};
 pub struct Identity {
     /// Canonical id, stored as the owner of buckets and objects.
     pub id: CanonicalId,
-    /// Tenant in the user's record; empty if there is none.
+    /// Tenant that is stored in the user's record, or empty if the user has none.
     pub tenant: String,
     /// Name shown to users.
     pub display_name: String,

@@ -88,7 +88,7 @@ impl fmt::Display for Moment {
 }
 
 /// Parses `14:15Z`, `14:15:16Z` or `14:15:16.789Z`, also with `+hh:mm` or `-hh:mm` instead of `Z`. Returns
-/// milliseconds since midnight in UTC, which the offset can move into the previous or next day.
+/// the milliseconds since midnight UTC. Because of the offset, the result can be negative or exceed one day.
 fn parse_clock(text: &str) -> Option<i64> {
     let (clock, offset_ms) = split_offset(text)?;
     let (clock, fraction) = match clock.split_once('.') {

@@ -21,11 +21,11 @@ pub enum Ownership {
 /// Reason why an ACL is rejected under an ownership setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AclRefusal {
-    /// ACLs have no effect in this bucket. The S3 error code is `AccessControlListNotSupported`.
+    /// ACLs are disabled for this bucket. The S3 error code is `AccessControlListNotSupported`.
     #[error("The bucket does not allow ACLs")]
     NotSupported,
-    /// The bucket's ACL grants access to others, but would have no effect. The S3 error code is
-    /// `InvalidBucketAclWithObjectOwnership`.
+    /// The setting would disable ACLs, but the bucket's ACL grants access to someone other than the owner.
+    /// The S3 error code is `InvalidBucketAclWithObjectOwnership`.
     #[error("Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting")]
     WithOwnership,
 }
@@ -77,8 +77,8 @@ impl Ownership {
         }
     }
 
-    /// Returns the effective owner of a stored object: the bucket owner under `BucketOwnerEnforced`, else
-    /// `stored`.
+    /// Returns the effective owner of an existing object. This is the bucket owner under
+    /// `BucketOwnerEnforced`, and otherwise the owner stored with the object (`stored`).
     pub fn owner_of_stored<'a>(
         self,
         stored: &'a CanonicalId,
@@ -90,7 +90,7 @@ impl Ownership {
         }
     }
 
-    /// Checks the ACL of a new object. If ACLs have no effect, only full control for the bucket owner is
+    /// Checks the ACL of a new object. If ACLs are disabled, only full control for the bucket owner is
     /// accepted, as a canned ACL or as explicit grants.
     ///
     /// # Errors
@@ -111,8 +111,9 @@ impl Ownership {
         }
     }
 
-    /// Checks the ACL of `PutBucketAcl` and `PutObjectAcl`. If ACLs have no effect, only full control for the
-    /// bucket owner is accepted, because clients send that when they copy an object's ACL.
+    /// Checks the ACL of `PutBucketAcl` and `PutObjectAcl`. If ACLs are disabled, the only accepted ACL is
+    /// full control for the bucket owner. That one is accepted because clients send it when they copy an
+    /// object's ACL.
     ///
     /// # Errors
     /// `NotSupported`.
@@ -130,11 +131,11 @@ impl Ownership {
         self.check_acl_of_new_object(canned, grants, bucket_owner)
     }
 
-    /// Checks whether a bucket can have this ownership setting together with the ACL. Required when the
-    /// bucket is created, and when the setting changes.
+    /// Checks that a bucket's ACL is compatible with this ownership setting. Call this when a bucket is
+    /// created and when its setting changes.
     ///
     /// # Errors
-    /// `WithOwnership` if ACLs would have no effect, and the ACL grants access to anyone but the owner.
+    /// `WithOwnership` if the setting disables ACLs and the ACL grants access to anyone but the owner.
     pub fn check_bucket_acl(self, acl: &Acl, owner: &CanonicalId) -> Result<(), AclRefusal> {
         if self.has_acls() || !acl.grants_to_others(owner) {
             Ok(())

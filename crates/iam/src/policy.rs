@@ -1,10 +1,10 @@
 //! Policy language of buckets and identities: parsing and evaluation.
 //!
-//! A document is validated while it is parsed into a [`Policy`]. The caller keeps the original bytes for
-//! `GetBucketPolicy`.
+//! A document is validated while it is parsed into a [`Policy`]. The calling code must keep the original
+//! bytes for `GetBucketPolicy`.
 //!
-//! All costs are limited. [`Policy::parse`] rejects large documents, and a match takes at most pattern length
-//! × text length steps.
+//! The cost of parsing and evaluation is bounded. [`Policy::parse`] rejects large documents, and a match
+//! takes at most pattern length × text length steps.
 
 mod condition;
 mod error;
@@ -42,7 +42,8 @@ pub struct Policy {
     statements: Vec<Statement>,
 }
 
-/// Bucket or identity that a policy belongs to. Determines what the statements may name.
+/// Bucket or identity that a policy is attached to. It determines which principals and resources the
+/// statements may name.
 #[derive(Debug, Clone, Copy)]
 pub enum Attachment<'a> {
     /// Policy of a bucket. Statements name principals. Their resources are the bucket and its objects.
@@ -57,7 +58,7 @@ pub enum Attachment<'a> {
     Identity,
 }
 
-/// Request to evaluate a policy for.
+/// Request against which a policy is evaluated.
 #[derive(Debug, Clone, Copy)]
 pub struct PolicyRequest<'a> {
     /// Sender of the request. Ignored by identity policies.
@@ -89,8 +90,8 @@ pub enum Evaluation {
     ExplicitDeny(StatementName),
     /// A statement allows the request for the requester.
     Allow(StatementName),
-    /// A statement allows the request for the requester's account. The requester also needs an identity
-    /// policy of that account that allows it.
+    /// A statement allows the request for the requester's account, but not for the requester directly. The
+    /// requester also needs an identity policy that allows the request.
     AllowAccount(StatementName),
     /// No statement applies.
     Implicit,
@@ -157,16 +158,16 @@ impl Policy {
         self.id.as_deref()
     }
 
-    /// Returns all principals in the order of the document. They need not exist: see
-    /// [`Policy::check_principals`].
+    /// Returns all principals that the policy names, in document order. They may not exist;
+    /// [`Policy::check_principals`] checks that.
     pub fn principals(&self) -> impl Iterator<Item = &NamedPrincipal> {
         self.statements
             .iter()
             .flat_map(|statement| statement.principals.names())
     }
 
-    /// Evaluates the policy for a request. A denial takes precedence, then a statement that allows the
-    /// requester, then one that allows the requester's account.
+    /// Evaluates the policy for a request. A denial takes precedence over any grant, and a grant to the
+    /// requester takes precedence over a grant to the requester's account.
     ///
     /// Cost: one pass over the statements; a copy of the resource's name for each statement whose principal
     /// and action match.
@@ -197,8 +198,8 @@ impl Policy {
         result
     }
 
-    /// Whether the policy gives access to the public: a statement allows anyone, without a condition on a
-    /// trusted key.
+    /// Whether the policy grants public access. It does if a statement allows everyone and has no condition
+    /// that restricts a trusted key, such as `aws:SourceIp`.
     ///
     /// Source: AWS, "Blocking public access to your Amazon S3 storage", "The meaning of 'public'".
     pub fn is_public(&self) -> bool {

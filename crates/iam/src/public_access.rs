@@ -52,7 +52,7 @@ impl PublicAccessBlock {
         }
     }
 
-    /// Checks whether an ACL may be set on the bucket or on one of its objects. Required for every request
+    /// Checks whether an ACL may be set on the bucket or on one of its objects. Call this for every request
     /// that sets an ACL.
     ///
     /// # Errors
@@ -95,7 +95,7 @@ mod tests {
     use crate::policy::Attachment;
     use cairn_types::name::BucketName;
 
-    /// Sets one field for each bit of a number.
+    /// Creates a block whose four settings are the four lowest bits of `bits`.
     fn switches(bits: u8) -> PublicAccessBlock {
         PublicAccessBlock {
             block_public_acls: bits & 1 != 0,

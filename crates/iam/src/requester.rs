@@ -1,4 +1,4 @@
-//! Requesters, as policies and ACLs see them.
+//! Sender of a request, in the form that policies and ACLs are evaluated against.
 
 use crate::identity::CanonicalId;
 use crate::policy::Policy;
@@ -18,17 +18,19 @@ pub enum Requester<'a> {
 /// Account or user that signed a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Principal<'a> {
-    /// Canonical id of the account, as in owners and grants.
+    /// Canonical id of the account. Owners and ACL grants identify accounts by this id.
     pub owner: &'a CanonicalId,
-    /// Account in ARNs. If empty, policies can name the account only by its canonical id.
+    /// Account field in the principal's ARNs. If it is empty, policies can name the account only by its
+    /// canonical id.
     pub account: &'a str,
-    /// All ARNs that name exactly this principal. A user has one; a session has two, its own and its role's.
+    /// All ARNs that name exactly this principal. A user has one ARN. A session has two: its own and that of
+    /// its role.
     pub arns: &'a [String],
-    /// Permissions that need no grant from the resource.
+    /// Permissions that the principal has without a grant from a bucket policy or an ACL.
     pub permissions: IdentityPermissions<'a>,
 }
 
-/// Permissions that a principal has without a grant from the resource.
+/// Permissions that a principal has without a grant from a bucket policy or an ACL.
 #[derive(Debug, Clone, Copy)]
 pub enum IdentityPermissions<'a> {
     /// Root identity of the cluster: all permissions, unless a policy denies them.

@@ -2,15 +2,15 @@
 
 use cairn_types::name::{BucketName, ObjectKey};
 
-/// Resource of an action. The names are the same values that the metadata is queried with, so that
-/// authorization and execution cannot interpret a request differently.
+/// Resource that an action applies to. It borrows the same bucket name and key that are used to query the
+/// metadata, so authorization and execution cannot interpret a request differently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// The S3 service itself, for example to list buckets.
     Service,
     /// A bucket, which need not exist.
     Bucket(&'a BucketName),
-    /// An object in a bucket; neither need exist.
+    /// An object in a bucket. The object and the bucket do not have to exist.
     Object(&'a BucketName, &'a ObjectKey),
 }
 

@@ -2,7 +2,7 @@
 
 use crate::identity::CanonicalId;
 
-/// Tenant and ARNs that match a user in a policy.
+/// Tenant and ARNs by which a policy can name a user.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UserNames {
     /// Account field of the user's ARN; empty if the user has no tenant.

@@ -1,4 +1,4 @@
-//! Canned ACLs: predefined grants with a name.
+//! Canned ACLs: named, predefined sets of grants.
 
 use crate::identity::CanonicalId;
 
@@ -79,8 +79,8 @@ impl CannedAcl {
         with_owner(owner, grants)
     }
 
-    /// Returns the ACL of an object. `None` for `LogDeliveryWrite`, because it is only valid for buckets. S3
-    /// then responds with `InvalidArgument`.
+    /// Returns the ACL of an object. Returns `None` for `LogDeliveryWrite`, which is only valid for buckets;
+    /// S3 rejects such a request with `InvalidArgument`.
     pub fn for_object(self, owner: &CanonicalId, bucket_owner: &CanonicalId) -> Option<Acl> {
         let to_bucket_owner = |permission| {
             if owner == bucket_owner {
@@ -102,7 +102,8 @@ impl CannedAcl {
         Some(with_owner(owner, grants))
     }
 
-    /// Grants that are the same for buckets and objects, without the owner's.
+    /// Returns the grants that this canned ACL gives on both buckets and objects. The owner's grant is not
+    /// included.
     fn common_grants(self) -> Vec<Grant> {
         match self {
             Self::PublicRead => vec![Grant::to_group(Group::AllUsers, Permission::Read)],
@@ -125,7 +126,8 @@ impl CannedAcl {
     }
 }
 
-/// Puts the owner's grant first, as S3 does.
+/// Creates an ACL that grants full control to the owner, followed by the grants in `further`. S3 uses the
+/// same order.
 fn with_owner(owner: &CanonicalId, further: Vec<Grant>) -> Acl {
     let mut grants = vec![Grant::full_control(owner)];
     grants.extend(further);
@@ -141,7 +143,7 @@ mod tests {
         CanonicalId::parse(&letter.repeat(64)).unwrap()
     }
 
-    /// Returns the grants after the owner's full control, which must be first.
+    /// Asserts that the first grant gives the owner full control, and returns the remaining grants.
     fn beside_owner(acl: &Acl) -> Vec<(Grantee, Permission)> {
         let (first, more) = acl.grants().split_first().unwrap();
         assert_eq!(*first, Grant::full_control(&id("a")));
@@ -175,8 +177,8 @@ mod tests {
         let read_write = vec![all(Permission::Read), all(Permission::Write)];
         let read = vec![all(Permission::Read)];
         let exec = vec![(ec2, Permission::Read)];
-        // Grants on a bucket, on an object in another account's bucket, and on an object in the owner's
-        // bucket.
+        // Each row has a canned ACL and the grants expected on a bucket, on an object in another account's
+        // bucket, and on an object in its owner's bucket.
         for (canned, bucket, foreign, own) in [
             (CannedAcl::Private, vec![], Some(vec![]), Some(vec![])),
             (

@@ -5,7 +5,7 @@ use crate::resource::ResourceKind;
 
 use super::Permission;
 
-/// Grant that allows an action.
+/// ACL grant that an action requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct AclRequirement {
     /// Resource whose ACL must have the grant.
@@ -14,6 +14,8 @@ pub(crate) struct AclRequirement {
     pub(crate) permission: Permission,
 }
 
+/// Actions that an ACL can allow, each with the resource whose ACL applies and the required permission.
+///
 /// Source: AWS, "Access control list (ACL) overview", "Mapping of ACL permissions and access policy
 /// permissions"; for attributes and overwriting, the pages of the operations.
 const REQUIREMENTS: &[(&str, ResourceKind, Permission)] = &[
@@ -81,7 +83,8 @@ const REQUIREMENTS: &[(&str, ResourceKind, Permission)] = &[
 ];
 
 impl AclRequirement {
-    /// Returns the grant that allows `action`. `None` if no ACL can allow it, only ownership or a policy.
+    /// Returns the ACL grant that `action` requires. Returns `None` if only ownership or a policy can allow
+    /// the action.
     pub(crate) fn of(action: Action) -> Option<Self> {
         REQUIREMENTS
             .iter()

@@ -212,7 +212,7 @@ fn private_bucket_is_only_accessible_to_its_owners_account() {
 
 #[test]
 fn users_need_their_accounts_permission_if_a_policy_allows_the_account() {
-    // Principal of the policy, and the requesters that gain access by it.
+    // Each row has the principal that the policy names, and the requesters that gain access through it.
     for (principal, gains_access) in [
         (
             "'*'".to_owned(),

@@ -13,7 +13,7 @@ use super::network::Network;
 use super::operator::{Comparison, Operator, Quantifier};
 use super::pattern::{Case, Pattern, PatternSyntax};
 
-/// Test of one condition key by one operator.
+/// Condition that tests one key with one operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Condition {
     operator: Operator,
@@ -93,9 +93,9 @@ impl Condition {
 
     /// Whether the request's context satisfies the condition.
     ///
-    /// If a key has several values and the operator has no quantifier, one matching value is sufficient. For
-    /// a negated operator, such as `StringNotEquals`, no value may match the operand: it is the opposite of
-    /// the positive operator.
+    /// If a key has several values and the operator has no quantifier, one matching value is sufficient. A
+    /// negated operator, such as `StringNotEquals`, is the exact opposite: it holds only if none of the
+    /// values matches.
     ///
     /// Source: AWS, "IAM JSON policy elements: Condition operators"; "Set operators for multivalued context
     /// keys".
@@ -124,9 +124,9 @@ impl Condition {
         }
     }
 
-    /// Whether the condition limits the key to constant values that `is_trusted` accepts, or to narrow
-    /// address ranges. With such a condition on a trusted key, a statement that allows everyone is not
-    /// public.
+    /// Whether the condition restricts its key to narrow address ranges, or to constant values that
+    /// `is_trusted` accepts. A statement that allows everyone is not public if it restricts a trusted key in
+    /// this way.
     pub(super) fn is_limited_to(&self, is_trusted: impl Fn(&str) -> bool) -> bool {
         let passes_without = self.operator.if_exists || self.operator.quantifier == Quantifier::All;
         if self.operator.is_negated || passes_without {
@@ -151,7 +151,8 @@ impl Condition {
         self.operands.iter().all(is_trusted_value)
     }
 
-    /// Whether the condition limits the key, whose values are ARNs, to ARNs with constant accounts.
+    /// Whether the condition allows only ARNs whose account field is constant. This is meant for keys whose
+    /// values are ARNs.
     pub(super) fn is_limited_to_accounts(&self) -> bool {
         let passes_others = self.operator.is_negated || self.operator.if_exists;
         if passes_others || self.operator.quantifier == Quantifier::All {

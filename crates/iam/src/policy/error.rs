@@ -5,15 +5,16 @@ use super::usable::GLOBAL_KEYS;
 const PRINCIPAL_HINT: &str =
     r#"Name a user as {"AWS": "arn:aws:iam:::user/ID"}, or everybody as "*"."#;
 
-/// Reason why a document is rejected, with the message that AWS returns. The error code is `MalformedPolicy`
-/// of S3 for a bucket policy, and `MalformedPolicyDocument` of IAM for an identity policy.
+/// Reason why a document is rejected, with the message that AWS returns. For a bucket policy, the error code
+/// is S3's `MalformedPolicy`. For an identity policy, it is IAM's `MalformedPolicyDocument`.
 ///
 /// Source: responses of S3 and IAM, as quoted by users of their clients. Cases without a known response use
-/// the message of the most similar case. Where AWS's message does not locate the mistake, details follow it.
+/// the message of the most similar case. If AWS's message does not show where the mistake is, details are
+/// appended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyError {
-    /// The document has more than 20 KiB without the white space between its elements, or more than 1 MiB
-    /// with it.
+    /// The document is too large: over 20 KiB excluding the white space between its elements, or over 1 MiB
+    /// in total.
     #[error("Policy exceeds the maximum allowed document size.")]
     Size,
     /// The document does not start with a brace.
@@ -24,7 +25,7 @@ pub enum PolicyError {
     Json {
         /// Line of the mistake, from 1.
         line: usize,
-        /// Character in the line, from 1.
+        /// Column of the mistake, counted in characters from 1.
         column: usize,
         /// Message of the JSON parser.
         reason: String,
@@ -84,7 +85,7 @@ pub enum PolicyError {
         keys = GLOBAL_KEYS.join(", ")
     )]
     ConditionKey(String),
-    /// No request for the statement's actions has the condition key.
+    /// A condition uses a key that requests for the statement's actions never have.
     #[error("Conditions do not apply to combination of actions and resources in statement")]
     ConditionWithoutAction,
     /// An IP address or address range is malformed.

@@ -49,7 +49,8 @@ impl Json {
     }
 }
 
-/// Converts an error of the parser. Its column counts bytes, but editors count characters.
+/// Converts an error of the JSON parser. The parser counts columns in bytes, so the column is converted to
+/// characters to match what editors show.
 fn syntax_error(document: &[u8], error: &serde_json::Error) -> PolicyError {
     let mut lines = document.split(|byte| *byte == b'\n');
     let line = lines
@@ -141,7 +142,8 @@ impl<'de> Visitor<'de> for Level {
         let mut fields: Vec<(String, Json)> = Vec::new();
         let mut names = std::collections::HashSet::new();
         while let Some(name) = object.next_key_seed(Name)? {
-            // Parsers resolve duplicate keys differently, and would disagree about what the policy allows.
+            // Reject duplicate keys. JSON parsers resolve them differently, so they would disagree about what
+            // the policy allows.
             if !names.insert(name.clone()) {
                 return Err(A::Error::custom("duplicate key"));
             }

@@ -44,13 +44,15 @@ pub(super) enum Quantifier {
 pub(super) struct Operator {
     pub(super) name: &'static str,
     pub(super) comparison: Comparison,
-    /// Whether the operator matches if the comparison fails.
+    /// Whether the result of the comparison is inverted, as in `StringNotEquals`.
     pub(super) is_negated: bool,
-    /// `…IfExists`: an absent key matches.
+    /// Whether the operator has the suffix `IfExists`, which makes the condition hold if the key is absent.
     pub(super) if_exists: bool,
     pub(super) quantifier: Quantifier,
 }
 
+/// Name of each operator, with its comparison and whether it is negated.
+///
 /// Source: AWS, "IAM JSON policy elements: Condition operators".
 const OPERATORS: &[(&str, Comparison, bool)] = &[
     ("StringEquals", Comparison::StringEquals, false),
@@ -155,7 +157,8 @@ impl Operator {
 }
 
 impl Relation {
-    /// Whether the relation holds if the request's value compares to the policy's value as `ordering`.
+    /// Whether the relation holds for `ordering`, the result of comparing the request's value with the
+    /// policy's value.
     pub(super) fn includes(self, ordering: Ordering) -> bool {
         match self {
             Self::Equals => ordering.is_eq(),

@@ -90,8 +90,9 @@ impl Pattern {
             .all(|token| matches!(token, Token::Char(_)))
     }
 
-    /// Whether the pattern matches `text`. `None` if a variable cannot be replaced: the request has several
-    /// values or a binary value for it, or has none and the variable has no default.
+    /// Returns whether the pattern matches `text`, or `None` if a variable cannot be substituted.
+    /// Substitution fails if the variable's key has several values or a binary value, or if the key is absent
+    /// and the variable has no default.
     ///
     /// Cost: at most `pattern.len() * text.len()` steps; a copy of the pattern if it has variables.
     pub(super) fn matches(&self, text: &str, context: &Context, case: Case) -> Option<bool> {
@@ -159,8 +160,8 @@ fn variable(text: &str) -> Option<(Token, usize)> {
     Some((Token::Variable { key, default }, length))
 }
 
-/// Matches wildcards. After a mismatch, only the last `*` is extended, so the number of steps is at most the
-/// product of the lengths.
+/// Returns whether the tokens match `text`. After a mismatch, the search backtracks only to the most recent
+/// `*`. It therefore takes at most `tokens.len() * text.len()` steps.
 fn is_match(tokens: &[Token], text: &str, case: Case) -> bool {
     let mut rest = text.chars();
     let mut next = 0;

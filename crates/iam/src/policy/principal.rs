@@ -23,12 +23,13 @@ pub enum NamedPrincipal {
     Federated(String),
 }
 
-/// Relation of a matching name to the requester.
+/// Way in which a principal in a statement matches the requester.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PrincipalMatch {
-    /// The name stands for the requester's account. A user of the account also needs an identity policy.
+    /// The principal is the requester's account. A user of that account also needs an identity policy that
+    /// allows the request.
     ThroughAccount,
-    /// The name stands for the requester.
+    /// The principal matches the requester directly.
     Direct,
 }
 
@@ -68,7 +69,8 @@ impl NamedPrincipal {
             "AWS" if text == "*" => Some(Self::Everyone),
             "AWS" if is_account_number(text) => Some(Self::Account(text.to_owned())),
             "AWS" => Self::parse_arn(text),
-            // A canonical id could contain these characters, but the author probably means a wildcard.
+            // Reject `*` and `?`. A canonical id could contain them, but the policy's author probably meant
+            // them as wildcards.
             "CanonicalUser" if text.contains(['*', '?']) => None,
             "CanonicalUser" => CanonicalId::parse(text).ok().map(Self::CanonicalUser),
             "Service" if is_plain(text) && text.contains('.') => {
@@ -116,7 +118,7 @@ impl NamedPrincipal {
         }
     }
 
-    /// Returns how the name matches the requester; `None` if it does not.
+    /// Returns how this principal matches the requester, or `None` if it does not match.
     pub(super) fn matches(&self, requester: &Requester<'_>) -> Option<PrincipalMatch> {
         if *self == Self::Everyone {
             return Some(PrincipalMatch::Direct);
@@ -146,7 +148,7 @@ impl NamedPrincipal {
     }
 }
 
-/// Whether the text is the number of an AWS account or of a Ceph account, not an ARN.
+/// Whether the text is an account number: 12 digits for AWS, or `RGW` and 17 digits for Ceph.
 fn is_account_number(text: &str) -> bool {
     let (digits, count) = match text.strip_prefix("RGW") {
         Some(digits) => (digits, 17),

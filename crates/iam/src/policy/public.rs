@@ -6,9 +6,9 @@ use super::statement::{Effect, Principals, Statement};
 
 /// Condition keys that make a statement non-public if a condition limits them to constant values.
 ///
-/// The list is from the S3 user guide. Where the guide only mentions "an AWS principal", this list names the
-/// keys. The condition key for the id of a KMS key is left out, because any client can set it, and only an
-/// older list in the API reference has it.
+/// The list is from the S3 user guide. Where the guide only mentions "an AWS principal", this list has the
+/// keys that identify a principal. An older list in the API reference also has the condition key for a KMS
+/// key id. That key is left out here, because any client can set it.
 const TRUSTED_KEYS: &[&str] = &[
     "aws:principalaccount",
     "aws:principalarn",
@@ -42,12 +42,14 @@ fn limits_to_trusted(condition: &Condition) -> bool {
     if !TRUSTED_KEYS.contains(&key) {
         return false;
     }
-    // A wildcard for the access point is accepted if the account is constant.
+    // An access point ARN may contain a wildcard, as long as its account field is constant.
     if key == "s3:dataaccesspointarn" && condition.is_limited_to_accounts() {
         return true;
     }
-    // `AROLEID:*`, a role id with any session name, matches everyone who can assume the role.
+    // The S3 user guide excludes user ids of the form `AROLEID:*`, because they match everyone who can assume
+    // the role.
     let is_role = |value: &str| key == "aws:userid" && value.starts_with("AROLEID:");
-    // `anonymous` is the user id and the account of every request without a signature.
+    // The value `anonymous` restricts nothing, because every unsigned request has it as its user id and
+    // account.
     condition.is_limited_to(|value| !is_role(value) && !value.eq_ignore_ascii_case("anonymous"))
 }

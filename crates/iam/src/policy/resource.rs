@@ -9,7 +9,7 @@ use super::error::PolicyError;
 use super::pattern::{Case, Pattern, PatternSyntax};
 
 /// Pattern of a `Resource` or `NotResource` element. Each field of the ARN is matched separately, so a
-/// wildcard only matches colons in the last field.
+/// wildcard can match a colon only within the last field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ResourcePattern {
     /// `*`: all resources, whatever the service.
@@ -116,8 +116,8 @@ impl ResourcePattern {
     }
 }
 
-/// Whether the path of an ARN can only stand for the bucket or its objects: `bucket`, `bucket/…` or
-/// `bucket*`.
+/// Whether the path of an ARN refers to this bucket or its objects. The accepted forms are `bucket`,
+/// `bucket/…` and `bucket*…`.
 fn is_within(bucket: &str, path: &str) -> bool {
     match path.strip_prefix(bucket) {
         Some(rest) => rest.is_empty() || rest.starts_with(['/', '*']),

@@ -40,7 +40,8 @@ pub(super) enum Principals {
     AllExcept(Vec<NamedPrincipal>),
 }
 
-/// Selection by an element such as `Action` or by its negation, such as `NotAction`.
+/// Values that a statement selects: either those listed (as in `Action`), or all except those listed (as in
+/// `NotAction`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Selection<T> {
     Only(Vec<T>),
@@ -130,7 +131,7 @@ impl Statement {
     /// Rejects a statement if one of its actions can never apply, as S3 does for bucket policies. There are
     /// two cases:
     /// - The action is for objects, but the resources are only buckets, or the other way round.
-    /// - No request for the action has one of the condition keys.
+    /// - A condition uses a key that requests for the action never have.
     ///
     /// A statement with `NotAction` is not checked. `NotResource` counts as matching buckets and objects.
     fn check_applicable(&self) -> Result<(), PolicyError> {
@@ -167,7 +168,8 @@ impl Statement {
         variables.chain(self.conditions.iter().flat_map(Condition::keys))
     }
 
-    /// Returns how the statement's principal matches the requester; `None` if the statement does not apply.
+    /// Returns `None` if the statement does not apply to the request. Otherwise returns how its principal
+    /// matches the requester.
     pub(super) fn applies(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
         let matched = self.principals.matches(request.requester, self.effect)?;
         let applies = self.matches_action(request.action)

@@ -32,7 +32,7 @@ pub(super) const GLOBAL_KEYS: [&str; 15] = [
     "aws:ViaAWSService",
 ];
 
-/// Prefixes of the condition keys of S3 that never have a value, in lower case.
+/// Lowercase prefixes of the S3 condition keys for which Cairn never provides a value.
 const UNSUPPORTED_PREFIXES: [&str; 4] = [
     "s3:accessgrants",
     "s3:accesspoint",

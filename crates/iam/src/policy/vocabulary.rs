@@ -116,7 +116,7 @@ const OBJECT_ACTIONS: &[&str] = &[
     "UpdateObjectEncryption",
 ];
 
-/// Actions whose requests can have a condition key.
+/// Set of actions whose requests can have a given condition key.
 enum KeyScope {
     AllActions,
     /// Only the listed actions.
@@ -176,7 +176,8 @@ const WITH_VERSION: &[&str] = &[
     "PutObjectVersionTagging",
 ];
 
-/// Condition keys of S3 in lowercase. Keys that end in a slash are followed by the key of a tag.
+/// S3 condition keys in lowercase, each with the actions that it applies to. An entry that ends in a slash is
+/// a prefix, which a policy completes with a tag key.
 const KEYS: &[(&str, KeyScope)] = &[
     ("s3:accessgrantsinstancearn", KeyScope::AllActions),
     ("s3:accesspointnetworkorigin", KeyScope::AllActions),

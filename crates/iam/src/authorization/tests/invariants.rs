@@ -104,8 +104,8 @@ fn invariants_hold_in_all_scenarios() {
                 label()
             );
         }
-        // If the policy denies everyone, only senders that can repair the policy have access, and only to the
-        // policy.
+        // If the policy denies everyone, the only allowed request is `PutBucketPolicy` from the owner or the
+        // cluster's root.
         let denied = Scenario {
             policy: Some(deny_everyone.clone()),
             ..scenario.clone()

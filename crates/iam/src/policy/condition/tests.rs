@@ -32,7 +32,8 @@ fn text(text: &str) -> Value {
 fn operators_compare_values_and_negated_ones_are_opposites() {
     let address = |text: &str| Value::Address(text.parse().unwrap());
     let noon = Value::Time(Timestamp::from_millis(1_795_348_800_000));
-    // Operator, value of the policy, value of the request, expected result, negated operator.
+    // Each row has an operator, the policy's value, the request's value, the expected result, and the negated
+    // form of the operator.
     for (operator, wanted, value, holds, negated) in [
         ("StringEquals", "'a'", text("a"), true, "StringNotEquals"),
         ("StringEquals", "'a'", text("A"), false, "StringNotEquals"),
