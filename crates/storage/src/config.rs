@@ -11,26 +11,29 @@ pub struct StorageConfig {
     pub node_name: String,
     /// Directories of the disks, one per disk, without duplicates.
     pub disks: Vec<PathBuf>,
-    /// Directories in `disks` that may be new. They are created and labelled if necessary.
+    /// Directories in `disks` that may be initialized as new disks. They are created and labelled if
+    /// necessary.
     ///
     /// A directory that is not listed here and has no label is not used. It is probably the mount point of a
     /// disk that is not mounted, and labelling it would hide that.
     pub label_new: BTreeSet<PathBuf>,
-    /// If true, opening returns once the labels are read, and each disk comes into service when its index is
-    /// open. If false, opening also waits for the indexes of all disks that respond. That may take hours if
-    /// an index must be rebuilt.
+    /// Whether `Storage::open` returns as soon as the labels are read. Each disk then comes into service once
+    /// its index is open. Otherwise `open` also waits for the indexes of all disks that respond, which may
+    /// take hours if an index must be rebuilt.
     pub opens_in_background: bool,
-    /// Maximum time that opening waits for the next label. A disk that responds later comes into service as
-    /// soon as its index is open.
+    /// Maximum time that `Storage::open` waits for the next disk to return its label. A disk that responds
+    /// later still comes into service, once its index is open.
     pub label_timeout: Duration,
-    /// Time for which removed shards stay readable on a disk that is not nearly full.
+    /// Grace period during which removed shards stay readable. It is shortened when a disk is nearly full.
     pub read_grace: Duration,
-    /// Bytes that shards must leave free, for directories in `disks` that share a file system with other data.
+    /// Number of bytes to keep free, by disk directory. This is for disks that share a file system with other
+    /// data.
     pub leave_free: BTreeMap<PathBuf, u64>,
 }
 
 impl StorageConfig {
-    /// Creates a configuration with the default timeouts. All directories may be new.
+    /// Creates a configuration with the default timeouts. Any of the directories may be initialized as a new
+    /// disk.
     pub fn new(disks: Vec<PathBuf>) -> Self {
         Self {
             node_name: String::new(),

@@ -19,13 +19,13 @@ pub struct Space {
 
 /// Disk that stores segments. All calls block.
 ///
-/// These survive a power cut:
+/// The following survive a power cut:
 ///
 /// - the bytes of a segment, once `sync` has returned
 /// - the existence of a segment, once `create_segment` has returned
 /// - a small file, once `replace_file` has returned; before that, it has either its old or its new content
 ///
-/// Everything else may be lost, in any order and in parts.
+/// Any other change may be lost completely or partly, regardless of the order in which the changes were made.
 pub trait Disk: Send + Sync + Debug + 'static {
     /// Returns the numbers of all segments in ascending order.
     ///
@@ -107,7 +107,7 @@ pub trait Disk: Send + Sync + Debug + 'static {
     /// Any I/O error.
     fn space(&self) -> io::Result<Space>;
 
-    /// Directory of the index. Losing it loses no shard.
+    /// Returns the directory of the index. If the index is lost, it can be rebuilt from the segments.
     fn index_dir(&self) -> &Path;
 }
 

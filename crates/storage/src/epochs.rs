@@ -1,4 +1,4 @@
-//! Minimum epoch of writers, by placement group. Writes with an older epoch are rejected.
+//! Minimum epoch that writers must use for each placement group. Writes with an older epoch are rejected.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ pub const FILE_NAME: &str = "epochs";
 
 const MAGIC: &[u8; 8] = b"CEpochs1";
 
-/// Epochs to which `AdvanceEpoch` has raised placement groups on a disk.
+/// Minimum epoch of each placement group on a disk, as set by `AdvanceEpoch`.
 ///
 /// The table has a file of its own, because it must outlive the segments. Each change replaces the whole
 /// file:
@@ -19,8 +19,8 @@ const MAGIC: &[u8; 8] = b"CEpochs1";
 /// CEpochs1 | placement group (u32), epoch (u64) of each group in order | CRC-32C of everything before it
 /// ```
 ///
-/// Numbers are little endian. Epochs that were only seen in writes are not in this table, but in the headers
-/// of the written cells.
+/// Numbers are little endian. A write can also raise the epoch. That epoch is stored in the headers of the
+/// written cells, not in this table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EpochTable(BTreeMap<PlacementGroupId, Epoch>);
 
@@ -35,7 +35,7 @@ impl EpochTable {
         self.0.get(&group).copied().unwrap_or(Epoch::new(0))
     }
 
-    /// Raises the epoch of a group. Returns whether it was lower before.
+    /// Raises the epoch of a group to `epoch`, unless it is already that high. Returns whether it changed.
     pub fn raise(&mut self, group: PlacementGroupId, epoch: Epoch) -> bool {
         let raised = self.get(group) < epoch;
         if raised {

@@ -37,8 +37,8 @@ pub fn identify(path: &Path) -> Result<Option<(ClusterId, NodeId, DiskId)>, Open
 
 /// Returns the cluster and node that the disks in `paths` belong to, or `None` if no label can be read.
 ///
-/// One failed disk must not keep the others from serving. So disks that cannot be read are ignored, and
-/// waiting ends when no further disk responds within `timeout`. Blocks.
+/// Unreadable disks are ignored, so that one failed disk does not keep the others from serving. The call
+/// blocks until all disks have responded, or until no further disk responds within `timeout`.
 ///
 /// # Errors
 /// Two disks belong to different clusters or nodes, two directories hold the same disk, or a label was
@@ -82,7 +82,7 @@ pub(crate) fn run_on_each<T: Send + 'static>(
         let started = std::thread::Builder::new()
             .name("disk-open".to_owned())
             .spawn(move || {
-                // The receiver may have stopped waiting.
+                // Ignore a send error: the receiver may have stopped waiting.
                 let _ = answers.send((index, job(index, &path)));
             });
         if let Err(error) = started {

@@ -1,8 +1,8 @@
 //! Index of a disk: its shards and the locations of their cells.
 //!
 //! Writes to the index are not synced, because it can be rebuilt from the segments. After a crash, it may
-//! therefore be in a slightly older state. So the index also records how far it covers each segment, and
-//! opening the disk reads everything after that offset again. Two rules make this work:
+//! therefore be in a slightly older state. The index therefore records the offset up to which each segment is
+//! indexed. When the disk is opened, everything after that offset is scanned again. Two rules make this work:
 //!
 //! - A record is durable before a row refers to it.
 //! - All rows of one change are written in one batch.
@@ -90,7 +90,7 @@ impl Index {
         })
     }
 
-    /// Returns whether the index was once built completely. Otherwise it must be rebuilt.
+    /// Returns whether the initial build of the index was completed. If not, the index must be rebuilt.
     ///
     /// # Errors
     /// The index cannot be read.
@@ -148,7 +148,8 @@ impl Index {
         Ok(())
     }
 
-    /// Returns at most `limit` rows whose cells became garbage at `until` or earlier, the oldest first.
+    /// Returns up to `limit` garbage rows, oldest first. Only cells that became garbage at or before the time
+    /// `until` are included.
     ///
     /// # Errors
     /// The index cannot be read.
@@ -200,7 +201,7 @@ impl Index {
         Ok(epochs)
     }
 
-    /// Returns the last assigned sequence and segment number.
+    /// Returns the sequence number and the segment number that were assigned last.
     ///
     /// # Errors
     /// The index cannot be read.
@@ -261,12 +262,12 @@ impl Batch {
         self.0.delete(key::shard(blob, shard));
     }
 
-    /// Adds cells whose space will be freed.
+    /// Adds a garbage row, which lists cells whose space is to be freed.
     pub fn put_garbage(&mut self, row: &GarbageRow) {
         self.0.put(row.key(), row.encode());
     }
 
-    /// Deletes the row of cells whose space was freed.
+    /// Deletes a garbage row after the space of its cells was freed.
     pub fn delete_garbage(&mut self, row: &GarbageRow) {
         self.0.delete(row.key());
     }
@@ -287,7 +288,7 @@ impl Batch {
             .put(key::epoch(group.get()), epoch.get().to_le_bytes());
     }
 
-    /// Sets the last assigned sequence and segment number.
+    /// Stores the sequence number and the segment number that were assigned last.
     pub fn put_counters(&mut self, row: CounterRow) {
         self.0.put(key::COUNTERS, row.encode());
     }
@@ -317,7 +318,8 @@ fn options() -> Result<Options, IndexError> {
     table.set_block_cache(&Cache::new_lru_cache(8 * MIB));
     table.set_bloom_filter(10.0, false);
     table.set_cache_index_and_filter_blocks(true);
-    // Partitioned, because the index and filter of a whole file do not fit into a cache of this size.
+    // Partition RocksDB's index and filter blocks, because those of a whole table file would not fit into
+    // this small cache.
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
     table.set_pin_top_level_index_and_filter(true);

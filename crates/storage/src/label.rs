@@ -16,8 +16,9 @@ const MIB: u64 = 1 << 20;
 
 /// Label of a disk: a short text file that operators can read, ending in a CRC-32C of the lines before it.
 ///
-/// The label is written once, when the disk is first used, and never changes. It contains a secret: anybody
-/// who has the secret can store bytes that a scan of the disk mistakes for records.
+/// The label is written once, when the disk is first used, and never changes. It contains a secret that must
+/// stay private. Anybody who has the secret could upload data that a scan of the disk would mistake for
+/// records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Label {
     /// Cluster that owns the disk.
@@ -47,9 +48,11 @@ pub enum LabelError {
     Damaged,
 }
 
-/// Returns the segment length for a disk: a 64th of its capacity in whole MiB, from 4 MiB to 1 GiB. A full
-/// disk thus has about 60 segments or more. If one of them is kept for little live data, only a small part of
-/// the disk is wasted.
+/// Returns the segment length for a disk: 1/64 of its capacity, rounded up to whole MiB and clamped to
+/// between 4 MiB and 1 GiB.
+///
+/// A full disk thus has about 60 segments or more. A segment that must be kept for a little live data
+/// therefore wastes only a small part of the disk.
 pub fn segment_len_bytes(capacity_bytes: u64) -> u64 {
     (capacity_bytes / 64)
         .next_multiple_of(MIB)

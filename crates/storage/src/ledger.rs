@@ -1,22 +1,22 @@
 //! State of a disk: the index, and everything in memory that must change together with it.
 //!
-//! There are two locks. Where both are needed, `changes` is taken first.
+//! There are two locks. If both are needed, `changes` is taken first.
 //!
-//! - `changes` is held during a whole change of the index, which may wait for the disk. So only the threads
-//!   of the disk may take it.
+//! - `changes` is held during a whole change of the index, which may wait for the disk. Only the disk's
+//!   blocking threads may take it.
 //! - `state` is never held while waiting for the disk, so async tasks may take it too.
 //!
-//! A shard is written in this order:
+//! Each try to write a shard is called a write attempt. It goes through these steps:
 //!
 //! 1. The record of a cell is written, and its location is noted (`add_cell`).
-//! 2. Before the last cell of an attempt is written, `prepare` must allow it. With its last cell, the attempt
+//! 2. `prepare` checks for conflicts before the last cell is written. Once that cell is written, the attempt
 //!    is complete, and a rebuilt index would contain it as a shard. `prepare` ensures that all complete
-//!    attempts since the last removal of the shard have the same root.
+//!    attempts since the last removal of the shard have the same root hash.
 //! 3. The segment is synced.
 //! 4. The rows are written (`commit`), and only then is the write acknowledged.
 //!
-//! A removal takes a sequence number, writes tombstones, syncs, and changes the rows. It also applies to
-//! attempts that started before it.
+//! A removal takes a sequence number, writes tombstones, syncs, and changes the rows. It also cancels
+//! unfinished attempts to write the same blobs.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -35,7 +35,7 @@ pub use usage::{SpaceTotals, SpaceUsage};
 
 use change::Change;
 
-/// Reason why an attempt cannot become a shard.
+/// Reason why a write attempt is rejected instead of being committed as a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WriteConflict {
     /// The epoch of the placement group has advanced.
@@ -46,18 +46,20 @@ pub enum WriteConflict {
         /// Newest epoch that the disk has seen.
         known: Epoch,
     },
-    /// The shard exists, or is being written by another attempt, with different content.
+    /// The shard already exists with different content, or another attempt is writing different content to
+    /// it.
     #[error("the shard exists or is being written with different content")]
     DifferentContent,
     /// The blob was removed during the write.
     #[error("the blob was removed during the write")]
     BlobRemoved,
-    /// The attempt to write the shard has already failed, so it no longer exists.
+    /// The write attempt is unknown, because it has already failed and was discarded.
     #[error("the attempt to write the shard has already failed")]
     UnknownAttempt,
 }
 
-/// Index of a disk with the state that changes together with it. See the module for the order of effects.
+/// Index of a disk, together with the in-memory state that must stay consistent with it. The module
+/// documentation describes the order of the steps in a write.
 #[derive(Debug)]
 pub struct Ledger {
     index: Index,
@@ -74,11 +76,12 @@ pub struct LedgerState {
     pub advanced_epochs: EpochTable,
     /// Highest epoch that writes to each placement group have used.
     pub written_epochs: BTreeMap<PlacementGroupId, Epoch>,
-    /// Last sequence and segment number that were assigned.
+    /// Sequence number and segment number that were assigned last.
     pub counters: CounterRow,
-    /// Uncommitted attempts by sequence.
+    /// Write attempts that are not committed yet, by sequence number.
     attempts: BTreeMap<u64, Attempt>,
-    /// Time at which the pin of each pinned blob ends, in milliseconds of the monotonic clock.
+    /// Expiry time of each blob's pin, in milliseconds of the monotonic clock. The space of a pinned blob is
+    /// not freed.
     pins: HashMap<BlobId, u64>,
 }
 
@@ -88,18 +91,18 @@ struct Attempt {
     shard: u8,
     epoch: Epoch,
     cells: Vec<CellLocation>,
-    /// Root of the new shard; `None` until `prepare` has found no conflict.
+    /// Root hash of the new shard. It is set once `prepare` has checked that there is no conflict.
     prepared_root: Option<[u8; HASH_LEN]>,
     /// Whether the blob was removed since the attempt started.
     removed: bool,
 }
 
-/// Removal of blobs, after their tombstones were written.
+/// Removal of blobs whose tombstones are written, but which is not applied to the index yet.
 #[derive(Debug, Clone)]
 pub struct BlobRemoval {
     /// Removed blobs.
     pub blobs: Vec<BlobId>,
-    /// Sequence of the removal among all attempts and removals of the disk.
+    /// Sequence number that orders this removal among all write attempts and removals on the disk.
     pub sequence: u64,
     /// Time of the removal in milliseconds since 1970.
     pub removed_at: u64,
@@ -108,7 +111,7 @@ pub struct BlobRemoval {
 }
 
 impl LedgerState {
-    /// Creates the state of a disk without uncommitted attempts.
+    /// Creates the in-memory state of a disk. It starts with no write attempts and no pins.
     pub fn new(
         usage: SpaceUsage,
         advanced_epochs: EpochTable,
@@ -197,12 +200,12 @@ impl Ledger {
         }
     }
 
-    /// Index for reading. All changes go through the ledger.
+    /// Returns the index, for reading only. All changes must go through the ledger.
     pub fn index(&self) -> &Index {
         &self.index
     }
 
-    /// Starts an attempt to write a shard and returns its sequence.
+    /// Starts an attempt to write a shard and returns the attempt's sequence number.
     ///
     /// # Errors
     /// `StaleEpoch`.
@@ -225,7 +228,8 @@ impl Ledger {
         Ok(sequence)
     }
 
-    /// Records that a cell of the attempt was written at `location`. It need not be synced yet.
+    /// Records that a cell of a write attempt was written at `location`. The cell does not have to be synced
+    /// yet.
     pub fn add_cell(&self, sequence: u64, location: CellLocation) {
         let mut state = self.lock_state();
         state.usage.add_uncommitted(sequence, location);
@@ -234,8 +238,9 @@ impl Ledger {
         }
     }
 
-    /// Allows the attempt to complete with this root. Must be called before its last cell is written. If the
-    /// inner result is an error, the attempt is not allowed to complete, and that cell must not be written.
+    /// Checks that a write attempt may complete with this root hash, and records the hash. Call this before
+    /// the attempt's last cell is written. If the inner result is a conflict, the last cell must not be
+    /// written.
     ///
     /// # Errors
     /// The index cannot be read.
@@ -252,8 +257,8 @@ impl Ledger {
         Ok(self.lock_state().prepare(sequence, root, existing.as_ref()))
     }
 
-    /// Discards an attempt: its cells become garbage at once. An attempt without cells causes no write to the
-    /// index, because there are many of these while the disk is full.
+    /// Discards a write attempt, and turns its cells into garbage immediately. If the attempt has no cells,
+    /// the index is not written, because a full disk produces many such attempts.
     ///
     /// # Errors
     /// The index cannot be written.
@@ -274,9 +279,11 @@ impl Ledger {
         change.write(&self.index)
     }
 
-    /// Turns attempts with durable cells into shards, and removes shards with durable tombstones. `synced`
-    /// names the segment that was synced, and the offset up to which it is durable. Returns one result per
-    /// attempt, in order.
+    /// Updates the index after a segment was synced: commits the write attempts as shards and applies the
+    /// removals. Their cells and tombstones must be durable.
+    ///
+    /// `synced` is the number of the synced segment and the offset up to which it is durable. Returns one
+    /// result per attempt, in order.
     ///
     /// # Errors
     /// The index cannot be read or written; any of the changes may have been made.
@@ -317,8 +324,8 @@ impl Ledger {
         Ok(answers)
     }
 
-    /// Starts a removal. Returns its sequence, and the blobs that have shards or attempts to remove. Current
-    /// attempts to write these blobs will not become shards.
+    /// Starts removing blobs. Returns the sequence number of the removal, and those blobs that have a live
+    /// shard or a write in progress. Writes of these blobs that are in progress will fail.
     ///
     /// # Errors
     /// The index cannot be read.
@@ -335,7 +342,7 @@ impl Ledger {
         Ok((sequence, found))
     }
 
-    /// Deletes the rows of cells whose space was freed durably.
+    /// Deletes garbage rows. Call this only after the space of their cells was freed durably.
     ///
     /// # Errors
     /// The index cannot be written.
@@ -385,7 +392,8 @@ impl Ledger {
         change.write(&self.index)
     }
 
-    /// Returns the sealed segments that contain nothing that is still needed.
+    /// Returns the sealed segments that can be deleted, because none of their cells or tombstones is needed
+    /// any more.
     pub fn empty_segments(&self) -> Vec<u32> {
         self.lock_state().usage.empty_segments()
     }
@@ -410,8 +418,8 @@ impl Ledger {
         self.lock_state().usage.totals()
     }
 
-    /// Returns a copy of the epoch table in which this group is raised to `epoch`, to be written to the disk.
-    /// Returns `None` if the group already has this epoch or a higher one.
+    /// Returns a copy of the epoch table with this group raised to `epoch`, so that the caller can write it
+    /// to the disk. Returns `None` if the group's epoch is already at least `epoch`.
     pub fn raised_epochs(&self, group: PlacementGroupId, epoch: Epoch) -> Option<EpochTable> {
         let mut table = self.lock_state().advanced_epochs.clone();
         table.raise(group, epoch).then_some(table)

@@ -4,7 +4,8 @@
 //!
 //! - [`Storage`]: all disks of a node, and their gRPC [`service`].
 //! - [`shards`]: one disk in service, with its writers, readers and garbage collector.
-//! - [`ledger`]: the [`index`] and the state that changes together with it. Defines the order of effects.
+//! - [`ledger`]: the [`index`] and the state that changes together with it. Defines the order of the steps in
+//!   writes and removals.
 //! - [`recovery`]: makes index and segments agree when a disk is opened.
 //! - [`scan`]: reads a segment, whose format is defined in [`record`].
 //! - [`disk`]: abstracts the file system.
@@ -13,8 +14,8 @@
 //!
 //! - A write is acknowledged only when its bytes are durable.
 //! - A failed write leaves either the complete shard or nothing.
-//! - No byte is returned that does not match its writer's hash.
-//! - Losing the index loses no intact shard.
+//! - Every byte that is returned matches the hash that its writer computed.
+//! - If the index is lost, every intact shard can be recovered from the segments.
 
 pub mod config;
 pub mod disk;

@@ -29,8 +29,8 @@
 //! blob, to its segment and to its disk. Users cannot craft data that looks like a record, even if they have
 //! the ids of disk, blob and segment: the secret is random and only stored in the disk's label.
 //!
-//! The data of a cell is protected by its frame hashes, which the writer of the blob computed. Sequences
-//! order all attempts and removals of a disk across its segments.
+//! The data of a cell is protected by its frame hashes, which the writer of the blob computed. Sequence
+//! numbers give all write attempts and removals on a disk a single order across its segments.
 
 use bytes::{Buf, BufMut};
 use cairn_erasure::frame::{FRAME_LEN, HASH_LEN, frame_count};
@@ -59,9 +59,9 @@ const CHECKED_LEN: usize = 56;
 pub enum RecordKind {
     /// Cell that is followed by other cells of its shard.
     Cell,
-    /// Cell of the highest stripe, which completes the attempt.
+    /// Cell of the shard's last stripe. Writing it completes the write attempt.
     LastCell,
-    /// Removal of all shards of the blob that were written by attempts with a lower sequence.
+    /// Marker that removes all shards of the blob that were written with a lower sequence number.
     Tombstone,
     /// Placeholder for cells whose space was freed.
     Dead,
@@ -107,7 +107,7 @@ impl Seed {
         Self(bits)
     }
 
-    /// Bits of the secret, to be written to the label only.
+    /// Returns the bits of the secret. They must not be written anywhere except to the label.
     pub(crate) const fn bits(self) -> u128 {
         self.0
     }
@@ -128,7 +128,8 @@ pub struct Header {
     pub shard: u8,
     pub stripe: u32,
     pub data_len: u32,
-    /// Epoch for a cell, time for a tombstone.
+    /// For a cell, the epoch that its writer used. For a tombstone, the time of removal in milliseconds since
+    /// 1970.
     pub epoch: u64,
     pub sequence: u64,
     pub segment: u32,
@@ -143,7 +144,8 @@ pub struct UnverifiedHeader {
 }
 
 impl Header {
-    /// Creates a dead record that covers `record_len` bytes: a multiple of 64, at least 64.
+    /// Creates the header of a dead record, the placeholder for `record_len` bytes of freed space.
+    /// `record_len` must be a positive multiple of 64.
     pub fn dead(segment: u32, record_len: u64) -> Self {
         let header_len = u64::try_from(HEADER_LEN).expect("64");
         Self {
@@ -259,8 +261,8 @@ impl Header {
 }
 
 impl UnverifiedHeader {
-    /// Length in bytes of the frame hashes: at most [`TABLE_LEN_MAX`]. The header's checksum covers them, so
-    /// `verify` needs them.
+    /// Length in bytes of the frame hashes that follow the header, at most [`TABLE_LEN_MAX`]. These bytes
+    /// must be passed to `verify`, because the header's checksum covers them.
     pub fn table_len(&self) -> usize {
         self.header.table_len()
     }

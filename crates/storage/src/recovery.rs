@@ -1,20 +1,20 @@
 //! Recovery of the index when a disk is opened.
 //!
-//! Normally only the end of each segment is read: the little that was written since the index was last
-//! durable. If the index is missing or incomplete, all segments are read from the start. The rules are the
-//! same:
+//! Normally, recovery scans only the end of each segment, which holds the records that the index does not
+//! cover yet. If the index is missing or incomplete, all segments are scanned from the start. The same rules
+//! apply in both cases:
 //!
-//! - An attempt is complete if all its cells exist. It is then a shard, unless its blob has a tombstone with
-//!   a higher sequence.
-//! - If a shard has several complete attempts, the newest counts. All since the last removal have the same
-//!   root.
+//! - A write attempt is complete if all its cells exist. It then becomes a shard, unless its blob has a
+//!   tombstone with a higher sequence number.
+//! - If a shard has several complete attempts, the newest one is used. All complete attempts since the last
+//!   removal have the same root hash.
 //! - An incomplete attempt was never acknowledged, and its cells are garbage.
 //! - Bytes after the last record of a segment were never acknowledged and are cut off.
 //!
 //! There is one exception for incomplete attempts. If the index was lost, an attempt may look incomplete only
-//! because one of its cells is damaged. It becomes a shard with a missing cell if its last cell lies where
-//! everything was certainly synced, and no other attempt has become the shard. Otherwise its cells are
-//! neither used nor freed.
+//! because one of its cells is damaged. Such an attempt becomes a shard with a missing cell if two conditions
+//! hold: its last cell lies in a part of the segment that was certainly synced, and no other attempt has
+//! produced the shard. Otherwise its cells are neither used nor freed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -55,8 +55,8 @@ pub enum RecoveryError {
 pub struct RecoveredDisk {
     /// Index and the matching in-memory state.
     pub ledger: Ledger,
-    /// Segments to which the writers continue to append, at most one per writer. Each has the offset of its
-    /// end.
+    /// Number and end offset of each segment that the writers will continue to append to. There is at most
+    /// one segment per writer.
     pub open: Vec<(u32, u64)>,
     /// Statistics for the log.
     pub report: RecoveryReport,
@@ -71,7 +71,8 @@ pub struct RecoveryReport {
     pub records: u64,
     /// Number of shards that were added to the index.
     pub shards: u64,
-    /// Number of bytes between and after the records: damage, or writes cut short by a crash.
+    /// Number of scanned bytes that belong to no valid record. They come from damage, or from writes that a
+    /// crash cut short.
     pub skipped_bytes: u64,
 }
 
@@ -81,7 +82,7 @@ pub struct RecoveryReport {
 /// `segment_len_bytes` and `writers` determine which segments will be appended to. `now` is recorded as the
 /// time at which replaced shards became garbage.
 ///
-/// Cost: one pass over the index, and the ends of the segments.
+/// Cost: one pass over the index, and a scan of the unindexed end of each segment.
 ///
 /// # Errors
 /// See [`RecoveryError`].
@@ -109,7 +110,8 @@ pub fn recover(
             result => return result,
         },
         Err(error) if error.is_damage() => Some(error),
-        // Do not rebuild the index: it may be intact, and reading all segments may take hours.
+        // Do not rebuild the index after other errors. It may be intact, and scanning all segments may take
+        // hours.
         Err(error) => return Err(error.into()),
     };
     if let Some(error) = damage {
@@ -119,8 +121,8 @@ pub fn recover(
     catch_up(index, indexed)
 }
 
-/// Content of the index without its shards; empty if the index is rebuilt. The scan raises the epochs and
-/// counters.
+/// Everything that was read from the index except the shard rows. It is empty if the index is being rebuilt.
+/// The scan of the segments then raises the epochs and counters to the values that it finds.
 #[derive(Default)]
 struct IndexedState {
     complete: bool,
@@ -162,9 +164,9 @@ struct Recovery<'a> {
     now: u64,
     segments: BTreeMap<u32, SegmentTail>,
     attempts: HashMap<(BlobId, u8, u64), Attempt>,
-    /// Newest tombstone of each blob: sequence, time and segment.
+    /// Sequence number, time and segment of each blob's newest tombstone.
     tombstones: HashMap<BlobId, (u64, u64, u32)>,
-    /// Sequences of attempts whose cells are already garbage.
+    /// Sequence numbers of the write attempts whose cells are already marked as garbage.
     garbage: BTreeSet<u64>,
     batch: Batch,
     pending: BTreeMap<(BlobId, u8), ShardRow>,
@@ -179,7 +181,7 @@ struct SegmentTail {
     sealed: bool,
 }
 
-/// Cells of an attempt that were found in the segments.
+/// Cells that the scan has found for one write attempt.
 #[derive(Default)]
 struct Attempt {
     epoch: u64,
@@ -197,8 +199,8 @@ impl Attempt {
             .is_some_and(|last| self.cells.len() == last + 1)
     }
 
-    /// Converts the attempt to a shard. Missing cells become empty locations. They also change the root, so a
-    /// comparison with the metadata shows the damage.
+    /// Converts the write attempt to a shard row. Missing cells get a location of length 0. They are also
+    /// left out of the root hash, so comparing that hash with the metadata reveals the damage.
     fn into_row(self, sequence: u64) -> ShardRow {
         let mut root = ShardRoot::new();
         let mut cells = Vec::with_capacity(self.cells.len());
@@ -279,8 +281,8 @@ impl<'a> Recovery<'a> {
             if from == len {
                 continue;
             }
-            // The index must only refer to durable data. If the process was killed, some data may still be in
-            // the page cache only.
+            // Sync the segment, because the index must only refer to durable data. If the process was killed,
+            // some data may exist only in the page cache.
             self.disk.sync(number)?;
             let verify_from = match (tail.sealed, self.indexed.complete) {
                 (true, _) => u64::MAX,
@@ -309,7 +311,8 @@ impl<'a> Recovery<'a> {
         Ok(())
     }
 
-    /// Adds a record. If the record completes an attempt, returns the key of the attempt.
+    /// Processes a scanned record. If it completes a write attempt, returns the attempt's blob, shard and
+    /// sequence number.
     fn add_record(
         &mut self,
         range: ScanRange,
@@ -472,7 +475,8 @@ impl<'a> Recovery<'a> {
         Ok(())
     }
 
-    /// Cuts off unacknowledged data, seals segments that will not be appended to, and computes the usage.
+    /// Truncates unacknowledged data, seals the segments that will not be appended to, and computes the space
+    /// usage.
     fn finish(
         mut self,
         advanced: EpochTable,

@@ -7,8 +7,8 @@ use cairn_erasure::frame::verify_frames;
 use crate::disk::{Disk, is_unreadable};
 use crate::record::{HEADER_LEN, Header, RecordKind, Seed, TABLE_LEN_MAX};
 
-/// Minimum length of a read in bytes. One read covers several small records, but not much unneeded data after
-/// the header of a large record.
+/// Minimum length of a read in bytes. It is large enough to cover several small records, and small enough not
+/// to waste much when only the header of a large record is needed.
 const WINDOW_LEN: usize = 64 * 1024;
 
 const ALIGN: u64 = 64;
@@ -27,8 +27,8 @@ pub struct ScanRange {
     pub segment: u32,
     /// Start offset: 0 or the end of a record.
     pub from: u64,
-    /// Start of the data that was possibly never synced. A cell from there on is valid only if its data
-    /// matches its hashes.
+    /// Offset from which the data may not have been synced. A cell at or after this offset is valid only if
+    /// its data matches its hashes.
     pub verify_from: u64,
 }
 
@@ -39,7 +39,7 @@ pub struct ScanSummary {
     pub end: u64,
     /// Whether the segment ends with a seal.
     pub sealed: bool,
-    /// Number of bytes between the records: damage, or writes cut short by a crash.
+    /// Number of bytes between valid records. They come from damage, or from writes that a crash cut short.
     pub skipped_bytes: u64,
 }
 
@@ -59,8 +59,8 @@ pub struct ScannedRecord<'a> {
 /// After invalid bytes, the scan continues in steps of 64 bytes until it finds a record again. User data is
 /// never mistaken for a record, because a secret binds records to disk and segment.
 ///
-/// Before `verify_from`, a few unreadable blocks are skipped too. After it they are errors, because they
-/// could hide acknowledged writes at the end of the segment.
+/// A limited number of unreadable blocks is skipped too, but only before `verify_from`. After that offset, an
+/// unreadable block is an error, because it could hide acknowledged writes at the end of the segment.
 ///
 /// Cost: one read of 64 KiB per large record, and one pass over the data after `verify_from`.
 ///

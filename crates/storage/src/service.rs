@@ -26,15 +26,15 @@ use crate::storage::{DiskSlot, Storage};
 /// Maximum number of blobs in one request.
 const BLOBS_MAX: usize = 65_536;
 
-/// Maximum number of slices in one request: as many as a shard can have cells.
+/// Maximum number of slices in one request. It equals the maximum number of cells in a shard.
 const SLICES_MAX: usize = 16_384;
 
 /// Maximum number of slices that are read at the same time for one request.
 const READ_AHEAD: usize = 2;
 
-/// If a writer sends no message for this long, its write is discarded. Slow uploads need this much time: at
-/// 10 KB/s, the 8 MiB of the widest stripe take 14 minutes. If the writer's host disappears, the connection
-/// ends sooner.
+/// Time without a message after which a write is discarded. It is long because of slow uploads: at 10 KB/s,
+/// the largest stripe (8 MiB) takes 14 minutes to arrive. If the writer's host disappears, the connection
+/// fails before this timeout.
 const WRITER_IDLE_TIMEOUT: Duration = Duration::from_mins(15);
 
 /// Timeout for measuring the free space of a disk.
@@ -244,7 +244,7 @@ impl proto::storage_server::Storage for StorageService {
         &self,
         _request: Request<proto::DescribeRequest>,
     ) -> Result<Response<proto::DescribeResponse>, Status> {
-        // In parallel, so that a slow disk does not delay the others.
+        // Query the disks in parallel, so that a slow disk does not delay the others.
         let disks = join_all(self.storage.slots().iter().map(describe)).await;
         let read_grace_ms = u64::try_from(self.storage.read_grace().as_millis());
         Ok(Response::new(proto::DescribeResponse {
@@ -254,8 +254,8 @@ impl proto::storage_server::Storage for StorageService {
     }
 }
 
-/// Returns the next message of a write. The end of the stream is an error, because a cancelled stream looks
-/// the same.
+/// Returns the next message of a write. Reaching the end of the stream is an error. A writer must finish with
+/// an explicit end message, because a cancelled stream cannot be distinguished from one that ended normally.
 async fn next(
     messages: &mut Streaming<proto::WriteShardRequest>,
 ) -> Result<proto::write_shard_request::Message, Status> {
@@ -292,7 +292,7 @@ async fn describe(slot: &DiskSlot) -> proto::DiskSummary {
         Ok((status, reserve_bytes)) => {
             summary.in_service = true;
             summary.capacity_bytes = status.space.capacity_bytes;
-            // Report only the space that shards can use. The reserve is not part of it.
+            // Report only the space that shards can use, which excludes the disk's reserve.
             summary.available_bytes = status.space.available_bytes.saturating_sub(reserve_bytes);
             summary.live_bytes = status.totals.live_bytes;
             summary.removed_bytes = status.totals.garbage_bytes;

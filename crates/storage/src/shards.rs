@@ -31,24 +31,26 @@ use damage::DamagedCells;
 use metrics::DiskMetrics;
 use writer::{CellRecord, Command, Failure, SegmentWriter};
 
-/// Number of segment writers. Each has its own segment and thread: one accepts cells while the other syncs.
+/// Number of segment writers per disk. Each has its own segment and thread, so that one can accept cells
+/// while the other syncs.
 const WRITERS: usize = 2;
 
-/// Number of threads for reads and everything else that blocks.
+/// Number of threads per disk for reads and other blocking calls.
 const THREADS: usize = 3;
 
-/// Maximum number of cells of a shard. It limits memory, but allows the largest blob with the smallest
-/// sensible cells.
+/// Maximum number of cells in a shard. The limit bounds memory use, but is high enough to store the largest
+/// blob in the smallest sensible cells.
 const STRIPES_MAX: u32 = 16_384;
 
 /// Maximum number of blobs that are pinned at the same time.
 const PINS_MAX: usize = 100_000;
 
-/// Maximum time for which a pin lasts, unless its reader renews it.
+/// Maximum lifetime of a pin. A reader that needs a blob for longer must renew its pin.
 const MAX_PIN_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// Number of unreadable areas within [`BAD_AREA_WINDOW_MS`] after which a disk is taken out of service. The
-/// data in a few bad sectors is reconstructed from other disks, but a failing disk does more harm than good.
+/// Number of unreadable areas within [`BAD_AREA_WINDOW_MS`] after which a disk is taken out of service. A few
+/// bad sectors are tolerated, because their data can be reconstructed from other disks. Many of them mean
+/// that the disk is failing.
 const BAD_AREAS_MAX: usize = 16;
 
 /// Time in milliseconds for which an unreadable area counts towards [`BAD_AREAS_MAX`].
@@ -58,14 +60,15 @@ const BAD_AREA_WINDOW_MS: u64 = 60_000;
 const AREA_LEN: u64 = 1 << 20;
 
 /// Time in milliseconds after opening a disk during which the space of removed shards is not freed. A restart
-/// loses all pins, and readers need this time to renew them. This is three times their renewal interval.
+/// loses all pins, and readers need this time to renew them. The value is three times the interval at which
+/// readers renew pins.
 const REPIN_GRACE_MS: u64 = 60_000;
 
-/// Reason why a write failed. After `Full` and `OutOfService`, the complete shard may exist nevertheless, but
-/// never a part of it.
+/// Reason why a write failed. After `Full` or `OutOfService`, the shard may have been stored despite the
+/// error. It is never stored partially.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    /// The attempt cannot become a shard.
+    /// The write conflicts with a newer epoch, a removal or different content, or it has already failed.
     #[error(transparent)]
     Conflict(#[from] WriteConflict),
     /// A cell or its hashes were damaged in transit.
@@ -103,13 +106,13 @@ pub struct ShardSummary {
     pub stripe_count: u32,
     /// Total length of the cells in bytes.
     pub stored_bytes: u64,
-    /// Hash of all frame hashes.
+    /// Root hash of the shard: the hash of all its frame hashes.
     pub root: [u8; HASH_LEN],
-    /// Whether the shard was removed and waits for the end of the read grace.
+    /// Whether the shard was removed, but is still readable because its space has not been freed yet.
     pub removed: bool,
 }
 
-/// Space and damage of a disk.
+/// Space usage of a disk, and the number of its damaged cells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskStatus {
     /// Capacity and free space of the file system.
@@ -148,7 +151,7 @@ pub(crate) struct Core {
     /// is the segment and the number of the area in it.
     bad_areas: Mutex<BTreeMap<(u32, u64), u64>>,
     space: Mutex<Space>,
-    /// Lower limit of the reserve, if other data shares the file system.
+    /// Minimum size of the reserve in bytes. It is set if the disk shares its file system with other data.
     min_reserve_bytes: OnceLock<u64>,
     /// Locked while the file of epochs is replaced.
     epochs_file: Mutex<()>,
@@ -237,7 +240,7 @@ impl Shards {
         })
     }
 
-    /// Looks up a shard for reading. Removed shards are found until their space is freed.
+    /// Looks up a shard for reading. A removed shard can still be found until its space is freed.
     ///
     /// # Errors
     /// The disk does not have the shard, or is out of service.
@@ -263,8 +266,8 @@ impl Shards {
             .await?
     }
 
-    /// Removes all shards of these blobs. The removal is durable when this method returns; the shards stay
-    /// readable for the read grace.
+    /// Removes all shards of these blobs. The removal is durable when this method returns. The shards stay
+    /// readable for the grace period `read_grace`.
     ///
     /// # Errors
     /// The disk is out of service, or too full to write a tombstone.
@@ -278,8 +281,8 @@ impl Shards {
         writer.remove(blobs).await
     }
 
-    /// Prevents the space of these blobs from being freed for the time `lease`, at most ten minutes, even if
-    /// they are removed.
+    /// Pins these blobs for the duration `lease`, which is capped at ten minutes. The space of a pinned blob
+    /// is not freed, even if the blob is removed.
     ///
     /// # Errors
     /// The disk is out of service, or too many blobs are pinned.
@@ -311,8 +314,8 @@ impl Shards {
             .await?
     }
 
-    /// Rejects further writes with an older epoch to the placement group. The new epoch is durable when this
-    /// method returns.
+    /// Raises the epoch of a placement group, so that writes with an older epoch are rejected. The new epoch
+    /// is durable when this method returns.
     ///
     /// # Errors
     /// The disk is full or out of service. The epoch may have been raised nevertheless.
@@ -328,8 +331,9 @@ impl Shards {
             .map_err(OutOfService::from)?
     }
 
-    /// Runs one round of garbage collection: frees the space of cells whose read grace is over. Returns the
-    /// number of write attempts whose cells were freed; call it until it returns 0.
+    /// Runs one round of garbage collection, which frees the space of removed cells whose grace period has
+    /// ended. Returns the number of write attempts whose cells were freed. Call it repeatedly until it
+    /// returns 0.
     ///
     /// # Errors
     /// The disk is out of service.
@@ -347,8 +351,9 @@ impl Shards {
         self.threads.run(move || core.status()).await?
     }
 
-    /// Like `status`, with a timeout. If the disk is only too busy to measure its space in time, returns the
-    /// last known status. If it completes no job at all during that time, it counts as not responding.
+    /// Like `status`, but with a timeout. After a timeout, the last known status is returned if the disk has
+    /// completed other jobs meanwhile, because it is then merely busy. Otherwise the disk counts as not
+    /// responding.
     ///
     /// # Errors
     /// The disk is out of service, or does not respond.
@@ -361,7 +366,7 @@ impl Shards {
         }
     }
 
-    /// Bytes of the available space that shards cannot use. Does not block.
+    /// Returns the size of the reserve: the number of free bytes that shards may not use. Does not block.
     pub fn reserve_bytes(&self) -> u64 {
         self.core.reserve_bytes()
     }
@@ -409,8 +414,8 @@ impl Core {
         }
     }
 
-    /// Like `check_in_service`, but also fails if the disk accepts no more writes. For operations that change
-    /// the index.
+    /// Like `check_in_service`, but also fails if the disk accepts no more writes. Call this before
+    /// operations that change the index.
     pub(crate) fn check_writable(&self) -> Result<(), WriteError> {
         self.check_in_service()?;
         match self.writes_stopped.get() {
@@ -429,7 +434,8 @@ impl Core {
         OutOfService(self.out_of_service.get().cloned().unwrap_or(reason))
     }
 
-    /// Takes the disk out of service, unless only file descriptors or memory of the machine are exhausted.
+    /// Handles an I/O error by taking the disk out of service. The disk stays in service if the cause is only
+    /// a shortage of file descriptors or memory.
     pub(crate) fn handle_io_error(&self, step: &str, error: &std::io::Error) -> OutOfService {
         if is_resource_exhaustion(error) {
             tracing::warn!(disk = %self.label.disk, step, %error, "failed to access a disk: out of file descriptors or memory");
@@ -455,7 +461,8 @@ impl Core {
         millis(self.clock.monotonic())
     }
 
-    /// Bytes that writes of cells leave free, so that removals and the index still work on a full disk.
+    /// Returns the number of bytes that cell writes must leave free, so that tombstones and the index can
+    /// still be written to a full disk.
     pub(crate) fn reserve_bytes(&self) -> u64 {
         let capacity = self.last_space().capacity_bytes;
         let min = self.min_reserve_bytes.get().copied().unwrap_or(0);
@@ -473,7 +480,8 @@ impl Core {
         Ok(space)
     }
 
-    /// Current read grace in milliseconds. It becomes shorter as the last tenth of the disk fills.
+    /// Returns how long removed shards currently stay readable, in milliseconds. Once less than a tenth of
+    /// the disk is free, this time shrinks in proportion to the free space.
     pub(crate) fn grace_ms(&self) -> u64 {
         let space = self.last_space();
         let tenth = (space.capacity_bytes / 10).max(1);
@@ -559,7 +567,7 @@ impl Core {
         let Some(table) = self.ledger.raised_epochs(group, epoch) else {
             return Ok(());
         };
-        // The epoch must be durable before it takes effect, and take effect before it is acknowledged.
+        // First make the epoch durable, then apply it, and only then acknowledge it.
         self.disk
             .replace_file(epochs::FILE_NAME, &table.encode())
             .map_err(|error| self.handle_write_error("write epochs", &error))?;
@@ -570,8 +578,8 @@ impl Core {
     /// Handles a failed access to the index. Most errors take the disk out of service.
     ///
     /// If the index only ran out of space, reads continue, but writes stop until the disk is opened again.
-    /// Rows are now missing from the index, and further changes would mark the segments as indexed
-    /// nevertheless.
+    /// The failed change is missing from the index. A later change would mark its records as indexed, so that
+    /// recovery would skip them.
     pub(crate) fn handle_index_error(&self, error: &IndexError) -> OutOfService {
         if !error.is_full() {
             return self.take_out_of_service("access the index", error);
@@ -616,8 +624,8 @@ impl Core {
         Err(self.take_out_of_service("read segment", error))
     }
 
-    /// Returns whether readers have had time to renew pins that they held before the disk was opened. As with
-    /// the read grace, they have less time when the disk is nearly full.
+    /// Returns whether readers have had time to renew the pins that they held before the disk was opened.
+    /// This time is shortened when the disk is nearly full, like the grace period of removed shards.
     pub(crate) fn is_repin_grace_over(&self) -> bool {
         self.monotonic() >= self.opened_at + self.grace_ms().min(REPIN_GRACE_MS)
     }
@@ -635,7 +643,8 @@ impl From<ThreadsClosed> for OutOfService {
     }
 }
 
-/// Attempt to write a shard. If it is dropped before `finish`, nothing of it is ever read.
+/// Handle for writing one shard. If it is dropped before `finish` is called, the cells written so far never
+/// become readable.
 #[derive(Debug)]
 pub struct ShardWriter {
     shards: Arc<Shards>,
@@ -646,15 +655,16 @@ pub struct ShardWriter {
     epoch: Epoch,
     next_stripe: u32,
     root: ShardRoot,
-    /// Newest cell. It is held back because its record must state whether it is the last one.
+    /// Most recently received cell. It is not written yet, because its record must state whether it is the
+    /// shard's last cell.
     held: Option<CellRecord>,
     failure: Failure,
     is_open: bool,
 }
 
 impl ShardWriter {
-    /// Waits while the queue is full. Called before a cell is received, so that a busy disk slows down the
-    /// senders. Otherwise every open write would keep a cell in memory.
+    /// Waits until the writer's queue has room. This is called before a cell is received, so that a busy disk
+    /// slows down the senders. Otherwise every open write would keep a cell in memory.
     pub(crate) async fn await_room(&self) -> Result<(), WriteError> {
         self.segment_writer().permit(0).await.map(drop)
     }
@@ -675,11 +685,11 @@ impl ShardWriter {
         }
         if stripe != self.next_stripe || stripe >= STRIPES_MAX {
             return Err(WriteError::Invalid(
-                "cells must arrive in stripe order, at most 16384 of them",
+                "cells must arrive in stripe order, and a shard may have at most 16384 cells",
             ));
         }
         if data.is_empty() || data.len() > CELL_LEN_MAX {
-            return Err(WriteError::Invalid("a cell must have 1 byte to 1 MiB"));
+            return Err(WriteError::Invalid("a cell must be 1 byte to 1 MiB long"));
         }
         verify_frames(self.blob, stripe, self.shard, 0, &data, &hashes)
             .map_err(|source| WriteError::Damaged { stripe, source })?;
@@ -702,8 +712,8 @@ impl ShardWriter {
         Ok(())
     }
 
-    /// Queues the newest cell for writing, so that its memory is not held until the next cell arrives.
-    /// Another cell must follow, or there will be no shard. Waits while the queue is full.
+    /// Queues the most recently received cell for writing now, instead of holding it in memory until the next
+    /// cell arrives. Another cell must follow, or `finish` fails. Waits while the queue is full.
     ///
     /// # Errors
     /// The disk was closed.
@@ -714,14 +724,14 @@ impl ShardWriter {
         }
     }
 
-    /// Completes the shard. When this method returns the root, all of the shard is durable and readable.
+    /// Completes the shard and returns its root hash. On success, the whole shard is durable and readable.
     ///
     /// # Errors
     /// No cell was written, the last cell was already queued by `send_held_cell`, or the write failed.
     pub async fn finish(mut self) -> Result<[u8; HASH_LEN], WriteError> {
         let Some(last) = self.held.take() else {
             return Err(WriteError::Invalid(
-                "the last cell is missing, or marked as followed by another cell",
+                "the write has no cells, or ended although another cell was announced",
             ));
         };
         let root = self.root.finish();

@@ -21,7 +21,7 @@ use opening::DiskOpener;
 /// Pause between two garbage collections of a disk.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Timeout for stopping the background tasks; closing the disks afterwards has the same timeout.
+/// Timeout for each of the two steps of closing: stopping the background tasks, and then closing the disks.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reason why the storage role cannot start, or why one of its disks stays out of service.
@@ -44,7 +44,7 @@ pub enum OpenError {
     },
     /// The label names another node.
     #[error(
-        "{path}: this disk belongs to node {found}, not to {expected}; use it with its own node, and another directory for this one"
+        "{path}: this disk belongs to node {found}, not to {expected}; attach the disk to its own node, and give this node another directory"
     )]
     OtherNode {
         /// Directory of the disk.
@@ -96,13 +96,13 @@ pub enum OpenError {
         /// Node of the other disk.
         other_node: NodeId,
     },
-    /// The directory of an existing disk is missing.
+    /// A directory is missing, although it should contain an existing disk.
     #[error("{path}: the directory does not exist; is the disk mounted?")]
     Absent {
         /// Configured directory.
         path: PathBuf,
     },
-    /// The directory of an existing disk has no label.
+    /// A directory has no label, although it should contain an existing disk.
     #[error("{path}: the directory has no label; is the disk mounted?")]
     Unlabelled {
         /// Configured directory.
@@ -150,11 +150,11 @@ pub struct Storage {
 /// One slot per configured directory.
 pub(crate) type DiskSlots = Vec<DiskSlot>;
 
-/// Configured directory with its disk, whether the disk works or not.
+/// Slot for one configured directory. It holds the state of that disk, whether the disk works or not.
 #[derive(Debug)]
 pub(crate) struct DiskSlot {
     pub(crate) path: PathBuf,
-    /// Set when the label is read.
+    /// Identity and size of the disk. It is set once the label has been read.
     info: OnceLock<DiskInfo>,
     state: RwLock<SlotState>,
 }
@@ -213,7 +213,8 @@ impl Storage {
         infos.cloned().collect()
     }
 
-    /// Frees the space of all garbage whose read grace is over, without waiting for the next interval.
+    /// Frees the space of all garbage whose grace period has ended, without waiting for the next background
+    /// collection.
     ///
     /// # Errors
     /// A disk is out of service.
@@ -249,7 +250,7 @@ impl Storage {
         }
     }
 
-    /// Time for which removed shards stay readable on a disk that is not nearly full.
+    /// Grace period during which removed shards stay readable. It is shortened when a disk is nearly full.
     pub(crate) fn read_grace(&self) -> Duration {
         self.read_grace
     }
@@ -267,7 +268,7 @@ impl Storage {
                     let Some(Ok(shards)) = slots.get(index).map(DiskSlot::shards) else {
                         continue;
                     };
-                    // An error was logged when the disk went out of service.
+                    // Errors can be ignored here, because they were logged when they occurred.
                     while matches!(shards.collect().await, Ok(1..)) {}
                 }
             });
@@ -275,7 +276,7 @@ impl Storage {
     }
 }
 
-/// Closes a disk on a thread of its own, which never ends if the disk hangs.
+/// Closes a disk on a separate thread, because the call never returns if the disk hangs.
 fn start_closing(shards: Arc<Shards>) -> Option<oneshot::Receiver<()>> {
     let (done, closed) = oneshot::channel();
     let started = std::thread::Builder::new()
@@ -283,7 +284,7 @@ fn start_closing(shards: Arc<Shards>) -> Option<oneshot::Receiver<()>> {
         .spawn(move || {
             shards.close();
             drop(shards);
-            // The receiver may have stopped waiting.
+            // Ignore a send error: the receiver may have stopped waiting.
             let _ = done.send(());
         });
     if let Err(error) = started {
@@ -328,7 +329,8 @@ impl DiskSlot {
         matches!(*state, SlotState::Opening(_))
     }
 
-    /// Sets the state while the disk is opening. Returns `next` as an error if the disk was closed meanwhile.
+    /// Replaces the state of a disk that is still opening. If the disk was closed meanwhile, the state is
+    /// kept and `next` is returned as the error.
     fn advance(&self, next: SlotState) -> Result<(), SlotState> {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         match &*state {

@@ -1,4 +1,5 @@
-//! Threads for blocking calls to one disk. Each disk has its own, so a slow disk does not delay the others.
+//! Thread pool for blocking calls to one disk. Each disk has its own pool, so a slow disk does not delay the
+//! others.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,7 +17,8 @@ type Job = Box<dyn FnOnce() + Send>;
 /// Threads of one disk with their job queue.
 #[derive(Debug)]
 pub struct DiskThreads {
-    /// Bounded by `permits`: each job holds a permit until it is finished. `None` ends one thread.
+    /// Queue of jobs. The channel is unbounded, but `permits` limits it: each job holds a permit until it is
+    /// finished. Sending `None` stops one thread.
     jobs: Sender<Option<Job>>,
     permits: Arc<Semaphore>,
     finished: Arc<AtomicU64>,
@@ -75,7 +77,8 @@ impl DiskThreads {
         answer.await.map_err(|_| ThreadsClosed)
     }
 
-    /// Number of jobs that have finished so far. While it grows, the disk responds.
+    /// Returns the number of jobs that have finished so far. If the number keeps growing, the disk is
+    /// responding.
     pub fn finished_jobs(&self) -> u64 {
         self.finished.load(Ordering::Relaxed)
     }
@@ -86,11 +89,11 @@ impl DiskThreads {
         let threads =
             std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
         for _ in &threads {
-            // Fails only if all threads have ended.
+            // Sending fails only if all threads have already ended.
             let _ = self.jobs.send(None);
         }
         for thread in threads {
-            // Never an error: panics of jobs are caught.
+            // Joining cannot fail, because the threads catch the panics of jobs.
             let _ = thread.join();
         }
     }

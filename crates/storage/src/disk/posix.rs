@@ -21,7 +21,7 @@ use rustix::io::Errno;
 
 use super::{Disk, SegmentFile, Space};
 
-/// Maximum number of segment files that are kept open, besides those of the segment writers.
+/// Maximum number of segment files that are kept open, not counting the files that the segment writers hold.
 const OPEN_FILES_MAX: usize = 128;
 
 /// Names that may exist in the directory of a new disk:
@@ -44,7 +44,8 @@ pub struct PosixDisk {
 
 #[derive(Debug, Default)]
 struct OpenFiles {
-    /// Open files, each with the value of `uses` when it was last used.
+    /// Open files by segment number. Each is stored with the value that the counter `uses` had at its last
+    /// use.
     by_segment: HashMap<u32, (Arc<File>, u64)>,
     uses: u64,
 }
@@ -169,7 +170,8 @@ impl Disk for PosixDisk {
             .write(true)
             .create_new(true)
             .open(self.path(segment))?;
-        // The name must be durable before any content of the file is acknowledged.
+        // Sync the directory, so that the file's name is durable before any write to the file is
+        // acknowledged.
         sync_dir(&self.segments_dir)?;
         Ok(Box::new(PosixSegment(file)))
     }
@@ -246,7 +248,7 @@ impl Disk for PosixDisk {
     )]
     fn replace_file(&self, name: &str, content: &[u8]) -> io::Result<()> {
         let temporary = self.dir.join(format!("{name}.tmp"));
-        // Only readable by the owner: the label contains a secret.
+        // Make the file readable only by its owner, because the label contains a secret.
         let mut file = OpenOptions::new()
             .write(true)
             .create(true)

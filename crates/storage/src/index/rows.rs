@@ -38,9 +38,9 @@ pub struct ShardRow {
     pub removed_at: Option<u64>,
     /// Epoch of the placement group that the writer used.
     pub epoch: Epoch,
-    /// Sequence of the attempt that wrote the shard.
+    /// Sequence number of the write attempt that created the shard.
     pub sequence: u64,
-    /// Hash of all frame hashes.
+    /// Root hash of the shard: the hash of all its frame hashes.
     pub root: [u8; HASH_LEN],
     /// Locations of the cells in stripe order.
     pub cells: Vec<CellLocation>,
@@ -53,18 +53,19 @@ impl ShardRow {
     }
 }
 
-/// Cells whose space will be freed.
+/// Index row for cells that are no longer needed and whose space is waiting to be freed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GarbageRow {
     /// Time when the cells became garbage, in milliseconds since 1970; 0 if they were never part of a shard.
     pub since: u64,
-    /// Sequence of the attempt that wrote the cells.
+    /// Sequence number of the write attempt that stored the cells.
     pub sequence: u64,
     /// Blob that the cells belong to.
     pub blob: BlobId,
     /// Shard that the cells belong to.
     pub shard: u8,
-    /// Segment of the tombstone that prevents a rebuilt index from restoring the shard, if there is one.
+    /// Segment that holds the shard's tombstone, if the shard was removed. The tombstone keeps an index
+    /// rebuild from restoring the shard.
     pub tombstone_segment: Option<u32>,
     /// Locations of the cells in stripe order.
     pub cells: Vec<CellLocation>,
@@ -79,10 +80,10 @@ pub struct SegmentRow {
     pub sealed: bool,
 }
 
-/// Last sequence and segment number that were assigned on the disk.
+/// Sequence number and segment number that were assigned last on the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CounterRow {
-    /// Last sequence of an attempt or removal.
+    /// Sequence number of the most recent write attempt or removal.
     pub sequence: u64,
     /// Number of the last segment.
     pub segment: u32,
@@ -105,7 +106,8 @@ pub mod key {
     /// Key that marks the index as complete.
     pub const COMPLETE: &[u8] = b"v";
 
-    /// Key of a shard: `s`, blob, shard. The shards of a placement group are one range.
+    /// Returns the key of a shard's row: `s`, the blob id and the shard index. The keys of one placement
+    /// group form a contiguous range.
     pub fn shard(blob: BlobId, shard: u8) -> Vec<u8> {
         let mut key = vec![SHARD];
         key.put_u128(blob.get());
@@ -120,7 +122,8 @@ pub mod key {
         (kind == SHARD).then(|| (BlobId::from_bits(u128::from_be_bytes(blob)), shard))
     }
 
-    /// Key of garbage: `d`, time, sequence. The oldest garbage comes first.
+    /// Returns the key of a garbage row: `d`, the time and the sequence number. The oldest garbage sorts
+    /// first.
     pub fn garbage(since: u64, sequence: u64) -> Vec<u8> {
         let mut key = vec![GARBAGE];
         key.put_u64(since);
@@ -128,12 +131,12 @@ pub mod key {
         key
     }
 
-    /// Key of a segment: `g`, number.
+    /// Returns the key of a segment's row: `g` and the segment number.
     pub fn segment(segment: u32) -> Vec<u8> {
         numbered(SEGMENT, segment)
     }
 
-    /// Key of a placement group: `p`, number.
+    /// Returns the key of a placement group's epoch: `p` and the group number.
     pub fn epoch(placement_group: u32) -> Vec<u8> {
         numbered(EPOCH, placement_group)
     }
@@ -152,7 +155,7 @@ pub mod key {
 }
 
 impl ShardRow {
-    /// Encodes the value.
+    /// Encodes the row as a RocksDB value.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = Vec::with_capacity(42 + self.cells.len() * 12);
         value.put_u8(VERSION);
@@ -165,7 +168,7 @@ impl ShardRow {
         value
     }
 
-    /// Decodes the value; returns `None` if it is damaged.
+    /// Decodes a row from its RocksDB value. Returns `None` if the value is damaged.
     pub fn decode(mut value: &[u8]) -> Option<Self> {
         if value.try_get_u8().ok()? != VERSION {
             return None;
@@ -188,7 +191,7 @@ impl GarbageRow {
         key::garbage(self.since, self.sequence)
     }
 
-    /// Encodes the value.
+    /// Encodes the row as a RocksDB value.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = Vec::with_capacity(39 + self.cells.len() * 12);
         value.put_u8(VERSION);
@@ -202,7 +205,7 @@ impl GarbageRow {
         value
     }
 
-    /// Decodes the value; returns `None` if it is damaged.
+    /// Decodes a row from its RocksDB value. Returns `None` if the value is damaged.
     pub fn decode(mut value: &[u8]) -> Option<Self> {
         if value.try_get_u8().ok()? != VERSION {
             return None;
@@ -225,14 +228,14 @@ impl GarbageRow {
 }
 
 impl SegmentRow {
-    /// Encodes the value.
+    /// Encodes the row as a RocksDB value.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = vec![VERSION, u8::from(self.sealed)];
         value.put_u32_le(self.indexed_up_to);
         value
     }
 
-    /// Decodes the value; returns `None` if it is damaged.
+    /// Decodes a row from its RocksDB value. Returns `None` if the value is damaged.
     pub fn decode(mut value: &[u8]) -> Option<Self> {
         if value.try_get_u8().ok()? != VERSION {
             return None;
@@ -245,7 +248,7 @@ impl SegmentRow {
 }
 
 impl CounterRow {
-    /// Encodes the value.
+    /// Encodes the row as a RocksDB value.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = vec![VERSION];
         value.put_u64_le(self.sequence);
@@ -253,7 +256,7 @@ impl CounterRow {
         value
     }
 
-    /// Decodes the value; returns `None` if it is damaged.
+    /// Decodes a row from its RocksDB value. Returns `None` if the value is damaged.
     pub fn decode(mut value: &[u8]) -> Option<Self> {
         if value.try_get_u8().ok()? != VERSION {
             return None;

@@ -9,7 +9,7 @@ use super::{Attempt, BlobRemoval, LedgerState, WriteConflict};
 use crate::index::rows::{CellLocation, GarbageRow, ShardRow};
 use crate::index::{Batch, Index, IndexError};
 
-/// Rows that a change affects, with their new values.
+/// Pending change to the index: the affected rows with their new values.
 ///
 /// Rows are loaded before the state is locked, because reading them may wait for the disk. Then the state and
 /// the rows are changed together, and finally the batch is written.
@@ -47,7 +47,8 @@ impl Change {
         self.segments.insert(segment);
     }
 
-    /// Removes shards that were written before the removal.
+    /// Marks the shards of the removed blobs as removed. Shards that were written after the removal began are
+    /// kept.
     pub(super) fn remove(&mut self, state: &mut LedgerState, removal: &BlobRemoval) {
         for blob in &removal.blobs {
             let live: Vec<(u8, ShardRow)> = self
@@ -74,7 +75,7 @@ impl Change {
         }
     }
 
-    /// Turns an attempt whose cells are durable into a shard.
+    /// Commits a write attempt as a shard. Its cells must be durable.
     pub(super) fn commit_attempt(
         &mut self,
         state: &mut LedgerState,
@@ -130,7 +131,7 @@ impl Change {
         Ok(())
     }
 
-    /// Discards an attempt: its cells become garbage.
+    /// Discards a write attempt and turns its cells into garbage.
     pub(super) fn discard_attempt(
         &mut self,
         state: &mut LedgerState,
@@ -155,7 +156,7 @@ impl Change {
         );
     }
 
-    /// Deletes the row of cells whose space was freed.
+    /// Deletes a garbage row after the space of its cells was freed.
     pub(super) fn forget(&mut self, state: &mut LedgerState, row: &GarbageRow) {
         let existing = self.shards.get(&(row.blob, row.shard));
         let existing = existing.and_then(Option::as_ref);
@@ -214,7 +215,8 @@ impl Change {
         }
     }
 
-    /// Ends an attempt: its cells no longer limit how far their segments are indexed.
+    /// Stops tracking the cells of a write attempt as uncommitted, so that the indexed offset of their
+    /// segments can advance past them.
     fn end_attempt(&mut self, state: &mut LedgerState, sequence: u64, cells: &[CellLocation]) {
         state.usage.remove_uncommitted(sequence, cells);
         self.segments.extend(cells.iter().map(|cell| cell.segment));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::index::rows::{CellLocation, GarbageRow, SegmentRow};
 
-/// Bytes of records on a disk.
+/// Total size of the cell records on a disk, split into live data and garbage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SpaceTotals {
     /// Bytes of shards that have not been removed.
@@ -28,7 +28,8 @@ struct SegmentUsage {
     tombstones: u64,
     synced: u64,
     sealed: bool,
-    /// For each uncommitted attempt, by sequence: the offset of its first cell in this segment.
+    /// Offset of the first cell that each uncommitted write attempt has in this segment, keyed by the
+    /// attempt's sequence number.
     pending: BTreeMap<u64, u32>,
 }
 
@@ -57,14 +58,14 @@ impl SpaceUsage {
         }
     }
 
-    /// Adds a written cell of an uncommitted attempt.
+    /// Records that an uncommitted write attempt has written a cell at `location`.
     pub fn add_uncommitted(&mut self, sequence: u64, location: CellLocation) {
         if let Some(segment) = self.segments.get_mut(&location.segment) {
             segment.pending.entry(sequence).or_insert(location.offset);
         }
     }
 
-    /// Removes the cells of an attempt that was committed or discarded.
+    /// Stops tracking the cells of a write attempt that was committed or discarded.
     pub fn remove_uncommitted(&mut self, sequence: u64, cells: &[CellLocation]) {
         for cell in cells {
             if let Some(segment) = self.segments.get_mut(&cell.segment) {
@@ -113,7 +114,8 @@ impl SpaceUsage {
         }
     }
 
-    /// Returns the sealed segments that contain nothing that is still needed.
+    /// Returns the sealed segments that can be deleted, because none of their cells or tombstones is needed
+    /// any more.
     pub fn empty_segments(&self) -> Vec<u32> {
         self.segments
             .iter()

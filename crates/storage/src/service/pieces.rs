@@ -37,7 +37,7 @@ impl CellAssembler {
         let mut partial = match self.partial.take() {
             Some(partial) if partial.stripe != piece.stripe || partial.rest_len != whole_len => {
                 return Err(Status::invalid_argument(
-                    "the piece does not continue the cell",
+                    "the piece's stripe or length does not match the incomplete cell",
                 ));
             }
             Some(partial) => partial,
@@ -67,7 +67,7 @@ impl CellAssembler {
         }))
     }
 
-    /// Returns whether more pieces of the current cell are missing.
+    /// Returns whether a cell has been started but not received completely.
     pub(super) fn has_partial_cell(&self) -> bool {
         self.partial.is_some()
     }

@@ -8,12 +8,12 @@ use crate::disk::is_full;
 use crate::index::rows::{CellLocation, GarbageRow};
 use crate::record::{HEADER_LEN, Header, RecordKind, Seed, TABLE_LEN_MAX};
 
-/// Maximum number of garbage rows per round, unless the oldest ones are all pinned. A round syncs each
-/// changed segment once.
+/// Maximum number of garbage rows that one collection round processes. More rows are fetched only if all of
+/// these belong to pinned blobs. A round syncs each changed segment once.
 const ROUND_LEN: usize = 256;
 
-/// Maximum number of cells per round, unless a single row has more. Reading their headers takes time, and a
-/// long round would notice new pins late.
+/// Maximum number of cells per collection round, unless a single garbage row has more. Reading the cell
+/// headers takes time, and a long round would be slow to notice newly pinned blobs.
 const ROUND_CELLS: usize = 1000;
 
 /// Block size of file systems in bytes: only whole blocks can be freed.
@@ -27,12 +27,12 @@ struct RecordRun {
     end: u64,
 }
 
-/// Runs one round and returns the number of write attempts whose cells were freed.
+/// Runs one round of garbage collection and returns the number of write attempts whose cells were freed.
 ///
-/// Order of effects:
+/// The steps happen in this order:
 ///
 /// 1. The cells are marked as dead, and their space is freed.
-/// 2. This is made durable.
+/// 2. The changed segments are synced.
 /// 3. The rows of the cells are deleted. From then on, the cells need no tombstone.
 /// 4. Segments without remaining content are deleted.
 ///
@@ -51,14 +51,15 @@ pub(super) fn collect(core: &Core) -> Result<usize, OutOfService> {
     let rows = collect_rows(core, collectable_rows(core)?)?;
     let empty = core.ledger.empty_segments();
     if !empty.is_empty() {
-        // Sync the index before deleting the segments. Otherwise a crash could bring back an older index that
-        // refers to cells in deleted segments, and the tombstones of these cells would be deleted too.
+        // Sync the index before deleting the segments. Otherwise a crash could restore an older index in
+        // which removed shards are still live, although their cells and tombstones were deleted with the
+        // segments.
         let synced = core.ledger.index().sync();
         synced.map_err(|error| core.handle_index_error(&error))?;
     }
     for segment in &empty {
         match core.disk.remove_segment(*segment) {
-            // The file was deleted earlier, but the deletion could not be made durable then.
+            // An earlier round already deleted the file, but failed to make the deletion durable.
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             removed => removed.map_err(|error| core.handle_io_error("delete segment", &error))?,
         }
@@ -105,12 +106,14 @@ fn collect_rows(core: &Core, rows: Vec<GarbageRow>) -> Result<usize, OutOfServic
     Ok(rows.len())
 }
 
-/// Returns rows whose read grace is over and whose blobs are not pinned.
+/// Returns the garbage rows that can be freed now: their grace period has ended, and their blobs are not
+/// pinned.
 fn collectable_rows(core: &Core) -> Result<Vec<GarbageRow>, OutOfService> {
     let until = if core.is_repin_grace_over() {
         core.now().saturating_sub(core.grace_ms())
     } else {
-        // Free only cells that never belonged to a shard: the time in their rows is 0.
+        // Readers may not have renewed their pins since the restart. So free only cells that never belonged
+        // to a shard; their rows have the time 0.
         0
     };
     let now = core.monotonic();
@@ -132,7 +135,8 @@ fn collectable_rows(core: &Core) -> Result<Vec<GarbageRow>, OutOfService> {
     }
 }
 
-/// Returns the number of rows for one round: at least one, if there are any.
+/// Returns how many of `rows` fit into one round. This is at least one, even if the first row exceeds
+/// `ROUND_CELLS`.
 fn round_len(rows: &[GarbageRow]) -> usize {
     let mut cells = 0;
     let fitting = rows.iter().take_while(|row| {
@@ -142,7 +146,8 @@ fn round_len(rows: &[GarbageRow]) -> usize {
     fitting.count().max(1)
 }
 
-/// Returns the cells of each row that exist on the disk. Unreadable cells are omitted and keep their space.
+/// Returns, for each garbage row, the cells that still exist on the disk. Unreadable cells are omitted, so
+/// their space is not freed.
 fn existing_cells(core: &Core, rows: &[GarbageRow]) -> Result<Vec<Vec<RecordRun>>, OutOfService> {
     if rows.is_empty() {
         return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! List of the cells of a disk that reads have found damaged.
+//! Tracks the cells on a disk that reads have found to be damaged.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -34,7 +34,8 @@ pub(super) struct CellId {
     pub(super) stripe: u32,
 }
 
-/// Damaged cells of a disk. A cell is listed until its space is freed, or all of it is read without an error.
+/// Damaged cells of a disk. A cell stays in the list until its space is freed, or until a read of the whole
+/// cell succeeds.
 ///
 /// The garbage collector saves the list, so that reads never wait for a sync. Numbers are little endian:
 ///

@@ -12,10 +12,11 @@ use crate::index::rows::{CellLocation, ShardRow};
 use crate::record::{HEADER_LEN, Header};
 use crate::threads::ThreadsClosed;
 
-/// Maximum length in bytes of unneeded data that a read may include to avoid a second read.
+/// Maximum number of unneeded bytes between a cell's header and the requested frames that are read to fetch
+/// both at once. A larger gap takes two reads.
 const SINGLE_READ_SKIP_MAX: usize = 128 * 1024;
 
-/// Maximum number of look-ups of a shard that is replaced during the read.
+/// Maximum number of times that a read is attempted if the shard keeps being replaced during the read.
 const LOOKUP_ATTEMPTS: usize = 3;
 
 /// Reason why a read failed.
@@ -95,7 +96,7 @@ impl From<OutOfService> for ReadError {
     }
 }
 
-/// Looks up a shard. Removed shards are found until their space is freed.
+/// Looks up a shard. A removed shard can still be found until its space is freed.
 pub(super) fn locate(core: &Core, blob: BlobId, shard: u8) -> Result<LocatedShard, ReadError> {
     core.check_in_service()?;
     let row = core.ledger.index().shard(blob, shard);
@@ -110,7 +111,7 @@ pub(super) fn locate(core: &Core, blob: BlobId, shard: u8) -> Result<LocatedShar
 /// Reads and verifies frames of one cell.
 ///
 /// If the bytes do not match their hashes, the shard may have been removed or rewritten since it was looked
-/// up. A second look-up in the index shows whether that is so, or the bytes are damaged.
+/// up. The shard is therefore looked up again. If it is unchanged, the bytes are damaged.
 pub(super) fn read(
     core: &Core,
     located: &LocatedShard,
@@ -129,7 +130,8 @@ pub(super) fn read(
         match range.read(core, &located, location) {
             Ok(Some(frames)) => {
                 if to_u64(frames.data.len()) == u64::from(frames.cell_len) {
-                    // An earlier error may have been temporary, for example because of a loose cable.
+                    // The whole cell was read correctly, so it is not damaged. An earlier error may have been
+                    // temporary, for example because of a loose cable.
                     core.damaged.remove(located.cell(slice.stripe));
                 }
                 return Ok(frames);
@@ -202,7 +204,8 @@ impl DataRange {
         }
     }
 
-    /// Reads the frames. Returns `None` if the disk holds other or damaged bytes.
+    /// Reads and verifies the frames. Returns `None` if the location holds a different record, or if the
+    /// bytes are damaged.
     fn read(
         &self,
         core: &Core,
@@ -283,7 +286,7 @@ impl ExpectedCell<'_> {
     }
 }
 
-/// Returns the part of `bytes` in this range, cut at the end of `bytes`.
+/// Returns the bytes in the given range. The range is clamped to the length of `bytes`.
 fn subslice(bytes: &Bytes, from: usize, to: usize) -> Bytes {
     let to = to.min(bytes.len());
     bytes.slice(from.min(to)..to)

@@ -1,4 +1,5 @@
-//! Segment writer: a thread that appends to one open segment and syncs once for several finished writes.
+//! Segment writer: a thread that appends records to one open segment. Writes that finish together share one
+//! sync.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,24 +19,26 @@ use crate::index::rows::CellLocation;
 use crate::ledger::BlobRemoval;
 use crate::record::{HEADER_LEN, Header, RecordKind};
 
-/// Maximum total length in bytes of the commands queued for one writer; further callers wait.
+/// Maximum total length in bytes of the commands queued for one writer; when the queue is full, callers wait.
 const QUEUE_LEN: usize = 8 << 20;
 
 /// Minimum number of bytes that a command takes up in the queue. This also bounds the number of queued
 /// commands.
 const COMMAND_LEN_MIN: usize = 4096;
 
-/// A batch ends after this many bytes of commands. The writer then syncs and acknowledges finished writes.
+/// Number of bytes of commands after which a batch ends. The writer then syncs and acknowledges the finished
+/// writes.
 const BATCH_LEN_MAX: usize = 4 << 20;
 
-/// After this many written bytes, the writer syncs even if nobody waits for it, so that each sync is short.
+/// Number of unsynced bytes after which the writer syncs even if no caller is waiting. This keeps each sync
+/// short.
 const UNSYNCED_LEN_MAX: u64 = 32 << 20;
 
 /// Time without commands after which preallocated space is freed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Minimum and maximum length in bytes of a preallocation. It grows with the segment, so that small stores
-/// stay small.
+/// Minimum and maximum number of bytes to preallocate at once. The amount grows with the segment, so that a
+/// disk with little data uses little space.
 const ALLOCATION_LEN_MIN: u64 = 256 << 10;
 const ALLOCATION_LEN_MAX: u64 = 16 << 20;
 
@@ -48,7 +51,8 @@ static PADDING: [u8; 64] = [0; 64];
 
 type Reply = oneshot::Sender<Result<(), WriteError>>;
 
-/// First error while writing the cells of an attempt. Checked when more cells arrive.
+/// First error that occurred while the cells of a write attempt were written. It is checked when more cells
+/// arrive.
 pub(crate) type Failure = Arc<OnceLock<WriteError>>;
 
 /// Cell that is queued for writing.
@@ -60,7 +64,7 @@ pub(crate) struct CellRecord {
     pub(crate) epoch: Epoch,
     pub(crate) data: Bytes,
     pub(crate) table: Bytes,
-    /// Shared by all cells of the attempt.
+    /// First write error, shared by all cells of the same write attempt.
     pub(crate) failure: Failure,
 }
 
@@ -92,8 +96,9 @@ pub(crate) enum Command {
 /// Handle of a writer thread.
 #[derive(Debug)]
 pub(crate) struct SegmentWriter {
-    /// Bounded by `queue_permits`: a command holds one permit per byte until it is executed. `Abandon` holds
-    /// none, but there is at most one per attempt.
+    /// Queue of commands. The channel is unbounded, but `queue_permits` limits it: each command holds one
+    /// permit per byte until it is executed. `Abandon` holds no permits, but is sent at most once per write
+    /// attempt.
     commands: Sender<Command>,
     queue_permits: Arc<Semaphore>,
     syncing_bytes: Arc<AtomicU64>,
@@ -101,7 +106,8 @@ pub(crate) struct SegmentWriter {
 }
 
 impl SegmentWriter {
-    /// Starts a writer thread, which continues the segment `open` (number and end) if there is one.
+    /// Starts a writer thread. If `open` contains a segment number and an end offset, the writer continues
+    /// that segment.
     pub(crate) fn start(core: Arc<Core>, open: Option<(u32, u64)>) -> std::io::Result<Self> {
         let (commands, receiver) = channel();
         let syncing_bytes = Arc::new(AtomicU64::new(0));
@@ -206,12 +212,12 @@ impl SegmentWriter {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let Some(thread) = thread {
-            // A panic was reported when it happened.
+            // Ignore the result: a panic of the thread was already logged when it happened.
             let _ = thread.join();
         }
     }
 
-    /// Waits for room for a command of `len` bytes in the queue.
+    /// Waits until the queue has room for a command of `len` bytes, and reserves that room.
     pub(crate) async fn permit(&self, len: usize) -> Result<OwnedSemaphorePermit, WriteError> {
         let len = len.clamp(COMMAND_LEN_MIN, QUEUE_LEN / 2);
         let permits = u32::try_from(len).expect("at most half the queue");
@@ -237,7 +243,7 @@ struct WriterThread {
     syncing_bytes: Arc<AtomicU64>,
     open: Option<OpenSegment>,
     unsynced_bytes: u64,
-    /// Attempts whose last cell is written and waits for a sync.
+    /// Write attempts that have written their last cell and are waiting for a sync.
     finished: Vec<(u64, Reply)>,
     /// Removals whose tombstones are written and wait for a sync.
     removals: Vec<(BlobRemoval, Reply)>,
@@ -270,7 +276,8 @@ impl WriterThread {
         }
     }
 
-    /// Executes the queued commands, then syncs once for all finished writes. Returns false after `Close`.
+    /// Executes the queued commands, then syncs once for all finished writes. Returns `false` if one of the
+    /// commands was `Close`.
     fn execute_batch(&mut self, first: Command, commands: &Receiver<Command>) -> bool {
         let mut next = Some(first);
         let mut executed_bytes = 0;
@@ -323,15 +330,15 @@ impl WriterThread {
                     Ok(()) => self.finished.push((sequence, reply)),
                     Err(error) => {
                         self.abandon(sequence);
-                        // The caller may have been cancelled.
+                        // Ignore a send error: the caller may have been cancelled.
                         let _ = reply.send(Err(error));
                     }
                 }
                 permit.num_permits()
             }
             Command::Abandon { sequence } => {
-                // Keep an attempt whose last cell is written, even if nobody waits for it. A rebuilt index
-                // would contain it as a shard, so no other attempt may take its place.
+                // Do not abandon an attempt whose last cell is already written, even if nobody waits for it.
+                // A rebuilt index would contain it as a shard, so no other attempt may take its place.
                 if self.finished.iter().all(|(other, _)| *other != sequence) {
                     self.abandon(sequence);
                 }
@@ -457,7 +464,8 @@ impl WriterThread {
         })
     }
 
-    /// Returns the segment and offset for a record of `len` bytes, with space for a seal after the record.
+    /// Makes room for a record of `len` bytes, and returns the segment and offset at which to write it.
+    /// Starts a new segment unless the open one can hold the record and a seal after it.
     fn reserve_space(
         &mut self,
         len: u64,
@@ -503,9 +511,9 @@ impl WriterThread {
         step.min(usable_bytes).min(left).max(len)
     }
 
-    /// Returns the number of bytes that may be allocated for a record. Cells must leave the whole reserve
-    /// free. Other records must leave only some space for the index, because a record is useless without its
-    /// index rows.
+    /// Returns the number of free bytes that a record of this kind may use. Cells must leave the whole
+    /// reserve free. Other records may use the reserve, except for a small part that the index needs to
+    /// record them.
     fn check_space(&self, kind: RecordKind) -> Result<u64, WriteError> {
         let space = self
             .core
@@ -535,8 +543,8 @@ impl WriterThread {
             .file
             .write(open.end, &[&seal])
             .and_then(|()| open.file.truncate(open.end + SEAL_LEN));
-        // A full disk is no failure here. Without a seal, rebuilding a lost index merely takes longer,
-        // because more of this segment must be verified.
+        // Tolerate a full disk here. A missing seal only makes an index rebuild slower, because more of this
+        // segment must then be verified.
         match sealed {
             Err(error) if !is_full(&error) => {
                 return Err(core.take_out_of_service("close segment", &error).into());
@@ -548,7 +556,8 @@ impl WriterThread {
             .map_err(|error| core.handle_index_error(&error).into())
     }
 
-    /// Commits everything that has finished: syncs the segment, then writes the rows, and only then replies.
+    /// Commits all finished writes and removals: syncs the segment, then updates the index, and only then
+    /// replies to the callers.
     fn commit(&mut self) {
         let finished = std::mem::take(&mut self.finished);
         let removals = std::mem::take(&mut self.removals);
@@ -648,7 +657,8 @@ fn preallocate(
 ) -> Result<u64, WriteError> {
     match open.file.preallocate(open.end, step) {
         Ok(()) => Ok(open.end + step),
-        // A tombstone may still fit if there is no space for `step` bytes.
+        // There is no room to preallocate `step` bytes, but a small tombstone may still fit, so continue
+        // without preallocation.
         Err(error) if is_full(&error) && !kind.is_cell() => Ok(open.end),
         Err(error) => Err(core.handle_write_error("preallocate space", &error)),
     }

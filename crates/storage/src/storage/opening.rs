@@ -16,8 +16,8 @@ use crate::label::{self, Label, LabelError, segment_len_bytes};
 use crate::record::Seed;
 use crate::shards::Shards;
 
-/// Minimum size of a file system in bytes. Less than the required 512 MiB, because the file system itself
-/// needs a part of the disk.
+/// Minimum size of a file system in bytes. A disk must have 512 MiB, but this check accepts less, because the
+/// file system uses part of the disk for itself.
 const CAPACITY_MIN: u64 = 256 << 20;
 
 /// Parameters for opening disks.
@@ -30,7 +30,7 @@ pub(super) struct DiskOpener {
     pub(super) metrics: Metrics,
 }
 
-/// Index of a slot with its labelled disk, or the reason why the label cannot be used.
+/// Index of a disk's slot, together with the labelled disk or the error from reading its label.
 type LabelResult = (usize, Result<LabelledDisk, OpenError>);
 
 /// Locked disk with a valid label.
@@ -41,8 +41,8 @@ struct LabelledDisk {
 }
 
 impl DiskOpener {
-    /// Opens all disks in parallel, because opening mostly waits for the disk. Until all labels are known to
-    /// match, the only changes on the disks are new labels and directories.
+    /// Opens all disks. They are opened in parallel, because most of the time is spent waiting for I/O. Until
+    /// all labels have been checked, nothing is written to the disks except new labels and directories.
     pub(super) fn open_all(self) -> Result<Arc<DiskSlots>, OpenError> {
         let paths = &self.config.disks;
         let slots: DiskSlots = paths.iter().cloned().map(DiskSlot::new).collect();
@@ -67,7 +67,7 @@ impl DiskOpener {
         }
         for slot in slots.iter().filter(|slot| slot.is_opening()) {
             if slot.info().is_none() {
-                tracing::error!(path = %slot.path.display(), "disk does not respond and is out of service until it does");
+                tracing::error!(path = %slot.path.display(), "disk is not responding and stays out of service until it responds");
             }
         }
         let slots = Arc::new(slots);
@@ -78,7 +78,8 @@ impl DiskOpener {
         self.open_late_disks(&slots, answers);
         drop(done);
         if !self.config.opens_in_background {
-            // Ends when all threads have dropped their senders.
+            // Wait until every disk has been opened. The loop ends when all threads have dropped their
+            // senders.
             while let Ok(()) = all_done.recv() {}
         }
         Ok(slots)
@@ -118,7 +119,7 @@ impl DiskOpener {
         start_thread(move || {
             let slot = slots.get(index).expect("`index` is an index of `disks`");
             opener.open(slot, disk);
-            // The receiver may have stopped waiting.
+            // Ignore a send error: the receiver may have stopped waiting.
             let _ = done.send(());
         });
     }
@@ -160,7 +161,7 @@ impl DiskOpener {
             }
         };
         if let Err(SlotState::Open(shards)) = slot.advance(state) {
-            // All disks were closed meanwhile.
+            // The storage role was closed while this disk was opening.
             shards.close();
         }
     }
@@ -289,7 +290,8 @@ fn start_thread(work: impl FnOnce() + Send + 'static) {
     }
 }
 
-/// Returns whether the error prevents the start. Other errors only keep the failed disk out of service.
+/// Returns whether the error must stop the node from starting. Other errors only keep the affected disk out
+/// of service.
 fn is_operator_error(error: &OpenError) -> bool {
     use std::io::ErrorKind;
     match error {

@@ -45,12 +45,13 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// State of a blob as a client expects it after the responses that it received.
+/// State that a client can expect a blob to have, given the responses that it received.
 #[derive(Debug, Clone, Default)]
 struct Expected {
     /// Write that was acknowledged and not removed. Its shard must exist, unless `maybe_removed` is set.
     written: Option<TestShard>,
-    /// Writes that were not acknowledged. The shard of each may exist, but only completely.
+    /// Writes that were not acknowledged. Each may or may not have stored its shard, but never only a part of
+    /// it.
     maybe: Vec<TestShard>,
     /// Whether a removal was requested but not acknowledged.
     maybe_removed: bool,
@@ -208,7 +209,7 @@ fn simulate(steps: &[Step], power_off_after: u64, index: Index, seed: u64) {
     let found = Arc::new(disk.power_cut(index_dir, chance));
     let store = Store::open(found.clone());
     runtime.block_on(check(&store, &model));
-    // The disk must accept writes after the recovery, and recover again.
+    // After recovery, the disk must accept writes and survive a second power cut.
     let more = TestShard::new(blob(77), 0, &[100_000, 5]);
     assert_eq!(runtime.block_on(store.write(&more)), Ok(more.root()));
     store.clock.advance(GRACE);

@@ -1,4 +1,4 @@
-//! One disk on real files: reading, recovery, garbage collection and conflicts.
+//! Tests of a single disk on real files: reading, recovery, garbage collection and conflicts.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -130,7 +130,8 @@ async fn rebuilt_index_has_the_same_content() {
         assert!(store.has(shard).await);
     }
     assert_eq!(store.read(blob(0), 0, 0).await, Err(ReadError::Missing));
-    // The test clock restarts when the store is opened, so the removal lies one read grace in the future.
+    // Opening the store resets the test clock, so the recorded removal time is one grace period in the
+    // future. Advance the clock by two periods.
     store.clock.advance(GRACE * 2);
     store.collect_all().await;
     assert_eq!(store.read(blob(1), 1, 0).await, Err(ReadError::Missing));
@@ -332,7 +333,8 @@ async fn abandoned_write_leaves_no_shard_and_frees_its_space() {
             writer.write_cell(stripe, cell, hashes).await.unwrap();
         }
     }
-    // This write usually goes to the same writer thread, which handles the abandoned attempt first.
+    // Wait for the abandoned attempt to be processed by writing another shard. This write usually goes to the
+    // same writer thread, which handles its commands in order.
     store
         .write(&TestShard::new(blob(2), 0, &[100]))
         .await

@@ -376,7 +376,7 @@ async fn unmounted_disk_stays_out_of_service_and_its_directory_is_not_created() 
     node.write(&shard).await.unwrap();
     node.stop().await;
 
-    // If the configuration declares the directory as new, it becomes another disk.
+    // If the configuration allows the directory to be initialized, it becomes a new disk with a different id.
     config.label_new.insert(dir.path().join("b"));
     let node = Node::start_as(&config);
     assert_eq!(node.storage.disks()[0], disks[0]);

@@ -17,7 +17,7 @@ use cairn_types::time::Timestamp;
 
 use crate::shard::TestShard;
 
-/// Read grace in all tests.
+/// Grace period during which removed shards stay readable in all tests.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
 
 /// Open disk with its clock and metrics.
