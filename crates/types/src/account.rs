@@ -8,8 +8,9 @@ use bytes::Bytes;
 use crate::id::Epoch;
 use crate::time::Timestamp;
 
-/// Account id in owners and grants: 1 to 128 printable ASCII characters that need no escaping in XML and
-/// headers. AWS uses 64 hexadecimal digits; other stores use names such as `testid` and `tenant$id`.
+/// Account id that identifies an owner or a grantee. It has 1 to 128 printable ASCII characters that need no
+/// escaping in XML and headers. AWS uses 64 hexadecimal digits; other stores use names such as `testid` and
+/// `tenant$id`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CanonicalId(Arc<str>);
 
@@ -160,7 +161,7 @@ impl fmt::Debug for EmailAddress {
 /// Owner of buckets and objects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// Id in owners and grants.
+    /// Id that identifies the account as an owner or a grantee.
     pub id: CanonicalId,
     /// Tenant of the account; empty if it has none.
     pub tenant: String,
@@ -187,7 +188,7 @@ pub enum AccountError {
 
 impl Account {
     /// Checks the tenant (at most 64 ASCII letters, digits, `_` and `-`) and the display name (at most 256
-    /// bytes without control characters). All other fields are valid by their types.
+    /// bytes without control characters). The types of the other fields already guarantee valid values.
     ///
     /// # Errors
     /// The first invalid field.
@@ -262,7 +263,7 @@ pub struct AccountEntry {
 /// Page of a listing of all accounts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IdentityPage {
-    /// Epoch of all accounts and keys. It grows with each change, and is 1 if there never was an account.
+    /// Change counter shared by all accounts and access keys. It is 1 until the first account is created.
     /// Pages with the same epoch form one consistent listing.
     pub epoch: Epoch,
     /// Accounts in the order of their ids.

@@ -11,7 +11,7 @@ use crate::account::CanonicalId;
 pub enum Group {
     /// Everyone, including unsigned requests.
     AllUsers,
-    /// Everyone who signed the request, whatever the account.
+    /// Any account, as long as the request is signed.
     AuthenticatedUsers,
     /// S3's log delivery service, which writes access logs.
     LogDelivery,
@@ -29,15 +29,15 @@ pub enum Grantee {
 /// Permission of a grant. The effect depends on whether the ACL belongs to a bucket or an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Permission {
-    /// Lists a bucket, or reads an object.
+    /// Allows listing a bucket or reading an object.
     Read,
-    /// Creates, overwrites and deletes objects of a bucket. No effect on an object.
+    /// Allows creating, overwriting and deleting the objects of a bucket. Has no effect in an object's ACL.
     Write,
-    /// Reads the ACL.
+    /// Allows reading the ACL.
     ReadAcp,
-    /// Writes the ACL.
+    /// Allows writing the ACL.
     WriteAcp,
-    /// All other permissions.
+    /// Includes all other permissions.
     FullControl,
 }
 
@@ -79,12 +79,12 @@ impl Group {
         Self::ALL.into_iter().find(|group| group.uri() == uri)
     }
 
-    /// Whether anyone can be a member: S3 calls grants to such groups public.
+    /// Whether the group is open to everyone. S3 treats a grant to such a group as public access.
     pub const fn is_public(self) -> bool {
         matches!(self, Self::AllUsers | Self::AuthenticatedUsers)
     }
 
-    /// Service principal that writes access logs, as the requester in policies.
+    /// Service principal that writes access logs. Policies see it as the requester of those writes.
     pub const LOG_DELIVERY_SERVICE: &'static str = "logging.s3.amazonaws.com";
 }
 
@@ -160,7 +160,7 @@ impl Acl {
         &self.grants
     }
 
-    /// Whether a grant names a group that anyone can be a member of.
+    /// Whether the ACL has a grant to a group that is open to everyone.
     ///
     /// Source: AWS, "Blocking public access to your Amazon S3 storage", "The meaning of 'public'", ACLs.
     pub fn is_public(&self) -> bool {
@@ -170,7 +170,7 @@ impl Acl {
         })
     }
 
-    /// Whether a grant names anyone but `owner`.
+    /// Whether the ACL has a grant to anyone other than `owner`.
     pub fn grants_to_others(&self, owner: &CanonicalId) -> bool {
         let is_other = |grant: &Grant| grant.grantee != Grantee::Account(owner.clone());
         self.grants.iter().any(is_other)

@@ -28,7 +28,7 @@ pub enum ChecksumAlgorithm {
 }
 
 impl ChecksumAlgorithm {
-    /// Algorithm of objects whose writer selected none.
+    /// Algorithm that is used when the client does not select one.
     pub const DEFAULT: Self = Self::Crc64Nvme;
 
     /// All algorithms.
@@ -73,8 +73,9 @@ impl ChecksumAlgorithm {
         }
     }
 
-    /// Whether a multipart object can have a checksum of this algorithm and kind. Only CRCs of parts can be
-    /// combined into the checksum of the whole object, and S3 has no composite CRC64NVME.
+    /// Whether a multipart object can have a checksum of this algorithm and kind. A full-object checksum
+    /// requires a CRC, because only CRCs can be combined from the checksums of the parts. A composite
+    /// checksum can use any algorithm except CRC64NVME, as in S3.
     pub const fn supports(self, kind: ChecksumKind) -> bool {
         match kind {
             ChecksumKind::FullObject => {
@@ -95,9 +96,9 @@ impl ChecksumAlgorithm {
 /// S3's checksum type: the data that a multipart object's checksum is computed over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ChecksumKind {
-    /// Bytes of the whole object.
+    /// The checksum covers the bytes of the whole object.
     FullObject,
-    /// Checksums of the parts. Shown with the suffix `-<number of parts>`.
+    /// The checksum covers the checksums of the parts. It is shown with the suffix `-<number of parts>`.
     Composite,
 }
 
@@ -110,7 +111,7 @@ pub struct Checksum {
 }
 
 impl Checksum {
-    /// Creates a checksum; `None` if `value` does not have the length of the algorithm.
+    /// Creates a checksum; `None` if `value` has the wrong length for `algorithm`.
     pub fn new(algorithm: ChecksumAlgorithm, value: &[u8]) -> Option<Self> {
         if value.len() != algorithm.value_len() {
             return None;

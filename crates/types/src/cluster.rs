@@ -15,7 +15,7 @@ pub struct Profile {
 pub struct ProfileError;
 
 impl Profile {
-    /// Supported profiles in the order of their width.
+    /// Supported profiles, sorted by the number of cells in a stripe.
     pub const ALL: [Self; 6] = [
         Self { k: 1, m: 0 },
         Self { k: 1, m: 1 },
@@ -57,7 +57,7 @@ impl Profile {
         self.m as usize
     }
 
-    /// Returns the number of all cells in a stripe.
+    /// Returns the total number of cells in a stripe, `k + m`.
     pub const fn width(self) -> usize {
         self.k() + self.m()
     }
@@ -87,7 +87,7 @@ pub struct Location {
 /// Storage node as registered in the root group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StorageNode {
-    /// Id from the labels of the node's disks.
+    /// Node id, which is stored in the label of each of the node's disks.
     pub id: NodeId,
     /// Configured name of the process: 1 to 63 characters of a–z, 0–9, `.` and `-`.
     pub name: String,
@@ -95,8 +95,8 @@ pub struct StorageNode {
     pub address: String,
     /// Address of the admin API; empty if the node has none of its own.
     pub admin_address: String,
-    /// Identifies a start of the process: a later start has a larger number. Usually the start time in
-    /// milliseconds since 1970.
+    /// Number that grows with each start of the process. It is usually the start time in milliseconds since
+    /// 1970.
     pub incarnation: u64,
     /// Failure domain.
     pub location: Location,
@@ -105,7 +105,8 @@ pub struct StorageNode {
 /// Metadata node as registered in the root group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaNode {
-    /// Id generated with the node's directory. A node that lost its Raft log returns under a new id.
+    /// Node id, generated when the node's directory is created. A node that has lost its Raft log rejoins
+    /// under a new id.
     pub id: NodeId,
     /// Configured name of the process, unique among metadata nodes. Same format as [`StorageNode::name`].
     pub name: String,
@@ -115,7 +116,7 @@ pub struct MetaNode {
     pub admin_address: String,
     /// Number that grows with each start of the process; see [`StorageNode::incarnation`].
     pub incarnation: u64,
-    /// Whether the node is to be a voter in the Raft groups; otherwise it is a learner.
+    /// Whether the node should be a voter in the Raft groups; otherwise it is a learner.
     pub is_voter: bool,
 }
 
@@ -141,8 +142,8 @@ pub struct Pool {
     pub profile: Profile,
     /// Maximum cell length in bytes.
     pub cell_len: u32,
-    /// Whether the pool only holds blobs that cannot be placed in the write pool, because disks are
-    /// unavailable. Its placement groups are created from live disks when they are needed.
+    /// Whether this is a fallback pool, which receives blobs only while the write pool has too many
+    /// unavailable disks. Its placement groups are created on demand from live disks.
     pub is_fallback: bool,
 }
 
@@ -153,9 +154,9 @@ pub struct PlacementGroup {
     pub id: PlacementGroupId,
     /// Pool that the group belongs to.
     pub pool: PoolId,
-    /// Grows with each change of the members. Disks reject writes that carry an older epoch.
+    /// Counter that grows whenever `members` changes. Disks reject writes that carry an older epoch.
     pub epoch: Epoch,
-    /// Distinct disks in the order of their shards, `profile.width()` in total.
+    /// The group's `profile.width()` distinct disks, in shard order.
     pub members: Vec<DiskId>,
 }
 
@@ -164,9 +165,9 @@ pub struct PlacementGroup {
 pub struct Topology {
     /// Cluster that the topology belongs to.
     pub cluster: ClusterId,
-    /// Grows with each change of the topology.
+    /// Counter that grows with each change of the topology.
     pub epoch: Epoch,
-    /// Data groups, ascending.
+    /// Ids of the data groups, in ascending order.
     pub data_groups: Vec<GroupId>,
     /// Storage nodes in the order of their ids.
     pub nodes: Vec<StorageNode>,

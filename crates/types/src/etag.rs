@@ -14,7 +14,7 @@ pub struct ETag {
 /// Error for text that is not an ETag of this store.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "ETag must have 32 hexadecimal digits, and for a multipart object `-` and the number of parts"
+    "ETag must have 32 hexadecimal digits, followed by `-<number of parts>` for a multipart object"
 )]
 pub struct ParseETagError;
 

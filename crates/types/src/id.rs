@@ -106,8 +106,8 @@ random_id!(
     "disk"
 );
 random_id!(
-    /// Id of a client request to the metadata. All attempts of one request share it, so that the request is
-    /// applied at most once.
+    /// Id of a client's request to change the metadata. Retries reuse the id, so that the request is applied
+    /// at most once.
     RequestId,
     "request"
 );
@@ -155,7 +155,7 @@ number_id!(
     "epoch"
 );
 number_id!(
-    /// Position of a version in the commit order of its bucket's key range: newer versions have larger
+    /// Commit sequence number of a version, counted per key range of a bucket. Newer versions have larger
     /// numbers.
     Order,
     u64,
@@ -249,8 +249,8 @@ impl fmt::Debug for BlobId {
     }
 }
 
-/// Version id, as shown to clients. It contains the version's position in the commit order, so a look-up
-/// reads only one row. It also contains 64 random bits, so nobody can guess it.
+/// Version id, as shown to clients. It contains the version's commit sequence number ([`Order`]), so a
+/// look-up reads only one row. It also contains 64 random bits, so nobody can guess it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VersionId {
     order: Order,
@@ -263,7 +263,7 @@ impl VersionId {
         Self { order, random }
     }
 
-    /// Returns the version's position in the commit order of its bucket's key range.
+    /// Returns the version's commit sequence number.
     pub const fn order(self) -> Order {
         self.order
     }

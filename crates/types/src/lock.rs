@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use crate::time::Timestamp;
 
-/// Strictness of a retention.
+/// Retention mode, which determines whether the protection can be bypassed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RetentionMode {
     /// Callers with the permission to bypass governance can remove the version or shorten its retention.
@@ -16,7 +16,7 @@ pub enum RetentionMode {
 /// Protection of a version against deletion until a point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Retention {
-    /// Strictness of the retention.
+    /// Whether the retention can be bypassed (governance) or not (compliance).
     pub mode: RetentionMode,
     /// Time, by the data group's clock, at which the retention expires.
     pub until: Timestamp,
@@ -34,16 +34,16 @@ pub enum RetentionPeriod {
 /// Retention that a bucket applies to new versions without a retention of their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct DefaultRetention {
-    /// Strictness of the retention.
+    /// Whether the retention can be bypassed (governance) or not (compliance).
     pub mode: RetentionMode,
     /// Duration, counted from the commit of the version.
     pub period: RetentionPeriod,
 }
 
-/// Object lock configuration of a bucket. Object lock cannot be disabled again.
+/// Object lock configuration of a bucket. Once enabled, object lock cannot be disabled.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct BucketLock {
-    /// Retention of new versions without a retention of their own.
+    /// Retention for new versions that do not specify their own.
     pub default: Option<DefaultRetention>,
 }
 
@@ -66,7 +66,7 @@ pub struct ObjectLock {
 }
 
 impl RetentionPeriod {
-    /// Returns `start` plus the period, at most the largest timestamp.
+    /// Returns `start` plus the period, saturating at the largest timestamp.
     pub fn after(self, start: Timestamp) -> Timestamp {
         const DAY_MS: u64 = 24 * 60 * 60 * 1000;
         let days = match self {
@@ -79,7 +79,7 @@ impl RetentionPeriod {
 
 impl Retention {
     /// Whether the retention protects its version at `now`. `bypass_governance` is `true` if the request
-    /// demands to bypass governance mode and the caller may do so.
+    /// bypasses governance mode and the caller has the permission to do so.
     pub fn is_in_force(self, now: Timestamp, bypass_governance: bool) -> bool {
         let is_bypassed = self.mode == RetentionMode::Governance && bypass_governance;
         now < self.until && !is_bypassed
@@ -100,7 +100,8 @@ impl Retention {
 }
 
 impl ObjectLock {
-    /// Whether the version cannot be deleted at `now`. `bypass_governance`: as in [`Retention::is_in_force`].
+    /// Whether the version is protected against deletion at `now`. For `bypass_governance`, see
+    /// [`Retention::is_in_force`].
     pub fn prevents_removal(&self, now: Timestamp, bypass_governance: bool) -> bool {
         let is_retained = |retention: Retention| retention.is_in_force(now, bypass_governance);
         self.legal_hold == Some(LegalHold::On) || self.retention.is_some_and(is_retained)

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Valid S3 bucket name. Reserved names are valid, too, so that a bucket stays accessible if its name becomes
-/// reserved later. For new buckets, [`BucketName::check_unreserved`] rejects them.
+/// Valid S3 bucket name. Reserved names count as valid, so that a bucket stays accessible if its name becomes
+/// reserved later. [`BucketName::check_unreserved`] rejects them when a bucket is created.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BucketName(Arc<str>);
 

@@ -66,13 +66,13 @@ pub struct MutationRequest {
     /// Time at which the client created the request id, by the client's clock. A group only remembers request
     /// ids for a limited time, and refuses older requests.
     pub id_created_at: Timestamp,
-    /// Bucket settings that the client's decision is based on, if any. Always `None` for the root group.
+    /// Epoch of the bucket settings that the request depends on, if any. Always `None` for the root group.
     pub guard: Option<SettingsGuard>,
     /// Change to apply.
     pub mutation: Mutation,
 }
 
-/// Bucket settings that a client based a decision on, such as an authorization.
+/// Epoch of the bucket settings that a client used to make a decision, such as authorizing a request.
 ///
 /// If the settings have changed since, or the bucket does not exist, the request is refused with
 /// `SettingsChanged`. The client must then read the settings and decide again.
@@ -88,7 +88,8 @@ pub struct SettingsGuard {
 /// same result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
-    /// Version of the apply rules that the proposer uses. A node that does not support the version stops.
+    /// Version of the rules by which the command must be applied. A node stops if it does not support this
+    /// version.
     pub apply_version: u32,
     /// Request of the client.
     pub request: MutationRequest,

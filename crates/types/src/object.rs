@@ -30,7 +30,8 @@ pub struct ObjectHeaders {
     pub expires: Option<String>,
     /// `x-amz-website-redirect-location`.
     pub website_redirect: Option<String>,
-    /// `x-amz-meta-*` headers in the order of arrival, in lowercase and without the prefix.
+    /// User metadata from the `x-amz-meta-*` headers, in the order of arrival. Names are in lowercase and
+    /// lack the prefix.
     pub user: Vec<(String, String)>,
     /// `x-amz-storage-class`.
     pub storage_class: StorageClass,
@@ -41,7 +42,7 @@ pub struct ObjectHeaders {
 pub struct Extent {
     /// Blob id, which includes the placement group.
     pub blob: BlobId,
-    /// Length of the object's bytes in the blob.
+    /// Number of object bytes that the blob holds.
     pub plain_len: u64,
     /// Length of the blob before erasure coding. Equals `plain_len` unless the blob is compressed or
     /// encrypted.
@@ -80,7 +81,7 @@ pub enum Content {
     Extents(Vec<Extent>),
     /// Stored in the parts of a multipart upload, in order. The extents remain in the records of the parts.
     Parts {
-        /// Upload that the parts were recorded under.
+        /// Id of the upload under which the parts are stored.
         upload: UploadId,
         /// Parts, ascending by number.
         parts: Vec<PartSpan>,
@@ -123,10 +124,10 @@ pub struct NewObject {
     pub checksum: Option<ObjectChecksum>,
     /// HTTP headers to store.
     pub headers: ObjectHeaders,
-    /// Owner, ACL, tags and lock. Without a retention, the bucket's default retention applies. A lock in a
-    /// bucket without object lock is refused with `NoObjectLock`.
+    /// Owner, ACL, tags and lock. If no retention is set, the bucket's default retention applies. Setting a
+    /// lock is refused with `NoObjectLock` if the bucket does not have object lock enabled.
     pub settings: ObjectSettings,
-    /// Location of the bytes; never `Parts`, which only completing an upload creates.
+    /// Location of the bytes. Never `Parts`, because that variant is created only by completing an upload.
     pub content: Content,
 }
 
@@ -135,7 +136,7 @@ pub struct NewObject {
 pub struct NewUpload {
     /// HTTP headers of the future object.
     pub headers: ObjectHeaders,
-    /// Checksum that each part must have, if the client requested one.
+    /// Algorithm and type of the checksum that each part must have, if the client requested one.
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
     /// Owner, ACL, tags and lock of the future object; see [`NewObject::settings`].
     pub settings: ObjectSettings,
@@ -156,8 +157,8 @@ pub struct NewPart {
     pub checksum: Option<ObjectChecksum>,
     /// Location of the bytes; never `Parts`.
     pub content: Content,
-    /// Additional checksum with [`ChecksumAlgorithm::DEFAULT`], for an upload created without an algorithm. The
-    /// object's checksum is computed from this field, since `checksum` may use any algorithm. Hidden from
-    /// clients.
+    /// Additional checksum with [`ChecksumAlgorithm::DEFAULT`], for an upload created without an algorithm.
+    /// The object's checksum is computed from this field, because `checksum` may use a different algorithm
+    /// for each part. Clients never see this field.
     pub default_checksum: Option<Checksum>,
 }

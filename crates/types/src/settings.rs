@@ -23,7 +23,7 @@ pub struct Document(
 #[error("bucket configuration must have at most {} bytes", Document::MAX_LEN)]
 pub struct DocumentTooLong;
 
-/// Subject of a configuration document. A bucket has at most one document per kind.
+/// Type of a configuration document. A bucket has at most one document of each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DocumentKind {
     /// Ownership of objects that other accounts write.
@@ -34,7 +34,7 @@ pub enum DocumentKind {
     Cors,
     /// Tags of the bucket itself.
     Tagging,
-    /// Payer of requests: the bucket owner or the requester.
+    /// Whether the bucket owner or the requester pays for requests.
     RequestPayment,
     /// Transfer acceleration.
     Accelerate,
@@ -64,7 +64,7 @@ pub struct BucketPolicy {
 /// Settings of a bucket at one epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BucketSettings {
-    /// 1 for a new bucket; grows with each change of the settings.
+    /// Counter that starts at 1 and grows with each change of the settings.
     pub epoch: Epoch,
     /// Versioning state; `None` if it was never set.
     pub versioning: Option<Versioning>,
@@ -107,15 +107,15 @@ pub enum SettingChange {
     Policy(Option<BucketPolicy>),
     /// Replaces a configuration document; `None` removes it.
     Document {
-        /// Subject of the document.
+        /// Type of the document to replace.
         kind: DocumentKind,
         /// New document.
         document: Option<Document>,
     },
 }
 
-/// Settings of a version, or of an upload for its future version. All except the owner can be changed without
-/// writing a new version.
+/// Settings of an object version. An upload also has them, for the version that it will create. All settings
+/// except the owner can be changed without writing a new version.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ObjectSettings {
     /// Owner; `None` means the bucket owner.

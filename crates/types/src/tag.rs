@@ -36,7 +36,7 @@ impl Tags {
     /// Maximum length of a value in characters.
     pub const MAX_VALUE_CHARS: usize = 256;
 
-    /// Creates tags from at most `most` pairs of key and value.
+    /// Creates tags from key-value pairs. `most` is the maximum number of pairs allowed.
     ///
     /// # Errors
     /// The first violated rule.
@@ -70,7 +70,7 @@ impl Tags {
         Self::new(tags, Self::MAX_PER_OBJECT)
     }
 
-    /// Returns pairs of key and value, sorted by key.
+    /// Returns the key-value pairs, sorted by key.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
         self.0
             .iter()

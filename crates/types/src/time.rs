@@ -22,7 +22,7 @@ impl Timestamp {
         self.0 / 1000
     }
 
-    /// Returns the time `millis` later, at most the largest timestamp.
+    /// Adds `millis` milliseconds, saturating at the largest timestamp.
     #[must_use]
     pub const fn plus_millis(self, millis: u64) -> Self {
         Self(self.0.saturating_add(millis))

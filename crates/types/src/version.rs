@@ -1,11 +1,11 @@
-//! Versioning of buckets, and versions as clients name them.
+//! Versioning state of buckets, and the version ids that clients use.
 
 use std::fmt;
 
 use crate::id::{ParseIdError, VersionId};
 
-/// Versioning state of a bucket: whether old versions are kept when an object is overwritten or deleted. If
-/// the state was never set, they are not kept. Once set, it can be changed but not removed.
+/// Versioning state of a bucket: whether old versions are kept when an object is overwritten or deleted. A
+/// bucket whose state was never set keeps no old versions. Once set, the state can be changed but not unset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Versioning {
     /// Each write creates a new version.
@@ -15,7 +15,7 @@ pub enum Versioning {
     Suspended,
 }
 
-/// Version named by a client, such as in `versionId` of a query string.
+/// Version that a client refers to, for example in the `versionId` query parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum NamedVersion {
     /// Null version: written while versioning was not enabled. A key has at most one.
@@ -25,7 +25,7 @@ pub enum NamedVersion {
 }
 
 impl NamedVersion {
-    /// Returns the name that clients use for the version with this id.
+    /// Returns the name by which clients refer to a version: `Null` for the null version, otherwise its id.
     pub const fn of(version: VersionId, is_null: bool) -> Self {
         if is_null {
             Self::Null

@@ -53,6 +53,6 @@ pub enum AccountRefusal {
     #[error("account owns buckets: delete them first")]
     OwnsBuckets,
     /// The cluster has 10,000 accounts, or the account has 8 access keys.
-    #[error("limit of 10000 accounts, or of 8 access keys per account, is reached")]
+    #[error("limit reached: at most 10000 accounts, and 8 access keys per account")]
     Limit,
 }

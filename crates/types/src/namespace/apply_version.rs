@@ -6,10 +6,10 @@ use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
 use crate::storage_class::StorageClass;
 
 impl Mutation {
-    /// Returns the lowest apply version that can apply the mutation without losing anything that the client
-    /// requested.
+    /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///
-    /// `OpenBucket` is not examined: its settings come from a `ReserveBucket` that the cluster has accepted.
+    /// `OpenBucket` needs no check, because its settings come from a `ReserveBucket` that the cluster has
+    /// already accepted.
     pub fn min_apply_version(&self) -> u32 {
         let needs_version_2 = match self {
             Self::Root(RootMutation::ReserveBucket { initial, .. }) => {

@@ -14,7 +14,8 @@ use crate::tag::Tags;
 use crate::time::Timestamp;
 use crate::version::{NamedVersion, Versioning};
 
-/// Condition of a write on the key's current object, evaluated when the write is applied.
+/// Precondition that the key's current object must meet for a write to succeed. It is evaluated when the
+/// write is applied.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum WriteCondition {
     /// No condition.
@@ -42,7 +43,7 @@ pub struct CompletedPart {
     pub checksum: Option<Checksum>,
 }
 
-/// Full address of a multipart upload.
+/// Bucket, key and upload id, which together identify a multipart upload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UploadKey {
     /// Bucket of the upload.
@@ -61,8 +62,8 @@ pub struct DeleteTarget {
     /// Version to delete permanently. `None` deletes the current object: see [`DataMutation::DeleteObjects`]
     /// for the effect on older versions.
     pub version: Option<NamedVersion>,
-    /// Whether to ignore a retention in governance mode. Only `true` if the request demands it and the caller
-    /// may do so.
+    /// Whether to ignore a retention in governance mode. `true` only if the client requested the bypass and
+    /// has the permission for it.
     pub bypass_governance: bool,
     /// Condition of the deletion.
     pub condition: DeleteCondition,
@@ -103,8 +104,8 @@ pub struct DeleteCondition {
     pub last_modified: Option<Timestamp>,
     /// Expected length in bytes; a delete marker has length 0.
     pub len: Option<u64>,
-    /// Whether the client treats [`Deleted::Missing`] as an error. If `true` and no version is named, a key
-    /// whose newest version is a delete marker also counts as missing.
+    /// Whether the client treats [`Deleted::Missing`] as an error. If this is set and the request names no
+    /// version, a key also counts as missing when its newest version is a delete marker.
     pub must_exist: bool,
 }
 
@@ -130,10 +131,10 @@ pub struct VersionTarget {
 
 /// Change of a data group's state.
 ///
-/// `OpenBucket`, `FenceBucket`, `UnfenceBucket` and `DrainBucket` are the steps of a bucket's life. Repeating
-/// a completed step has no effect. A step older than the bucket's latest step is refused with
-/// `BucketInTransition`. If the bucket is gone, all steps except `DrainBucket` are refused with
-/// `NoSuchBucket`. After these refusals, the caller must read the bucket directory again.
+/// `OpenBucket`, `FenceBucket`, `UnfenceBucket` and `DrainBucket` are the steps that create and delete a
+/// bucket. Repeating a completed step has no effect. A step with an outdated epoch is refused with
+/// `BucketInTransition`. If the bucket no longer exists, all steps except `DrainBucket` are refused with
+/// `NoSuchBucket`. After either refusal, the caller must read the bucket directory again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DataMutation {
     /// Creates the bucket in the data group.
@@ -155,16 +156,16 @@ pub enum DataMutation {
         /// Epoch of the directory entry in state `Deleting`.
         epoch: Epoch,
     },
-    /// Allows writes again after a cancelled deletion. Delayed `FenceBucket` requests of that deletion are
-    /// refused.
+    /// Allows writes again after the deletion of a bucket was cancelled. If a `FenceBucket` request from the
+    /// cancelled deletion arrives late, it is refused.
     UnfenceBucket {
         /// Bucket to unfence.
         bucket: BucketId,
         /// Epoch of the directory entry in state `Active`.
         epoch: Epoch,
     },
-    /// Removes the uploads of a fenced bucket, then the bucket. Repeat it until the reply is
-    /// `Drained { more: false }`. A bucket that is gone gets the same reply.
+    /// Removes the uploads of a fenced bucket, and then the bucket itself. The caller repeats the mutation
+    /// until the reply is `Drained { more: false }`, which is also the reply if the bucket no longer exists.
     DrainBucket {
         /// Bucket to remove.
         bucket: BucketId,
@@ -176,8 +177,8 @@ pub enum DataMutation {
         limit: u32,
     },
     /// Changes a setting of a bucket. No effect if the setting already has that value. Refused with
-    /// `NoSuchBucket` if the bucket is fenced, and with `BucketInTransition` if its latest step is newer than
-    /// `epoch`.
+    /// `NoSuchBucket` if the bucket is fenced, and with `BucketInTransition` if the bucket's epoch has
+    /// advanced beyond `epoch`.
     ChangeSettings {
         /// Bucket to change.
         bucket: BucketId,
@@ -237,8 +238,8 @@ pub enum DataMutation {
         target: VersionTarget,
         /// New retention; `None` removes it.
         retention: Option<Retention>,
-        /// Whether to ignore a retention in governance mode. Only `true` if the request demands it and the
-        /// caller may do so.
+        /// Whether to ignore a retention in governance mode. `true` only if the client requested the bypass
+        /// and has the permission for it.
         bypass_governance: bool,
     },
     /// Sets the legal hold of a version. Refused with `NoObjectLock` if the bucket has no object lock.
@@ -257,7 +258,7 @@ pub enum DataMutation {
         /// Headers, checksum type and settings of the future object.
         upload: NewUpload,
     },
-    /// Commits a part, which replaces a part with the same number.
+    /// Commits a part, replacing any earlier part with the same number.
     PutPart {
         /// Upload that the part belongs to.
         upload: UploadKey,
@@ -269,8 +270,9 @@ pub enum DataMutation {
     /// Commits the parts as one version. As long as that version exists, repeating the request with the same
     /// parts returns the same result.
     ///
-    /// If the upload or its completion has a write condition, the key's newest version must be unchanged since
-    /// the upload was created. Otherwise the refusal is `ChangedDuringUpload`, even though the condition holds.
+    /// A write condition can be set when the upload is created or when it is completed. In both cases, the
+    /// key's newest version must not have changed since the upload was created. If it has, the request is
+    /// refused with `ChangedDuringUpload`, even if the condition itself holds.
     CompleteUpload {
         /// Upload to complete.
         upload: UploadKey,
@@ -294,9 +296,9 @@ pub enum DataMutation {
         /// 1 to 1,000 blobs.
         blobs: Vec<BlobId>,
     },
-    /// Raises the collection horizon: blobs created before it can no longer be committed. An older horizon
-    /// has no effect. The rows of condemned blobs from before the horizon are removed by this and later
-    /// commands, a few at a time.
+    /// Raises the collection horizon, so that blobs created before that time can no longer be committed. The
+    /// horizon never moves back. Condemned blobs older than the horizon no longer need their rows, which this
+    /// command and later ones delete a few at a time.
     RaiseHorizon {
         /// New horizon, compared with the creation times in blob ids. Must not be later than the group's
         /// clock.
@@ -309,9 +311,9 @@ pub enum DataMutation {
         /// 1 to 1,000 blobs.
         blobs: Vec<BlobId>,
     },
-    /// Removes expired request ids, rows of condemned blobs from before the collection horizon, and parts of
-    /// removed uploads, a limited number at a time. Every other command also does a small part of this. If
-    /// that is not enough, for example in an idle group, the leader proposes `RunCleanup`.
+    /// Removes a limited number of obsolete rows: expired request ids, condemned blobs older than the
+    /// collection horizon, and parts of removed uploads. Every other command also does a little of this
+    /// cleanup. The leader proposes `RunCleanup` when that is not enough, for example in an idle group.
     RunCleanup,
 }
 
@@ -337,7 +339,8 @@ pub struct Committed {
 pub enum Deleted {
     /// The key or version does not exist.
     Missing,
-    /// A version was removed: the named one, or the null version in a bucket that never had versioning.
+    /// A version was removed. It is either the version that the request named or, in a bucket that never had
+    /// versioning, the null version.
     Removed {
         /// Whether the removed version was a delete marker.
         is_marker: bool,
@@ -376,7 +379,7 @@ pub enum DataReply {
     Committed(Committed),
     /// Results of a deletion, in the order of its targets.
     Deleted(Vec<Deleted>),
-    /// A bucket setting was changed, or had the value already.
+    /// A bucket setting was changed, or already had the requested value.
     Settings {
         /// Current epoch of the bucket's settings.
         epoch: Epoch,
@@ -400,15 +403,16 @@ pub enum DataReply {
         /// Commit time by the group's clock.
         last_modified: Timestamp,
     },
-    /// Blobs of the request that can no longer be committed; all others are in use.
+    /// The requested blobs that can no longer be committed. The rest of the requested blobs are still
+    /// referenced.
     Condemned(Vec<BlobId>),
 }
 
 /// Request that reads a data group's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DataQuery {
-    /// Version with all metadata and the location of its bytes. A delete marker is refused with
-    /// `DeleteMarker`.
+    /// Returns a version with all its metadata and the location of its bytes. Refused with `DeleteMarker` if
+    /// the version is a delete marker.
     Object {
         /// Bucket of the object.
         bucket: BucketId,
@@ -428,8 +432,8 @@ pub enum DataQuery {
     },
     /// Page of current objects and common prefixes, in the order of their UTF-8 bytes.
     ListObjects(ListObjects),
-    /// Page of versions, delete markers and common prefixes, sorted by key. Of one key, the newest version
-    /// comes first.
+    /// Page of versions, delete markers and common prefixes, sorted by key. The versions of each key are
+    /// listed newest first.
     ListVersions(ListVersions),
     /// Metadata of an open upload. Refused with `NoSuchUpload` if the upload does not exist.
     Upload {
@@ -448,7 +452,8 @@ pub enum DataQuery {
     /// Page of open uploads and common prefixes, sorted by key. Uploads of one key are sorted by creation
     /// time.
     Uploads(ListUploads),
-    /// Location of the bytes of parts, for an `ObjectVersion` with `Content::Parts`.
+    /// Page of the parts of a completed multipart object, with the location of each part's bytes. Needed to
+    /// read an `ObjectVersion` whose content is `Content::Parts`.
     PartContents {
         /// Upload from `Content::Parts`.
         upload: UploadKey,
@@ -480,13 +485,13 @@ pub enum DataQuery {
         /// Maximum number of blobs, 1 to 1,000.
         limit: u32,
     },
-    /// Those of `blobs` that no record refers to. A commit in flight may still add a reference, so condemn
-    /// the blobs before any of their shards is removed.
+    /// Returns the subset of `blobs` that no record refers to. A commit in flight may still add a reference,
+    /// so condemn the blobs before removing any of their shards.
     UnreferencedBlobs {
         /// 1 to 1,000 blobs.
         blobs: Vec<BlobId>,
     },
-    /// Number of referenced blobs in one page of the blobs of a placement group.
+    /// Scans one page of a placement group's blobs and counts those that are referenced.
     CountBlobs {
         /// Lowest blob id of the page. The id also determines the placement group.
         from: BlobId,
@@ -504,8 +509,8 @@ pub struct ListObjects {
     pub prefix: String,
     /// Keys that contain this text after the prefix are grouped by common prefix; empty disables grouping.
     pub delimiter: String,
-    /// Only keys and common prefixes after this text are listed. If the text starts with a common prefix, all
-    /// keys with that prefix are skipped.
+    /// Start position: only keys and common prefixes that sort after it are listed. If the position lies
+    /// within a common prefix, all keys with that prefix are skipped.
     pub after: String,
     /// Maximum number of keys and common prefixes, 0 to 1,000.
     pub limit: u32,
@@ -520,11 +525,13 @@ pub struct ListVersions {
     pub prefix: String,
     /// Text that groups keys by common prefix; see [`ListObjects::delimiter`].
     pub delimiter: String,
-    /// Only keys after this text are listed. With `after_version`, the older versions of this key are listed,
-    /// too. If the text starts with a common prefix, all keys with that prefix are skipped.
+    /// Start position: only keys that sort after it are listed. If `after_version` is set, the remaining
+    /// versions of `after_key` itself are listed too. If the position lies within a common prefix, all keys
+    /// with that prefix are skipped.
     pub after_key: String,
-    /// Last listed version of `after_key`. If it has been removed, the listing continues at its position. The
-    /// position of a removed null version is unknown, so all versions of the key are listed again.
+    /// Last version of `after_key` on the previous page. If that version has been removed since, the listing
+    /// continues from where it was. A removed null version is the exception: its position is unknown, so all
+    /// versions of the key are listed again.
     pub after_version: Option<NamedVersion>,
     /// Maximum number of versions and common prefixes, 0 to 1,000.
     pub limit: u32,
@@ -539,10 +546,11 @@ pub struct ListUploads {
     pub prefix: String,
     /// Text that groups keys by common prefix; see [`ListObjects::delimiter`].
     pub delimiter: String,
-    /// Only keys after this text are listed. With `after_upload`, the later uploads of this key are listed,
-    /// too.
+    /// Start position: only keys that sort after it are listed. If `after_upload` is set, the remaining
+    /// uploads of `after_key` itself are listed too.
     pub after_key: String,
-    /// Last listed upload of `after_key`. If it is gone, all uploads of the key are listed again.
+    /// Last upload of `after_key` on the previous page. If that upload is no longer open, all uploads of the
+    /// key are listed again.
     pub after_upload: Option<UploadId>,
     /// Maximum number of uploads and common prefixes, 0 to 1,000.
     pub limit: u32,
@@ -563,7 +571,7 @@ pub struct ListedObject {
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
     /// Owner; `None` means the bucket owner.
     pub owner: Option<CanonicalId>,
-    /// Storage class that the writer named.
+    /// Storage class that the client specified.
     pub storage_class: StorageClass,
 }
 
@@ -595,7 +603,7 @@ pub struct ListedContent {
     pub etag: ETag,
     /// Algorithm and type (full-object or composite) of the checksum.
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
-    /// Storage class that the writer named.
+    /// Storage class that the client specified.
     pub storage_class: StorageClass,
 }
 
@@ -608,13 +616,13 @@ pub struct ListedUpload {
     pub upload: UploadId,
     /// Creation time by the group's clock.
     pub initiated: Timestamp,
-    /// Checksum that each part must have.
+    /// Algorithm and type of the checksum that each part must have.
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
     /// Owner of the future object; `None` means the bucket owner.
     pub owner: Option<CanonicalId>,
     /// Account that created the upload; `None` means the bucket owner.
     pub initiator: Option<CanonicalId>,
-    /// Storage class that the writer named.
+    /// Storage class that the client specified.
     pub storage_class: StorageClass,
 }
 
@@ -681,7 +689,7 @@ pub struct GroupStatus {
     pub condemned_blobs: u64,
     /// Number of committed blobs with missing shards, which repair has to restore.
     pub degraded_blobs: u64,
-    /// Hash chained over all applied changes; equal on all replicas with the same applied index.
+    /// Running hash over all applied changes. Replicas with the same applied index have the same hash.
     pub state_hash: u128,
 }
 
@@ -701,7 +709,7 @@ pub struct UploadInfo {
     pub initiated: Timestamp,
     /// HTTP headers of the future object.
     pub headers: ObjectHeaders,
-    /// Checksum that each part must have.
+    /// Algorithm and type of the checksum that each part must have.
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
     /// Owner, ACL, tags and lock of the future object.
     pub settings: ObjectSettings,
@@ -709,8 +717,8 @@ pub struct UploadInfo {
     pub initiator: Option<CanonicalId>,
     /// Condition that the upload was created with.
     pub condition: WriteCondition,
-    /// Order of the key's newest version when the upload was created, 0 if the key had no version. `None` for
-    /// uploads created under apply version 1.
+    /// Commit sequence number of the version that was the key's newest when the upload was created, or 0 if
+    /// the key had no version. `None` for uploads created under apply version 1.
     pub newest_at_creation: Option<Order>,
 }
 
@@ -725,7 +733,7 @@ pub enum DataView {
         objects: Vec<ListedObject>,
         /// Common prefixes, ascending.
         common_prefixes: Vec<String>,
-        /// `after` of the next page; `None` on the last page.
+        /// Value to pass as `after` for the next page; `None` on the last page.
         next: Option<String>,
     },
     /// Page of versions.
@@ -734,7 +742,7 @@ pub enum DataView {
         versions: Vec<ListedVersion>,
         /// Common prefixes, ascending.
         common_prefixes: Vec<String>,
-        /// `after_key` and `after_version` of the next page; `None` on the last page.
+        /// Values to pass as `after_key` and `after_version` for the next page; `None` on the last page.
         next: Option<(String, Option<NamedVersion>)>,
     },
     /// Metadata of an open upload.
@@ -754,7 +762,7 @@ pub enum DataView {
         uploads: Vec<ListedUpload>,
         /// Common prefixes, ascending.
         common_prefixes: Vec<String>,
-        /// `after_key` and `after_upload` of the next page; `None` on the last page.
+        /// Values to pass as `after_key` and `after_upload` for the next page; `None` on the last page.
         next: Option<(String, Option<UploadId>)>,
     },
     /// Parts with the location of their bytes, ascending by number.
@@ -763,7 +771,7 @@ pub enum DataView {
     Counters(Counters),
     /// Versioning state of a bucket; `None` if it was never set.
     Versioning(Option<Versioning>),
-    /// Settings of a bucket, all of one epoch.
+    /// Consistent snapshot of a bucket's settings.
     Settings(Box<BucketSettings>),
     /// Page of freed blobs.
     FreedBlobs(Vec<FreedBlob>),
@@ -771,7 +779,7 @@ pub enum DataView {
     UnreferencedBlobs(Vec<BlobId>),
     /// Result of `CountBlobs`.
     BlobCount {
-        /// Blobs of the page that a version or part refers to.
+        /// Number of blobs on this page that a version or part refers to.
         referenced: u64,
         /// First blob of the next page; `None` after the last page.
         next: Option<BlobId>,

@@ -4,8 +4,9 @@ use super::account::AccountRefusal;
 use crate::id::{BlobId, BucketId, VersionId};
 use crate::time::Timestamp;
 
-/// Refusal of a mutation or a query: the request had no effect and never will. Only `RequestTooOld` and
-/// `RequestTooNew` leave open whether an earlier attempt of the request has an effect.
+/// Reason why a mutation or a query was refused. A refused request had no effect and never will. The
+/// exceptions are `RequestTooOld` and `RequestTooNew`: they refuse only this attempt, and an earlier attempt
+/// of the same request may still have an effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The cluster exists already with another id, region or number of data groups.
@@ -14,11 +15,11 @@ pub enum Refusal {
     /// The request contradicts the topology, for example because a node or disk does not exist.
     #[error("topology conflict: {reason}")]
     TopologyConflict {
-        /// Explanation for people. Empty if an earlier attempt of the same request was refused, because only
-        /// the kind of refusal is stored with the request id.
+        /// Human-readable explanation. It is empty in the reply to a retry, because only the kind of refusal
+        /// is stored with the request id.
         reason: String,
     },
-    /// An active bucket has the name.
+    /// An active bucket with this name already exists.
     #[error("bucket already exists")]
     BucketExists,
     /// The group does not have the bucket, or the bucket is fenced. The caller should read the bucket
@@ -36,13 +37,13 @@ pub enum Refusal {
     /// must read the settings and decide again. See [`SettingsGuard`](super::SettingsGuard).
     #[error("bucket settings have changed")]
     SettingsChanged,
-    /// The change contradicts the bucket's object lock or versioning state.
+    /// The bucket's object lock or versioning state does not allow the change.
     #[error("bucket's object lock or versioning state does not allow the change")]
     InvalidBucketState,
     /// The mutation requires object lock, which the bucket does not have.
     #[error("bucket has no object lock")]
     NoObjectLock,
-    /// A retention in force does not allow the change.
+    /// The version has an active retention that does not allow the change.
     #[error("version is locked")]
     ObjectLocked,
     /// The bucket has versions and cannot be deleted.
@@ -87,8 +88,8 @@ pub enum Refusal {
         /// Length of the part in bytes.
         len: u64,
     },
-    /// A part is larger than 5 GiB, or an object larger than 5 TiB. From apply version 2 on, the size of a
-    /// multipart object is limited only by its parts.
+    /// A part is larger than 5 GiB, or an object is larger than 5 TiB. Since apply version 2, a multipart
+    /// object may exceed 5 TiB: only the number and size of its parts are limited.
     #[error("object or part is too large")]
     ObjectTooLarge,
     /// The full-object checksum from the client differs from the one computed from the parts.
@@ -104,16 +105,17 @@ pub enum Refusal {
         /// First such blob of the request.
         blob: BlobId,
     },
-    /// The request id is more than ten minutes old, so the group may have forgotten an earlier attempt. If
-    /// there was no earlier attempt, the client can retry with a new id that has `clock` as its creation
-    /// time.
+    /// The request id is more than ten minutes old, so the group may no longer remember whether it applied an
+    /// earlier attempt. If there was no earlier attempt, the client can retry with a new id, using `clock` as
+    /// the id's creation time.
     #[error("request id is too old")]
     RequestTooOld {
         /// Group's clock. It never goes back and may be ahead of all other clocks.
         clock: Timestamp,
     },
-    /// The request id was created more than ten minutes ahead of the group's clock, so the group would have
-    /// to remember it for too long. The client can retry as after [`Self::RequestTooOld`].
+    /// The creation time of the request id is more than ten minutes ahead of the group's clock, so the group
+    /// would have to remember the id for too long. The client can retry as described for
+    /// [`Self::RequestTooOld`].
     #[error("request id is too far in the future")]
     RequestTooNew {
         /// Group's clock.
@@ -133,19 +135,18 @@ pub enum Refusal {
     /// A change of an account or an access key was refused.
     #[error(transparent)]
     Account(#[from] AccountRefusal),
-    /// The request violates a rule that should be checked before sending, such as a limit or a consistent
-    /// length.
+    /// The request violates a rule that the client should have checked before sending it. For example, it
+    /// exceeds a limit, or a length does not match the content.
     #[error("malformed request: {reason}")]
     Malformed {
-        /// Explanation for people. Empty if an earlier attempt of the same request was refused, as in
-        /// [`Self::TopologyConflict`].
+        /// Human-readable explanation. It is empty in the reply to a retry; see [`Self::TopologyConflict`].
         reason: String,
     },
 }
 
 impl Refusal {
-    /// Removes the explanation. Its wording differs between releases, but all replicas must store the same
-    /// bytes.
+    /// Removes the human-readable explanation, so that the refusal can be stored. All replicas must store the
+    /// same bytes, and the wording may differ between releases.
     #[must_use]
     pub fn without_reason(self) -> Self {
         let reason = String::new();

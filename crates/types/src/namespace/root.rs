@@ -10,13 +10,13 @@ use crate::time::Timestamp;
 
 /// Change of the root group's state.
 ///
-/// `ReserveBucket` to `ReleaseBucket` are the steps of a bucket's life. Repeating the latest step has no
-/// effect, except that `ReserveBucket` is refused while the name is in use. A step is refused with
-/// `BucketInTransition` if the bucket has taken another step since `epoch`. The caller must then read the
-/// bucket directory again.
+/// The variants from `ReserveBucket` to `ReleaseBucket` are the steps that create and delete a bucket.
+/// Repeating the latest step has no effect, except that `ReserveBucket` is refused while the name is in use.
+/// Any other step with an outdated `epoch` is refused with `BucketInTransition`. The caller must then read
+/// the bucket directory again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RootMutation {
-    /// Creates the cluster. Repeating the mutation has no effect, even with other members. A different id,
+    /// Creates the cluster. Repeating the mutation has no effect, even if `members` differs. A different id,
     /// region or number of data groups is refused with `GenesisConflict`.
     Genesis {
         /// Id of the new cluster.
@@ -28,9 +28,9 @@ pub enum RootMutation {
         /// First metadata nodes. All become voters; `is_voter` is ignored.
         members: Vec<MetaNode>,
     },
-    /// Registers a storage node and its disks, or updates them. Disks that are not listed are kept. An older
-    /// incarnation than the registered one is refused with `TopologyConflict`, so that a late registration
-    /// never restores an old address.
+    /// Registers a storage node and its disks, or updates them. Disks that are not listed are kept. The
+    /// request is refused with `TopologyConflict` if its incarnation is older than the registered one, so
+    /// that a delayed registration never restores an old address.
     RegisterStorage {
         /// Node to register.
         node: StorageNode,
@@ -44,9 +44,10 @@ pub enum RootMutation {
         /// Node to remove.
         node: NodeId,
     },
-    /// Registers or updates a metadata node. A node with the same name and another id is replaced: the old id
-    /// is retired, and the new node is a voter if the old one was. Refused with `TopologyConflict` if the id of
-    /// `node` is retired or its incarnation is older than the registered one.
+    /// Registers or updates a metadata node. If a node with the same name but a different id exists, the new
+    /// node replaces it: the old id is retired, and the new node becomes a voter if the old one was. Refused
+    /// with `TopologyConflict` if the id of `node` is retired or its incarnation is older than the registered
+    /// one.
     RegisterMeta {
         /// Node to register; `is_voter` is ignored.
         node: MetaNode,
@@ -56,7 +57,7 @@ pub enum RootMutation {
     SetMetaVoter {
         /// Node to change.
         node: NodeId,
-        /// Whether the node is to be a voter.
+        /// Whether the node should be a voter.
         is_voter: bool,
     },
     /// Removes a metadata node and retires its id for good. Refused with `TopologyConflict` if the node never
@@ -94,8 +95,8 @@ pub enum RootMutation {
         /// Members of each group: `profile.width()` distinct registered disks.
         members: Vec<Vec<DiskId>>,
     },
-    /// Reserves a name for a new bucket by a directory entry in state `Creating`. Any client that reads the
-    /// entry in this state can complete the creation.
+    /// Reserves a name for a new bucket by adding a directory entry in state `Creating`. Any client that
+    /// finds the entry in this state can complete the creation.
     ReserveBucket {
         /// Name to reserve.
         name: BucketName,
@@ -161,7 +162,7 @@ pub enum RootReply {
     Bucket(BucketEntry),
 }
 
-/// Step in the life of a bucket.
+/// Lifecycle state of a bucket in the bucket directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BucketState {
     /// The name is reserved. The bucket may not exist in its data groups yet.
@@ -172,7 +173,8 @@ pub enum BucketState {
     Deleting,
     /// The bucket is empty and fenced in all data groups. Its remaining records are being removed.
     Draining {
-        /// Data groups refuse to open buckets with lower ids, because all of these have been opened before.
+        /// Every bucket with a lower id has already been opened in its data groups. The data groups can
+        /// therefore refuse delayed requests to open such a bucket again.
         opened_below: BucketId,
     },
 }
@@ -184,7 +186,7 @@ pub struct KeyRange {
     pub start: String,
     /// Data group that stores the range.
     pub group: GroupId,
-    /// Grows when the range moves to another group.
+    /// Counter that grows when the range moves to another group.
     pub epoch: Epoch,
 }
 
@@ -199,11 +201,12 @@ pub struct BucketEntry {
     pub owner: String,
     /// Creation time by the root group's clock.
     pub created: Timestamp,
-    /// Latest step in the life of the bucket.
+    /// Whether the bucket is being created, in use, or being deleted.
     pub state: BucketState,
-    /// Grows with each step in the life of the bucket. Steps name the epoch that they are based on.
+    /// Counter that grows with each change of `state`. A request to change the state includes the epoch that
+    /// its sender read, so that outdated requests can be refused.
     pub epoch: Epoch,
-    /// Initial settings, only set in state `Creating`. Later the data groups store the settings.
+    /// Initial settings, set only in state `Creating`. After that, the data groups store the settings.
     pub initial: InitialSettings,
     /// Key ranges in order, at least one. The first range starts at the empty key.
     pub ranges: Vec<KeyRange>,
@@ -223,17 +226,17 @@ impl BucketEntry {
 /// Request that reads the root group's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RootQuery {
-    /// Topology, unless its epoch is still `known`.
+    /// Returns the topology, or `None` if its epoch still equals `known`.
     Topology {
         /// Epoch of the caller's copy; 0 if it has none.
         known: Epoch,
     },
-    /// Directory entry of the bucket with a name. Refused with `NoSuchBucket` if no bucket has the name.
+    /// Looks up a bucket's directory entry by name. Refused with `NoSuchBucket` if no bucket has the name.
     Bucket {
         /// Name to look up.
         name: BucketName,
     },
-    /// Directory entry of the bucket with an id. Refused with `NoSuchBucket` if the bucket does not exist.
+    /// Looks up a bucket's directory entry by id. Refused with `NoSuchBucket` if the bucket does not exist.
     BucketById {
         /// Bucket to look up.
         bucket: BucketId,
@@ -252,9 +255,11 @@ pub enum RootQuery {
     },
     /// Constants of the cluster, and the apply version.
     Cluster,
-    /// Page of accounts with their access keys, unless their epoch is still `known`.
+    /// Returns a page of accounts with their access keys, or `None` if the accounts' epoch still equals
+    /// `known`.
     Identities {
-        /// Epoch of the caller's copy; 0 if it has none, and for each page after the first.
+        /// Epoch of the caller's cached accounts. Pass 0 if nothing is cached, and for every page after the
+        /// first.
         known: Epoch,
         /// Last account of the previous page; `None` for the first page.
         after: Option<CanonicalId>,
