@@ -36,36 +36,37 @@ use crate::{hash, key, query};
 
 pub use self::version::{APPLY_VERSION, adapt_to_version};
 
-/// Limits of the cleanup that runs after every command except `RunCleanup`.
+/// Limits for the cleanup that runs after every command except `RunCleanup`.
 const REGULAR_CLEANUP: CleanupLimits = CleanupLimits {
     requests: 8,
     parts: 128,
     blobs: 128,
 };
 
-/// Limits of the cleanup that runs after `RunCleanup`, which has no other effect.
+/// Higher limits for the cleanup that runs after a `RunCleanup` command, whose only purpose is that cleanup.
 const REQUESTED_CLEANUP: CleanupLimits = CleanupLimits {
     requests: 1_000,
     parts: 1_000,
     blobs: 1_000,
 };
 
-/// Maximum numbers of items that the cleanup after one command removes.
+/// Maximum number of items of each kind that the cleanup after one command removes.
 #[derive(Debug, Clone, Copy)]
 struct CleanupLimits {
     /// Expired request ids.
     requests: usize,
-    /// Parts of uploads that were aborted or whose version was removed.
+    /// Parts whose upload was aborted or whose object version was removed.
     parts: usize,
     /// Rows of condemned blobs older than the collection horizon.
     blobs: usize,
 }
 
-/// Outcome of a command that was applied, successfully or not.
+/// Result of a command that was processed, whether its mutation succeeded or was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
     /// Reply to the client. A refused mutation has no effect on the data, but its command still advances the
-    /// group's clock and runs the cleanup. The refusal is remembered unless the request's time is invalid.
+    /// group's clock and runs the cleanup. A refusal is stored for retries, except for `RequestTooOld` and
+    /// `RequestTooNew`.
     pub result: Result<Reply, Refusal>,
 }
 
@@ -99,7 +100,7 @@ pub enum ApplyError {
 /// Cost: a few point reads for most commands. Of the frequent commands, these need a seek as well:
 /// - completing or aborting a multipart upload
 /// - removing a multipart object, or the newest version of a key
-/// - under load, about every eighth command, to delete expired requests
+/// - deleting expired requests, which about every eighth command does under load
 ///
 /// Never waits, except for reads of the store.
 ///
@@ -154,8 +155,9 @@ pub fn has_pending_cleanup<S: Store>(store: &S, now: Timestamp) -> Result<bool, 
         || request::has_expired(store, &row, now)?)
 }
 
-/// Returns the result of a command. Executes the mutation only if the request is new and its time is valid; a
-/// repeated request gets the remembered result. `RunCleanup` always succeeds and is not remembered.
+/// Returns the result of a command. A retry gets the stored result of the first attempt. A new request is
+/// executed unless its id is too old or too far in the future. `RunCleanup` always succeeds, and its result
+/// is not stored.
 fn execute<S: Store>(
     context: &mut CommandContext<'_, S>,
     command: &Command,
@@ -213,8 +215,8 @@ fn mutate<S: Store>(
     }
 }
 
-/// Executes a mutation of the root group. `Genesis` stores the command's apply version as the cluster's
-/// first one.
+/// Executes a mutation of the root group. For `Genesis`, the command's apply version becomes the initial
+/// apply version of the cluster.
 fn mutate_root<S: Store>(
     context: &mut CommandContext<'_, S>,
     mutation: &RootMutation,

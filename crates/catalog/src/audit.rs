@@ -113,7 +113,7 @@ impl<S: Store> Row<'_, '_, S> {
         record::decode(Bytes::copy_from_slice(self.value))
     }
 
-    /// Reads another row.
+    /// Reads a row other than the one being checked.
     fn get<R: Record>(&self, key: &RowKey<R>) -> Result<Option<R>, StoreError> {
         record::get(self.audit.store, key)
     }
@@ -122,7 +122,7 @@ impl<S: Store> Row<'_, '_, S> {
         self.audit.require(holds, problem, self.key);
     }
 
-    /// Requires that another row exists.
+    /// Reports `problem` unless a row exists at `key`.
     fn require_row<R>(&mut self, key: &RowKey<R>, problem: &'static str) -> Result<(), StoreError> {
         let exists = self.audit.store.get(key.as_bytes())?.is_some();
         self.require(exists, problem);

@@ -1,4 +1,4 @@
-//! Hash over the writes of all commands so far, by which replicas detect that they have diverged.
+//! Running hash over the writes of all commands. Replicas compare it to detect that they have diverged.
 
 use cairn_types::time::Timestamp;
 use xxhash_rust::xxh3::Xxh3;

@@ -65,7 +65,7 @@ use cairn_types::time::Timestamp;
 use crate::record::group::{GroupRow, RequestRow, StateHashRow};
 use crate::store::StoreError;
 
-/// Lowest of the table tags that the catalog leaves to the owner of the store.
+/// First table tag that the catalog does not use. Tags from here on are free for the owner of the store.
 pub const FIRST_FREE_TAG: u8 = 0xf0;
 
 const GROUP: u8 = 0x01;
@@ -73,7 +73,7 @@ const STATE_HASH: u8 = 0x02;
 const REQUESTS: u8 = 0x03;
 const REQUEST_EXPIRY: u8 = 0x04;
 
-/// Key of a row, with the type of the row.
+/// Encoded key of a row. `R` is the type of the row stored under it.
 #[derive(Debug)]
 pub(crate) struct RowKey<R> {
     bytes: Vec<u8>,
@@ -109,7 +109,7 @@ pub(crate) fn after_prefix(mut prefix: Vec<u8>) -> Vec<u8> {
             return prefix;
         }
     }
-    unreachable!("a table's tag is below 0xff, so some byte of a prefix can grow")
+    unreachable!("every prefix starts with a table tag below 0xff, which can be incremented")
 }
 
 pub(crate) fn group() -> RowKey<GroupRow> {
@@ -132,7 +132,7 @@ pub(crate) fn request_expiry(until: Timestamp, id: RequestId) -> RowKey<IndexRow
     RowKey::new(bytes)
 }
 
-/// Returns the position of the first request that is remembered at least until `until`.
+/// Returns the seek key for the first request that expires at or after `until`.
 pub(crate) fn request_expiries_from(until: Timestamp) -> Vec<u8> {
     let mut bytes = vec![REQUEST_EXPIRY];
     bytes.extend(until.as_millis().to_be_bytes());

@@ -35,9 +35,9 @@ pub fn query<S: Store>(
     query_guarded(store, group, None, query)
 }
 
-/// Like [`query`], for a caller that authorized the request by the settings of a bucket. If these have
-/// changed since, the query is refused with `SettingsChanged`. The settings are checked against the same rows
-/// that answer the query.
+/// Like [`query`], for a caller that used a bucket's settings to authorize the request. If the settings have
+/// changed since, the query is refused with `SettingsChanged`. The check and the query read the same snapshot
+/// of the rows.
 ///
 /// # Errors
 /// See [`query`].

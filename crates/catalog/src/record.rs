@@ -81,8 +81,8 @@ pub(crate) fn get<S: Store, R: Record>(
     store.get(key.as_bytes())?.map(decode).transpose()
 }
 
-/// Returns at most `limit` rows whose keys start with `prefix`, beginning at `from`, each with the part of
-/// its key that follows `prefix`.
+/// Returns at most `limit` rows whose keys start with `prefix`, beginning at `from`. Each row is paired with
+/// the rest of its key after `prefix`.
 pub(crate) fn scan<S: Store, R: Record>(
     store: &S,
     prefix: &[u8],

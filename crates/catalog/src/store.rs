@@ -1,8 +1,8 @@
-//! Interface to the storage of the rows: ordered byte keys and values, read by key or in order, written
-//! atomically.
+//! Interface to the ordered key-value store that holds the rows. Rows are read by key or in key order, and
+//! written atomically.
 //!
-//! RocksDB in `meta` implements `Store`, and so does an in-memory store for tests. `Overlay` turns any
-//! `Store` into a `Txn`, so an implementation only needs reads and atomic batches of writes.
+//! `meta` implements `Store` with RocksDB, and tests implement it in memory. `Overlay` turns any `Store` into
+//! a `Txn`, so an implementation only needs reads and atomic batches of writes.
 
 mod overlay;
 
@@ -13,7 +13,7 @@ use cairn_schema::DecodeError;
 
 pub use overlay::{Overlay, OverlayCursor, Writes};
 
-/// Ordered rows that can be read. All reads return one consistent state: the rows do not change while a
+/// Read access to ordered rows. All reads see one consistent state, because the rows do not change while a
 /// `Store` is borrowed.
 pub trait Store {
     /// Cursor over the rows.
@@ -21,7 +21,8 @@ pub trait Store {
     where
         Self: 'a;
 
-    /// Returns the value at `key`. Performance matters: commands and reads of objects use mostly this method.
+    /// Returns the value at `key`. This method must be fast, because commands and object reads consist mostly
+    /// of such look-ups.
     ///
     /// # Errors
     /// `StoreError::Backend`.
@@ -49,7 +50,7 @@ pub trait Cursor {
     fn current(&self) -> Option<(&[u8], &[u8])>;
 }
 
-/// Store that accepts writes. Later reads through the same transaction include them.
+/// Store that also accepts writes. Reads through the transaction see its earlier writes.
 pub trait Txn: Store {
     /// Sets the value of a key, which may exist already.
     fn put(&mut self, key: Vec<u8>, value: Bytes);
@@ -58,8 +59,8 @@ pub trait Txn: Store {
     fn delete(&mut self, key: Vec<u8>);
 }
 
-/// Failure to read rows, or rows that the catalog cannot have written. A node with such an error must stop,
-/// because it may diverge from its peers.
+/// Error for rows that cannot be read, or that are corrupt or inconsistent. A node must stop after such an
+/// error, because it may diverge from its peers.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The implementation of the store failed.

@@ -14,7 +14,7 @@ use crate::query::directory;
 use crate::record::account::{AccountIdRow, AccountRow, IdentitiesRow};
 use crate::store::{Store, StoreError};
 
-/// Maximum number of accounts: every gateway keeps all of them in memory.
+/// Maximum number of accounts. There is a limit because every gateway keeps all accounts in memory.
 const MAX_ACCOUNTS: u32 = 10_000;
 
 /// Maximum number of access keys of one account.
@@ -34,7 +34,7 @@ pub(super) fn change<S: Store>(
 }
 
 /// Creates an account or replaces its fields, except the creation time and the access keys. If `is_new` is
-/// set, an existing account is refused.
+/// set, the request is refused when the account already exists.
 fn put<S: Store>(
     context: &mut CommandContext<'_, S>,
     account: &Account,
@@ -76,8 +76,8 @@ fn put<S: Store>(
     Ok(())
 }
 
-/// Moves the account's row in the index of e-mail addresses from the old address to the new one. Refuses an
-/// address that another account has.
+/// Updates the e-mail index when an account's address changes. Refuses an address that belongs to another
+/// account.
 fn update_email<S: Store>(
     context: &mut CommandContext<'_, S>,
     old: Option<&Account>,
@@ -182,12 +182,12 @@ fn delete_key<S: Store>(
     Ok(())
 }
 
-/// Reads the number of accounts and their common epoch. Gateways detect changes by this epoch.
+/// Reads the number of accounts and the epoch that they all share. Gateways use this epoch to detect changes.
 fn identities<S: Store>(context: &CommandContext<'_, S>) -> Result<IdentitiesRow, StoreError> {
     Ok(context.get(&key::root::identities())?.unwrap_or_default())
 }
 
-/// Writes the row of an account. Then increments the accounts' common epoch in `row`, and writes `row` too.
+/// Writes the row of an account, then writes `row` with its epoch incremented.
 fn put_account<S: Store>(
     context: &mut CommandContext<'_, S>,
     row: IdentitiesRow,
@@ -198,7 +198,7 @@ fn put_account<S: Store>(
     put_identities(context, row);
 }
 
-/// Increments the common epoch of the accounts and writes `row`.
+/// Increments the epoch that all accounts share, and writes `row`.
 fn put_identities<S: Store>(context: &mut CommandContext<'_, S>, mut row: IdentitiesRow) {
     row.epoch = Epoch::new(row.epoch.get().saturating_add(1));
     context.put(key::root::identities(), &row);

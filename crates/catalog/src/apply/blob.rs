@@ -1,6 +1,6 @@
 //! Tracks the state of blobs. One row per blob holds its state (referenced, freed or condemned), so a blob is
-//! never in two states. A blob without a row is not committed yet, or its row was deleted after the blob was
-//! freed or condemned.
+//! never in two states. A blob has no row before it is committed or condemned, and none after garbage
+//! collection has deleted the row.
 
 use std::collections::BTreeSet;
 
@@ -53,8 +53,8 @@ pub(super) fn check_new<S: Store>(
     Ok(())
 }
 
-/// Records that `referrer` refers to the blobs of `extents`, and which of their shards are missing. The blobs
-/// must have passed `check_new`.
+/// Records that `referrer` refers to the blobs of `extents`. Also records any missing shards of these blobs.
+/// The blobs must have passed `check_new`.
 pub(super) fn add_references<S: Store>(
     context: &mut CommandContext<'_, S>,
     referrer: &BlobReferrer,
@@ -127,7 +127,8 @@ pub(super) fn condemn<S: Store>(
     Ok(DataReply::Condemned(unreferenced))
 }
 
-/// Deletes the rows of freed and condemned blobs, whose shards the caller has removed. Skips other blobs.
+/// Deletes the rows of freed and condemned blobs after the caller has removed their shards. Skips other
+/// blobs.
 ///
 /// A delayed request may still try to commit a condemned blob. The blob's row is therefore kept until the
 /// blob is older than the collection horizon.
@@ -154,13 +155,13 @@ pub(super) fn forget<S: Store>(
     Ok(DataReply::Done)
 }
 
-/// Raises the collection horizon; a lower value has no effect. The rows of condemned blobs that are older
-/// than the new horizon are removed at the end of this command and of later ones.
+/// Raises the collection horizon; a lower value has no effect. Condemned blobs older than the new horizon no
+/// longer need their rows. The cleanup after this and later commands deletes those rows.
 pub(super) fn raise_horizon<S: Store>(
     context: &mut CommandContext<'_, S>,
     horizon: Timestamp,
 ) -> Result<DataReply, Error> {
-    // A horizon ahead of the clock would refuse blobs that are being written now.
+    // If the horizon were ahead of the clock, blobs that are being written now could not be committed.
     if horizon > context.clock() {
         return Err(limits::malformed("the horizon is later than the group's clock").into());
     }

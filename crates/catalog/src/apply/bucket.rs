@@ -1,4 +1,4 @@
-//! Steps in the life of a bucket in a data group:
+//! Creates and deletes buckets in a data group. The steps are:
 //!
 //! - *open* creates the bucket.
 //! - *fence* blocks writes of objects before a deletion.
@@ -21,11 +21,12 @@ use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow};
 use crate::record::upload::UploadRow;
 use crate::store::{Cursor, Store, StoreError};
 
-/// Maximum number of index rows of drained buckets that one command deletes.
+/// Maximum number of rows that one command deletes from the index of drained buckets.
 const MAX_DRAINED_REMOVALS: usize = 1_000;
 
-/// Creates a bucket with its initial settings and a single range that contains all keys. Repeating
-/// the step has no effect. Refused if the bucket has taken a later step or was drained.
+/// Creates a bucket with its initial settings and a single range that contains all keys. Repeating the
+/// request has no effect. Refused if the bucket's epoch has advanced beyond `epoch`, or if the bucket was
+/// already drained.
 pub(super) fn open<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
@@ -83,8 +84,8 @@ pub(super) fn fence<S: Store>(
     Ok(DataReply::Done)
 }
 
-/// Allows writes of objects again. Stores the new epoch even if the bucket is not fenced: a delayed request
-/// to fence the bucket is then refused.
+/// Allows writes of objects again. Stores the new epoch even if the bucket is not fenced, so that a delayed
+/// request to fence the bucket is refused.
 pub(super) fn unfence<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
@@ -102,7 +103,7 @@ pub(super) fn unfence<S: Store>(
 }
 
 /// Removes at most `limit` uploads and parts of a fenced bucket, and the bucket itself once none are left.
-/// `opened_below` is explained at `record_drained`.
+/// For `opened_below`, see `record_drained`.
 ///
 /// Cost: one seek to find the uploads, and one per upload to find its parts. The first seek may have to
 /// skip many deleted rows.
@@ -141,8 +142,8 @@ pub(super) fn drain<S: Store>(
     Ok(DataReply::Drained { more: false })
 }
 
-/// Checks a step that fences or unfences a bucket. Returns the bucket's row, or `None` if the step was
-/// already applied. Refuses a stale step. `is_fenced` is the state after the step.
+/// Validates a request to fence or unfence a bucket; `is_fenced` is the requested state. Returns the bucket's
+/// row, or `None` if the request was already applied. Refuses a request with an outdated epoch.
 fn row_before_step<S: Store>(
     context: &CommandContext<'_, S>,
     bucket: BucketId,
@@ -157,13 +158,13 @@ fn row_before_step<S: Store>(
     }
 }
 
-/// Returns the refusal of a request that is older than the latest step of the bucket.
+/// Returns the refusal for a request whose bucket epoch is outdated.
 pub(super) fn stale_step(bucket: BucketId) -> Error {
     Refusal::BucketInTransition { bucket }.into()
 }
 
-/// Whether the bucket was drained. Valid only for a bucket without a row: an existing bucket with an id below
-/// the bucket horizon also yields `true`.
+/// Whether the bucket was drained. Call this only for a bucket that has no row, because the result is `true`
+/// for every id below the bucket horizon, even if that bucket still exists.
 fn was_drained<S: Store>(
     context: &CommandContext<'_, S>,
     bucket: BucketId,

@@ -1,8 +1,9 @@
 //! Changes the settings of buckets.
 //!
-//! A change of settings increments the epoch of the settings, so that requests based on outdated settings are
-//! detected. It does not increment the bucket's own epoch, so a client can still repeat a step that creates
-//! or deletes the bucket. Of two concurrent changes, the later one wins.
+//! Changing a setting increments the settings epoch, so that requests based on outdated settings are
+//! detected. The bucket's other epoch, which comes from its directory entry, stays the same. A client can
+//! therefore still retry a request that creates or deletes the bucket. If two changes are concurrent, the
+//! later one wins.
 
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::lock::BucketLock;
@@ -20,9 +21,11 @@ use crate::record::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
 use crate::store::{Store, StoreError};
 use crate::{key, record};
 
-/// Changes one setting of a bucket and returns the epoch of the settings. Existing objects are not affected.
+/// Changes one setting of a bucket and returns the resulting settings epoch. Existing objects are not
+/// affected.
 ///
-/// `epoch` is the bucket's own epoch. The change is refused if the bucket has taken a later step.
+/// `epoch` is the epoch that the caller read from the bucket's directory entry. The change is refused if that
+/// epoch has advanced, for example because a deletion of the bucket was started and then cancelled.
 pub(super) fn change<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
@@ -106,8 +109,8 @@ fn set_row<S: Store, R: Record + PartialEq>(
     Ok(is_changed)
 }
 
-/// Changes the versioning state and returns whether it was different. Versioning cannot be suspended in a
-/// bucket with object lock.
+/// Sets the versioning state and returns whether it changed. Versioning cannot be suspended in a bucket with
+/// object lock.
 fn set_versioning(row: &mut BucketRow, versioning: Versioning) -> Result<bool, Refusal> {
     if row.lock.is_some() && versioning == Versioning::Suspended {
         return Err(Refusal::InvalidBucketState);
@@ -115,8 +118,8 @@ fn set_versioning(row: &mut BucketRow, versioning: Versioning) -> Result<bool, R
     Ok(row.versioning.replace(versioning) != Some(versioning))
 }
 
-/// Enables object lock or changes its default retention. Returns whether the setting was different. Refused
-/// unless versioning is enabled.
+/// Enables object lock or sets its default retention. Returns whether the setting changed. Refused unless
+/// versioning is enabled.
 fn set_lock(row: &mut BucketRow, lock: BucketLock) -> Result<bool, Refusal> {
     if row.versioning != Some(Versioning::Enabled) {
         return Err(Refusal::InvalidBucketState);

@@ -79,8 +79,8 @@ pub(super) fn complete<S: Store>(
     Ok(DataReply::Committed(committed))
 }
 
-/// Answers a repeated completion of an upload. The same list of parts gets the same reply as before; another
-/// list is refused. `order` is the order of the version that the upload became.
+/// Answers a request to complete an upload that is already completed. If the request lists the same parts, it
+/// gets the original reply; otherwise it is refused. `order` identifies the version that the upload created.
 fn repeated_reply<S: Store>(
     context: &CommandContext<'_, S>,
     completion: &Completion<'_>,

@@ -13,9 +13,9 @@ use crate::record::group::GroupRow;
 use crate::record::{self, Record};
 use crate::store::{Overlay, Store, StoreError, Txn, Writes};
 
-/// Maximum number of parts that one command removes when it removes versions or aborts uploads. The rest is
-/// removed by the cleanup at the end of this command and of later ones. Without this limit, deleting a
-/// thousand objects of ten thousand parts each would block the group.
+/// Maximum number of parts that one command removes directly when it removes versions or aborts uploads. Any
+/// further parts are left to the cleanup that follows each command. Without this limit, deleting a thousand
+/// objects of ten thousand parts each would block the group.
 const MAX_PART_REMOVALS: usize = 1_000;
 
 /// Clock, random bits and pending writes of the command being applied. Reads include the pending writes.
@@ -29,8 +29,8 @@ pub(super) struct CommandContext<'a, S> {
     cached: CachedRows,
 }
 
-/// Rows that are read and written at most once per command, however often the command changes them. Also
-/// counts how many parts the command may still remove.
+/// Rows that are cached during a command, so that each is read and written at most once. Also counts how many
+/// parts the command may still remove.
 #[derive(Debug, Clone)]
 struct CachedRows {
     group: GroupRow,
@@ -40,7 +40,8 @@ struct CachedRows {
 }
 
 impl<'a, S: Store> CommandContext<'a, S> {
-    /// Creates a context without writes. `row.clock` must already include the time of the command.
+    /// Creates a context with no pending writes. The caller must already have advanced `row.clock` to the
+    /// time of the command.
     pub(super) fn new(store: &'a S, group: GroupId, row: GroupRow, command: &Command) -> Self {
         let cached = CachedRows {
             group: row,
@@ -66,7 +67,7 @@ impl<'a, S: Store> CommandContext<'a, S> {
         self.cached.group.clock
     }
 
-    /// Returns the random bits that the proposer drew for this command.
+    /// Returns the random bits that the proposer generated for this command.
     pub(super) fn random(&self) -> u128 {
         self.random
     }
@@ -88,7 +89,7 @@ impl<'a, S: Store> CommandContext<'a, S> {
         left.is_some()
     }
 
-    /// Returns the collection horizon and the blob counts, for reading and changing.
+    /// Returns a mutable reference to the row with the collection horizon and the blob counts.
     pub(super) fn collection(&mut self) -> Result<&mut CollectionRow, StoreError> {
         if self.cached.collection.is_none() {
             let stored: CollectionRow = self.get(&key::data::collection())?.unwrap_or_default();
@@ -98,11 +99,12 @@ impl<'a, S: Store> CommandContext<'a, S> {
             .cached
             .collection
             .as_mut()
-            .expect("the row was read above or earlier");
+            .expect("the collection row is cached at this point");
         Ok(changed)
     }
 
-    /// Returns all rows with the pending writes applied, except changes of the cached rows.
+    /// Returns a view of all rows that includes the pending writes. Changes to `CachedRows` are not visible
+    /// in it.
     pub(super) fn rows(&self) -> &Overlay<'a, S> {
         &self.rows
     }
@@ -156,7 +158,7 @@ impl<'a, S: Store> CommandContext<'a, S> {
         self.put(key::data::range(bucket, ""), row);
     }
 
-    /// Drops all writes of a refused command. The advanced clock is kept.
+    /// Drops all writes of a refused command. The group's clock still advances.
     pub(super) fn discard(&mut self) {
         self.rows.discard();
         self.cached = self.initial.clone();
@@ -175,7 +177,7 @@ impl<'a, S: Store> CommandContext<'a, S> {
     }
 }
 
-/// Subtracts from a stored counter. A result below zero means that the rows are inconsistent.
+/// Subtracts from a stored counter. Fails on underflow, which means that the rows are inconsistent.
 pub(super) fn subtract(count: &mut u64, by: u64, reason: &'static str) -> Result<(), StoreError> {
     *count = count
         .checked_sub(by)

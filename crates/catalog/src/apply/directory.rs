@@ -107,9 +107,9 @@ pub(super) fn revive<S: Store>(
 
 /// Changes the state of a bucket from `Deleting` to `Draining`.
 ///
-/// The new state contains `opened_below`, the lowest id of a bucket that a data group may still have to open.
-/// All buckets with lower ids were opened before. If such a bucket no longer exists, it must have been deleted,
-/// so data groups refuse a delayed request to open it.
+/// The new state contains `opened_below`, the lowest bucket id that a data group may still have to open.
+/// Every bucket with a lower id has been opened already. If a data group does not have such a bucket, the
+/// bucket must have been deleted, so the group refuses a delayed request to open it.
 pub(super) fn commit_delete<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
@@ -151,8 +151,8 @@ pub(super) fn release<S: Store>(
 /// Returns the directory entry of a bucket whose state is to be changed. `epoch` is the epoch at which the
 /// caller read the entry.
 ///
-/// Refused if the entry has changed more than once since then. A single change is accepted, because it may be
-/// the step that the caller repeats.
+/// Refused if the entry has changed more than once since then. A single change is accepted, because the
+/// request may be a retry of that very change.
 fn entry_for_step<S: Store>(
     context: &CommandContext<'_, S>,
     bucket: BucketId,
@@ -166,9 +166,10 @@ fn entry_for_step<S: Store>(
     }
 }
 
-/// Changes the state of a bucket from `from` to `to`. `epoch` is the epoch at which the caller read `from`.
+/// Changes the state of a bucket from `from` to `to`. `epoch` is the epoch at which the caller saw the state
+/// `from`.
 ///
-/// Repeating the latest step has no effect; any other step based on an outdated epoch is refused.
+/// Repeating the latest change has no effect. Any other request with an outdated epoch is refused.
 fn change_state<S: Store>(
     context: &mut CommandContext<'_, S>,
     mut entry: BucketEntry,
@@ -202,7 +203,8 @@ fn next(epoch: Epoch) -> Epoch {
     Epoch::new(epoch.get().saturating_add(1))
 }
 
-/// Returns the lowest id of the buckets in state `Creating`, or the next id to be assigned if there are none.
+/// Returns the lowest id among the buckets in state `Creating`. If there are none, returns the id that the
+/// next bucket will get.
 fn first_unopened_bucket<S: Store>(context: &CommandContext<'_, S>) -> Result<BucketId, Error> {
     let mut cursor = context.rows().cursor();
     cursor.seek(&key::root::pending_buckets())?;
@@ -222,6 +224,6 @@ fn in_transition(bucket: BucketId) -> Error {
 /// Returns the data group in which a new bucket stores its keys. Data groups are numbered from 1.
 fn initial_group(bucket: BucketId, data_group_count: u16) -> GroupId {
     let index = bucket.get() % u64::from(data_group_count.max(1));
-    let index = u16::try_from(index).expect("less than the number of data groups, which is a u16");
+    let index = u16::try_from(index).expect("a remainder modulo a u16 fits into a u16");
     GroupId::new(index + 1)
 }

@@ -26,7 +26,7 @@ use crate::store::{Cursor, Store, StoreError};
 
 /// Versions of one object key, as read by a command.
 ///
-/// Methods that write consume the value, because the rows that were read are outdated afterwards.
+/// Methods that write take `self` by value, because a write makes the rows held here outdated.
 pub(super) struct KeyVersions<'a> {
     bucket: BucketId,
     versioning: Option<Versioning>,
@@ -53,7 +53,7 @@ impl<'a> KeyVersions<'a> {
         })
     }
 
-    /// Returns the order of the newest version, 0 if the key has no version.
+    /// Returns the commit sequence number of the newest version, or 0 if the key has no version.
     pub(super) fn newest_order(&self) -> Order {
         self.row.as_ref().map_or(Order::new(0), |row| row.newest)
     }
@@ -79,11 +79,11 @@ impl<'a> KeyVersions<'a> {
     }
 
     /// Checks the condition of a deletion and the object lock of the version to delete. Returns `None` if the
-    /// deletion may proceed, otherwise its result: refused or missing.
+    /// deletion may proceed, otherwise the result to report (refused or missing).
     ///
-    /// The condition applies to the named version, or to the newest one if none is named. If that version does not
-    /// exist, a deletion with a condition creates no delete marker. With `must_exist` and no named version, a key
-    /// whose newest version is a delete marker also counts as missing.
+    /// The condition applies to the named version, or to the newest one if none is named. If that version
+    /// does not exist, a conditional deletion creates no delete marker. If `must_exist` is set and no version
+    /// is named, a key also counts as missing when its newest version is a delete marker.
     ///
     /// The lock is checked only if a version is named. A bucket with object lock is always versioned, so a
     /// deletion that names no version only adds a delete marker.
@@ -138,14 +138,16 @@ impl<'a> KeyVersions<'a> {
     ) -> Result<Committed, StoreError> {
         let version = VersionRow::Object(object);
         let order = self.add_newest(context, &version)?;
-        let object = version.object().expect("created as an object above");
+        let object = version
+            .object()
+            .expect("the row was constructed above as an object version");
         Ok(committed_object(order, object))
     }
 
     /// Adds a delete marker as the newest version of the key, even if the key has no versions.
     ///
-    /// `index` is the position of the target in the command. It gives each marker of the command different
-    /// random bits.
+    /// `index` is the position of `target` in the command's list of targets. It ensures that each new marker
+    /// gets different random bits in its version id.
     pub(super) fn add_delete_marker<S: Store>(
         self,
         context: &mut CommandContext<'_, S>,
@@ -223,8 +225,8 @@ impl<'a> KeyVersions<'a> {
         Ok(Deleted::Removed { is_marker })
     }
 
-    /// Adds a version as the newest one, updates the counters and returns the version's order. A null version
-    /// replaces the previous null version.
+    /// Adds a version as the newest one, updates the counters and returns the version's commit sequence
+    /// number. A null version replaces the previous null version.
     fn add_newest<S: Store>(
         &self,
         context: &mut CommandContext<'_, S>,
@@ -277,7 +279,7 @@ impl<'a> KeyVersions<'a> {
         }
     }
 
-    /// Returns the order of a version, or `None` if the key has no such version.
+    /// Returns the commit sequence number of a version, or `None` if the key has no such version.
     fn find_order<S: Store>(
         &self,
         context: &CommandContext<'_, S>,
@@ -294,7 +296,7 @@ impl<'a> KeyVersions<'a> {
         }
     }
 
-    /// Returns the next version that is older than the one at `order`.
+    /// Returns the newest version that is older than the one at `order`.
     fn next_older<S: Store>(
         &self,
         context: &CommandContext<'_, S>,
@@ -346,7 +348,7 @@ pub(super) fn committed_object(order: Order, version: &ObjectRow) -> Committed {
 /// therefore cannot derive the others.
 pub(super) fn version_random<S: Store>(context: &CommandContext<'_, S>, index: u32) -> u64 {
     if index == 0 {
-        return u64::try_from(context.random() >> 64).expect("64 of 128 bits are left");
+        return u64::try_from(context.random() >> 64).expect("only 64 bits remain after the shift");
     }
     let mut hash = Sha256::new();
     hash.update(context.random().to_be_bytes());
@@ -356,7 +358,8 @@ pub(super) fn version_random<S: Store>(context: &CommandContext<'_, S>, index: u
     u64::from_be_bytes(*first)
 }
 
-/// Subtracts the key's current object, if any, from the counters, because it is no longer the newest version.
+/// Subtracts the key's current object, if any, from the counters of current objects. Called when that object
+/// stops being the newest version.
 fn subtract_current(
     counters: &mut Counters,
     current: Option<&CurrentObjectRow>,
@@ -372,8 +375,8 @@ fn subtract_current(
     Ok(())
 }
 
-/// Deletes a version, subtracts it from the counters of all versions, and frees its blobs or parts. The
-/// counters of current objects are left to the caller. Returns the deleted row.
+/// Deletes a version, frees its blobs or parts, and returns the deleted row. Updates the counters that cover
+/// all versions; the caller must update the counters of current objects.
 fn delete_version<S: Store>(
     context: &mut CommandContext<'_, S>,
     counters: &mut Counters,

@@ -8,13 +8,13 @@ use cairn_types::tag::Tags;
 /// Maximum length of an object or part that is stored inline in its row, in bytes.
 const MAX_INLINE_LEN: usize = 64 * 1024;
 
-/// Maximum number of blobs of one version or part, which keeps the row below 512 KiB. At 1 GiB per blob, a
-/// part needs only 5.
+/// Maximum number of blobs in one version or part. The limit keeps a row below 512 KiB. With blobs of 1 GiB,
+/// even the largest part needs only 5.
 const MAX_EXTENTS: usize = 1_024;
 
 const MAX_BLOB_LEN: u64 = 1 << 30;
 
-/// Maximum length of an object that does not consist of parts, in bytes.
+/// Maximum length of a non-multipart object, in bytes.
 const MAX_OBJECT_LEN: u64 = 5 << 40;
 
 const MAX_PART_LEN: u64 = 5 << 30;
@@ -47,7 +47,8 @@ fn require(is_valid: bool, reason: &str) -> Result<(), Refusal> {
     }
 }
 
-/// Returns the maximum length of a multipart object in bytes: 5 TiB under apply version 1, then 48.8 TiB.
+/// Returns the maximum length of a multipart object in bytes: 5 TiB under apply version 1, and 48.8 TiB under
+/// later versions.
 pub(super) fn max_multipart_len(apply_version: u32) -> u64 {
     match apply_version {
         1 => MAX_OBJECT_LEN,
@@ -148,7 +149,8 @@ fn check_content(len: u64, content: &Content) -> Result<(), Refusal> {
     }
 }
 
-/// Checks the lengths of a blob, that every shard has a root hash, and that enough shards are durable.
+/// Checks that a blob's lengths are valid, that every shard has a root hash, and that enough shards are
+/// durable.
 fn check_extent(extent: &Extent) -> Result<(), Refusal> {
     let width = extent.profile.width();
     require(extent.plain_len > 0, "a blob must not be empty")?;

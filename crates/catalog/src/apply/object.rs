@@ -53,8 +53,8 @@ pub(super) fn put<S: Store>(
     Ok(DataReply::Committed(committed))
 }
 
-/// Deletes keys and versions. A fenced bucket has no versions, so deletions remove nothing there. A request
-/// that would add a delete marker to it is refused.
+/// Deletes keys and versions. In a fenced bucket there is nothing to remove, because it has no versions. A
+/// request that would add a delete marker to a fenced bucket is refused.
 pub(super) fn delete<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,

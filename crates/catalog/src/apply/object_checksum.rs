@@ -14,8 +14,9 @@ use self::crc::Crc;
 use super::upload::StoredPart;
 use crate::store::StoreError;
 
-/// Returns the default checksum algorithm and kind, for an upload that was created without an algorithm. `None`
-/// if a part lacks the default checksum, as parts stored by an older release may.
+/// Returns the checksum algorithm and kind to use for an upload that was created without an algorithm.
+/// Returns `None` if any part lacks the default checksum, which can happen if an older release stored the
+/// part.
 pub(super) fn default_spec(parts: &[StoredPart]) -> Option<(ChecksumAlgorithm, ChecksumKind)> {
     let algorithm = ChecksumAlgorithm::DEFAULT;
     let has_checksum = |part| part_checksum(part, algorithm).is_some();
@@ -50,7 +51,7 @@ pub(super) fn compute(
         ChecksumKind::FullObject => full_object(algorithm, &sums)?,
     };
     let checksum = Checksum::new(algorithm, &value)
-        .expect("both functions return as many bytes as the algorithm's checksums have");
+        .expect("the computed checksum has the right length for its algorithm");
     Ok(Some(ObjectChecksum { checksum, kind }))
 }
 

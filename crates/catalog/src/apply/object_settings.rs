@@ -116,7 +116,7 @@ pub(super) fn initial_lock(
     }
 }
 
-/// Refuses a lock on a new version if the bucket does not have object lock.
+/// Refuses to lock a new version if the bucket does not have object lock enabled.
 pub(super) fn check_initial_lock(
     bucket: &BucketRow,
     requested: &ObjectLock,
@@ -127,8 +127,8 @@ pub(super) fn check_initial_lock(
     Ok(())
 }
 
-/// Refuses the change if the bucket does not have object lock. Called before the version is looked up, so
-/// that a missing version does not change the refusal.
+/// Refuses the change if the bucket does not have object lock enabled. Called before the version is looked
+/// up, so that the client gets this refusal even if the version does not exist.
 fn require_object_lock<S: Store>(
     context: &CommandContext<'_, S>,
     target: &VersionTarget,

@@ -9,16 +9,16 @@ use crate::key;
 use crate::record::group::{GroupRow, RequestRow};
 use crate::store::{Cursor, Store, StoreError};
 
-/// Maximum difference between the time of a request and the group's clock, in milliseconds. Requests within
-/// this limit are remembered, requests beyond it are refused.
+/// Maximum difference between the creation time of a request id and the group's clock, in milliseconds.
+/// Requests beyond this limit are refused. The results of all others are remembered for retries.
 const MAX_REQUEST_AGE_MS: u64 = 10 * 60 * 1000;
 
-/// Delay between the expiry of a request and the search that finds it, in milliseconds. Other requests expire
-/// meanwhile, so one seek finds several.
+/// Time to wait after a request expires before searching for expired requests, in milliseconds. More requests
+/// expire in the meantime, so one seek finds several.
 const EXPIRY_INTERVAL_MS: u64 = 1_000;
 
-/// Refuses a request whose id was created too long ago, or too far in the future. The reply to an old request
-/// may be forgotten already; the reply to a future one would have to be remembered too long.
+/// Refuses a request whose id was created too long ago or too far in the future. For an old id, the stored
+/// reply may already be deleted. For a future id, the reply would have to be stored for too long.
 pub(super) fn check_time(clock: Timestamp, id_created_at: Timestamp) -> Result<(), Refusal> {
     if clock.millis_since(id_created_at) > MAX_REQUEST_AGE_MS {
         return Err(Refusal::RequestTooOld { clock });
@@ -68,7 +68,7 @@ pub(super) fn remember<S: Store>(
     context.put_index_row(key::request_expiry(remembered_until, request.request));
 }
 
-/// Whether [`expire`] would delete any requests at `now`.
+/// Whether [`expire`] would delete the stored result of any request at `now`.
 pub(super) fn has_expired<S: Store>(
     store: &S,
     row: &GroupRow,
@@ -81,7 +81,8 @@ pub(super) fn has_expired<S: Store>(
     Ok(!found.expired.is_empty())
 }
 
-/// Deletes at most `limit` expired requests. This is safe, because a retry would be refused as too old.
+/// Deletes the stored results of at most `limit` expired requests. This is safe, because a retry would be
+/// refused as too old.
 pub(super) fn expire<S: Store>(
     context: &mut CommandContext<'_, S>,
     limit: usize,
@@ -103,7 +104,7 @@ pub(super) fn expire<S: Store>(
     row.next_request_expiry = match found.next {
         Some(until) if until < clock => row.next_request_expiry,
         Some(until) => until.plus_millis(EXPIRY_INTERVAL_MS),
-        // No request is left, and new requests are remembered for at least `MAX_REQUEST_AGE_MS`.
+        // No stored request is left, and a new one cannot expire sooner than `MAX_REQUEST_AGE_MS` from now.
         None => clock.plus_millis(MAX_REQUEST_AGE_MS + EXPIRY_INTERVAL_MS),
     };
     Ok(())
@@ -115,8 +116,8 @@ struct ExpiredRequests {
     next: Option<Timestamp>,
 }
 
-/// Finds expired requests with one seek. It starts where the previous search ended, and so skips the rows
-/// that were deleted then.
+/// Finds expired requests with one seek. The search starts where the previous one ended, so it does not have
+/// to step over rows that are already deleted.
 fn find_expired<S: Store>(
     store: &S,
     from: Timestamp,

@@ -24,7 +24,7 @@ const MAX_NEW_PLACEMENT_GROUPS: usize = 1_024;
 
 const MAX_POOLS: usize = 1_024;
 
-/// Maximum length of the name of a region or pool, and of a zone, host or address, in bytes.
+/// Maximum length in bytes of a region name, pool name, zone, host or address.
 const MAX_TEXT_LEN: usize = 255;
 
 /// Maximum length of a node name, in bytes.
@@ -32,7 +32,7 @@ const MAX_NAME_LEN: usize = 63;
 
 const MAX_CELL_LEN: u32 = 64 << 20;
 
-/// Returns the cluster's row, or a refusal before `Genesis` has created the cluster.
+/// Returns the cluster's row. Refused if `Genesis` has not created the cluster yet.
 pub(super) fn cluster<S: Store>(context: &CommandContext<'_, S>) -> Result<ClusterRow, Error> {
     let row = context.get(&key::root::cluster())?;
     Ok(row.ok_or_else(|| conflict("the cluster does not exist yet"))?)
@@ -195,7 +195,7 @@ pub(super) fn create_pool<S: Store>(
         return if existing == row {
             Ok(RootReply::Done)
         } else {
-            Err(conflict("a different pool has this id").into())
+            Err(conflict("a pool with this id already exists with other settings").into())
         };
     }
     if pool.id.get() == 0 || pool.name.is_empty() || pool.name.len() > MAX_TEXT_LEN {

@@ -17,7 +17,7 @@ use crate::record::blob::BlobReferrer;
 use crate::record::upload::{PartRow, UploadEntryRow, UploadRow};
 use crate::store::{Cursor, Store, StoreError};
 
-/// Creates an upload, whose id consists of the command's random bits.
+/// Creates an upload, using the command's random bits as its id.
 pub(super) fn create<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
@@ -65,7 +65,7 @@ pub(super) fn create<S: Store>(
     })
 }
 
-/// Commits a part, which replaces a previous part with the same number.
+/// Commits a part, replacing any earlier part with the same number.
 pub(super) fn put_part<S: Store>(
     context: &mut CommandContext<'_, S>,
     upload: &UploadKey,
@@ -109,8 +109,8 @@ pub(super) fn put_part<S: Store>(
     })
 }
 
-/// Removes an upload and its parts, also in a fenced bucket. If the upload has more parts than the command
-/// may still remove, all of them are left to `run_cleanups`.
+/// Removes an upload and its parts. This works even in a fenced bucket. If the parts exceed the command's
+/// remaining removal budget, they are all left to `run_cleanups`.
 pub(super) fn abort<S: Store>(
     context: &mut CommandContext<'_, S>,
     upload: &UploadKey,
@@ -134,7 +134,7 @@ pub(super) fn abort<S: Store>(
     Ok(DataReply::Done)
 }
 
-/// Returns an upload that is neither completed nor aborted; others are refused.
+/// Returns the metadata of an open upload. Refused if the upload is completed, aborted or unknown.
 fn open_upload<S: Store>(
     context: &CommandContext<'_, S>,
     upload: &UploadKey,
@@ -181,8 +181,8 @@ pub(super) fn remove_open_parts<S: Store>(
     Ok(parts.len())
 }
 
-/// Removes a completed upload and its parts. Called when the upload's version is removed. If the upload has
-/// more parts than the command may still remove, all of them are left to `run_cleanups`.
+/// Removes a completed upload and its parts. Called when the version that the upload created is removed. If
+/// the parts exceed the command's remaining removal budget, they are all left to `run_cleanups`.
 pub(super) fn remove_completed_upload<S: Store>(
     context: &mut CommandContext<'_, S>,
     upload: &UploadKey,
@@ -199,8 +199,8 @@ pub(super) fn remove_completed_upload<S: Store>(
     Ok(())
 }
 
-/// Schedules the parts of a removed upload for removal by `run_cleanups`, at the end of this command and of
-/// later ones.
+/// Queues the parts of a removed upload for deletion by `run_cleanups`, which runs at the end of every
+/// command.
 fn schedule_cleanup<S: Store>(context: &mut CommandContext<'_, S>, upload: &UploadKey) {
     context.put_index_row(key::data::upload_cleanup(upload));
     context.group_row().pending_upload_cleanups += 1;
@@ -243,8 +243,8 @@ fn first_cleanup<S: Store>(context: &CommandContext<'_, S>) -> Result<UploadKey,
         })
 }
 
-/// Stored part without its inline bytes, because the inline bytes of all parts of an upload may not fit in
-/// memory.
+/// Stored part with its inline bytes omitted. An upload can have so many parts that their inline bytes would
+/// not fit in memory together.
 pub(super) struct StoredPart {
     pub(super) number: u16,
     pub(super) row: PartRow,

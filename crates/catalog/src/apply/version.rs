@@ -16,11 +16,11 @@ use cairn_types::namespace::{DataMutation, Mutation, Refusal};
 /// with a delay. Fields that version 2 has stored therefore keep their effect under both versions.
 pub const APPLY_VERSION: u32 = 2;
 
-/// Prepares a mutation for a command of `apply_version`. The leader must call this before it proposes the
-/// command: replicas of an older release would ignore newer fields and diverge, or stop at unknown values.
+/// Prepares a mutation to be proposed under `apply_version`. The leader must call this first, because
+/// replicas that run an older release would ignore newer fields and diverge, or would stop at unknown values.
 ///
-/// Under version 1, clears a part's `default_checksum` and a deletion's `must_exist` instead of refusing the
-/// mutation. The request then has the same effect as in the older release.
+/// Under version 1, a part's `default_checksum` and a deletion's `must_exist` are cleared instead of causing
+/// a refusal. The request then has the same effect as in the older release.
 ///
 /// # Errors
 /// `UpgradeIncomplete` if the mutation needs a newer version.

@@ -47,7 +47,7 @@ impl DataTally {
             let row_key = key::data::range(bucket, "");
             let range = record::get(audit.store, &row_key)?;
             let stored = range.map(|range| range.counters);
-            let problem = "the counters of a bucket differ from its content";
+            let problem = "the counters of a bucket do not match its rows";
             audit.require(stored == Some(*counted), problem, row_key.as_bytes());
         }
         let row_key = key::data::collection();
@@ -89,7 +89,10 @@ pub(super) fn check<S: Store>(
                 if info.initiated == *initiated && info.settings.owner == entry.owner
                     && info.initiator == entry.initiator
                     && info.headers.storage_class == entry.storage_class);
-            row.require(is_open, "a listed upload is not open or has other data");
+            row.require(
+                is_open,
+                "an upload's listing entry does not match an open upload",
+            );
         }
         DataKey::Part(upload, number) => check_part(row, tally, upload, *number)?,
         DataKey::UploadCleanup(upload) => {
@@ -111,13 +114,16 @@ pub(super) fn check<S: Store>(
         DataKey::Freed(freed, blob) => {
             let stored = row.get(&key::data::blob(*blob))?;
             let is_freed = stored == Some(BlobRow::Freed { freed: *freed });
-            row.require(is_freed, "a blob listed as freed is not freed");
+            row.require(is_freed, "a blob in the freed index is not in state freed");
         }
         DataKey::Condemned(begun, blob) => {
             let stored = row.get(&key::data::blob(*blob))?;
             let is_condemned = matches!(stored, Some(BlobRow::Condemned { .. }))
                 && *begun == Timestamp::from_millis(blob.time_ms());
-            row.require(is_condemned, "a blob listed as condemned is not condemned");
+            row.require(
+                is_condemned,
+                "a blob in the condemned index is not in state condemned",
+            );
         }
         DataKey::Degraded(blob) => {
             row.decode::<DegradedRow>()?;
@@ -209,7 +215,7 @@ fn check_key<S: Store>(
     match row.get(&key::data::version(bucket, key, key_row.newest))? {
         Some(VersionRow::Object(_)) => row.require_row(
             &key::data::current_object(bucket, key.as_str()),
-            "an object is the newest version of its key but not current",
+            "the newest version of a key has no current-object row",
         ),
         Some(VersionRow::DeleteMarker(_)) => Ok(()),
         None => {
@@ -234,7 +240,7 @@ fn check_version<S: Store>(
     let is_counted = range.is_some_and(|range| order <= range.order);
     row.require(
         is_counted,
-        "the key range of a version is missing or has a lower order",
+        "a version's key range is missing, or its commit counter is behind the version",
     );
     let key_row = row.get(&key::data::object_key(bucket, key))?;
     let is_found = key_row
@@ -242,7 +248,7 @@ fn check_version<S: Store>(
         .is_some_and(|key_row| order <= key_row.newest);
     row.require(
         is_found,
-        "the key of a version is missing or has an older version as its newest",
+        "a version's key row is missing, or names an older version as the newest",
     );
     let is_known_as_null = key_row.is_some_and(|key_row| key_row.null == Some(order));
     let problem = "a version and its key disagree on whether it is the null version";
@@ -279,7 +285,10 @@ fn check_content<S: Store>(
     match &version.content {
         Content::Inline(bytes) => {
             let is_right = u64::try_from(bytes.len()) == Ok(version.len);
-            row.require(is_right, "the length of a version differs from its bytes");
+            row.require(
+                is_right,
+                "the length of a version does not match its inline content",
+            );
         }
         Content::Extents(extents) => {
             let referrer = BlobReferrer::Version {
@@ -299,7 +308,7 @@ fn check_content<S: Store>(
             let is_its_own = stored == Some(UploadRow::Completed { order });
             row.require(
                 is_its_own,
-                "the upload of a version is missing or became another version",
+                "a version's upload is missing, or does not refer back to the version",
             );
             let mut len = 0;
             for span in parts {
@@ -313,7 +322,7 @@ fn check_content<S: Store>(
             }
             row.require(
                 len == version.len,
-                "the length of a version differs from its parts",
+                "the length of a version is not the sum of its parts",
             );
         }
     }
@@ -329,7 +338,7 @@ fn check_upload<S: Store>(
         UploadRow::Open(info) => {
             tally.of(upload.bucket).uploads += 1;
             let entry = key::data::upload_entry(upload, info.initiated);
-            row.require_row(&entry, "an open upload is not listed")
+            row.require_row(&entry, "an open upload has no listing entry")
         }
         UploadRow::Completed { order } => {
             let version = key::data::version(upload.bucket, &upload.key, order);
@@ -374,7 +383,10 @@ fn check_part<S: Store>(
     match &part.content {
         Content::Inline(bytes) => {
             let is_right = u64::try_from(bytes.len()) == Ok(part.len);
-            row.require(is_right, "the length of a part differs from its bytes");
+            row.require(
+                is_right,
+                "the length of a part does not match its inline content",
+            );
             Ok(())
         }
         content => {
@@ -399,13 +411,13 @@ fn check_extents<S: Store>(
         let is_referenced = matches!(&blob, Some(BlobRow::Referenced(by)) if by == referrer);
         row.require(
             is_referenced,
-            "a blob of a version or part is not recorded as referenced by it",
+            "a blob's row does not refer back to the version or part that uses the blob",
         );
         sum += extent.plain_len;
     }
     row.require(
         sum == len,
-        "the length of a version or part differs from its blobs",
+        "the length of a version or part is not the sum of its blobs",
     );
     Ok(())
 }
@@ -422,19 +434,22 @@ fn check_blob<S: Store>(
             let extent = extents.iter().find(|extent| extent.blob == blob);
             row.require(
                 extent.is_some(),
-                "a blob's referrer does not refer to the blob",
+                "a blob's row names a version or part that does not use the blob",
             );
             Ok(())
         }
         BlobRow::Freed { freed } => {
             tally.freed += 1;
-            row.require_row(&key::data::freed(freed, blob), "a freed blob is not listed")
+            row.require_row(
+                &key::data::freed(freed, blob),
+                "a freed blob is missing from its index",
+            )
         }
         BlobRow::Condemned { .. } => {
             tally.condemned += 1;
             row.require_row(
                 &key::data::condemned(blob),
-                "a condemned blob is not listed",
+                "a condemned blob is missing from its index",
             )
         }
     }

@@ -104,7 +104,7 @@ fn check_account<S: Store>(row: &mut Row<'_, '_, S>, key: &RootKey) -> Result<()
                 entry.account.id == *id,
                 "the id in a row differs from the id in its key",
             );
-            row.require_row(&key::root::identities(), "an account is not counted")?;
+            row.require_row(&key::root::identities(), "the account count is missing")?;
             let email = entry.account.email.as_ref();
             let names = email.map(|email| key::root::email(&email.to_lowercase()));
             let keys = entry.keys.iter().map(|key| key::root::access_key(&key.id));
@@ -165,9 +165,9 @@ fn check_bucket<S: Store>(
             let is_counted = cluster.is_some_and(|cluster| entry.bucket <= cluster.last_bucket);
             row.require(is_counted, "an id is higher than the last assigned id");
             let first = key::root::range_location(entry.bucket, "");
-            row.require_row(&first, "a bucket has no key range at the first key")?;
+            row.require_row(&first, "a bucket lacks its first key range")?;
             let owned = key::root::owned_bucket(&entry.owner, name);
-            row.require_row(&owned, "a bucket is missing from the buckets of its owner")?;
+            row.require_row(&owned, "a bucket is missing from its owner's index")?;
             let is_made = entry.state == BucketState::Creating;
             let problem = "a created bucket still has initial settings in the directory";
             row.require(
@@ -199,7 +199,7 @@ fn check_bucket<S: Store>(
         RootKey::OwnedBucket(owner, name) => {
             let stored = row.get(&key::root::directory(name))?;
             let is_its_own = stored.is_some_and(|stored| stored.owner == *owner);
-            row.require(is_its_own, "a bucket is listed for another owner");
+            row.require(is_its_own, "a bucket is indexed under the wrong owner");
         }
         RootKey::PendingBucket(bucket) => {
             let name = row.get(&key::root::bucket_name(*bucket))?;

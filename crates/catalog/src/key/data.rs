@@ -93,7 +93,7 @@ pub(crate) fn bucket_policy(bucket: BucketId) -> RowKey<BucketPolicyRow> {
 pub(crate) fn bucket_document(bucket: BucketId, kind: DocumentKind) -> RowKey<BucketDocumentRow> {
     let mut bytes = bucket_documents(bucket);
     let number = u8::try_from(cairn_schema::document_kind_number(kind));
-    bytes.push(number.expect("the numbers of kinds are below 256"));
+    bytes.push(number.expect("document kind numbers are below 256"));
     RowKey::new(bytes)
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn bucket_documents(bucket: BucketId) -> Vec<u8> {
     bucket_prefix(BUCKET_DOCUMENTS, bucket)
 }
 
-/// Parses the end of a document's key, after the prefix [`bucket_documents`].
+/// Parses the document kind from the part of a key that follows the [`bucket_documents`] prefix.
 pub(crate) fn parse_document_kind(suffix: &[u8]) -> Result<DocumentKind, StoreError> {
     let mut reader = KeyReader {
         table: BUCKET_DOCUMENTS,
@@ -129,7 +129,7 @@ pub(crate) fn current_prefix(bucket: BucketId, prefix: &str) -> Vec<u8> {
     bytes
 }
 
-/// Returns the object key of a current object.
+/// Extracts the object key from the key of a current-object row.
 pub(crate) fn parse_current(key: &[u8]) -> Result<String, StoreError> {
     let mut reader = KeyReader::new(CURRENT_OBJECTS, key).ok_or(StoreError::Key {
         table: CURRENT_OBJECTS,
@@ -194,7 +194,7 @@ pub(crate) fn upload_entry_prefix(bucket: BucketId, prefix: &str) -> Vec<u8> {
     bytes
 }
 
-/// Returns the upload of an upload entry and the time at which the upload was created.
+/// Extracts the upload and its creation time from the key of an upload entry.
 pub(crate) fn parse_upload_entry(key: &[u8]) -> Result<(UploadKey, Timestamp), StoreError> {
     let mut reader = KeyReader::new(UPLOAD_ENTRIES, key).ok_or(StoreError::Key {
         table: UPLOAD_ENTRIES,
@@ -223,7 +223,7 @@ pub(crate) fn parts_of(upload: &UploadKey) -> Vec<u8> {
     upload_prefix(PARTS, upload)
 }
 
-/// Parses the end of a part's key, after the prefix [`parts_of`].
+/// Parses the part number from the bytes of a key that follow the [`parts_of`] prefix.
 pub(crate) fn parse_part_number(suffix: &[u8]) -> Result<u16, StoreError> {
     let number = suffix
         .try_into()
@@ -335,7 +335,7 @@ pub(crate) enum DataKey {
 
 #[cfg(feature = "audit")]
 impl DataKey {
-    /// Returns `None` if the key belongs to none of these tables.
+    /// Parses a key of a data group's table. Returns `None` for a key of any other table.
     pub(crate) fn parse(key: &[u8]) -> Result<Option<Self>, StoreError> {
         let Some((&table, rest)) = key.split_first() else {
             return Ok(None);

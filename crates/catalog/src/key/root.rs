@@ -127,7 +127,7 @@ pub(crate) fn directory_prefix(prefix: &str) -> Vec<u8> {
     bytes
 }
 
-/// Returns the bucket name of a directory row.
+/// Extracts the bucket name from the key of a directory row.
 pub(crate) fn parse_directory(key: &[u8]) -> Result<String, StoreError> {
     KeyReader::new(DIRECTORY, key)
         .ok_or(StoreError::Key { table: DIRECTORY })?
@@ -138,7 +138,7 @@ pub(crate) fn owned_bucket(owner: &str, name: &str) -> RowKey<IndexRow> {
     RowKey::new(owned_buckets(owner, name))
 }
 
-/// Prefix of the keys of all buckets of one owner whose name starts with `prefix`.
+/// Key prefix that selects the buckets of `owner` whose names start with `prefix`.
 pub(crate) fn owned_buckets(owner: &str, prefix: &str) -> Vec<u8> {
     let mut bytes = vec![OWNED_BUCKETS];
     text::push(&mut bytes, owner);
@@ -238,7 +238,7 @@ pub(crate) enum RootKey {
 
 #[cfg(feature = "audit")]
 impl RootKey {
-    /// Returns `None` if the key belongs to none of these tables.
+    /// Parses a key of one of the root group's tables. Returns `None` for a key of any other table.
     pub(crate) fn parse(key: &[u8]) -> Result<Option<Self>, StoreError> {
         let Some((&table, rest)) = key.split_first() else {
             return Ok(None);

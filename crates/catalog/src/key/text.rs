@@ -1,9 +1,10 @@
 //! Encoding of text fields in keys: `00` becomes `00 FF`, and `00 00` terminates the text.
 
-/// Terminator. It sorts before everything that can continue a text, so `a` sorts before `ab`.
+/// Marks the end of a text field. It sorts before any byte sequence that could continue the text, so `a`
+/// sorts before `ab`.
 const END: [u8; 2] = [0, 0];
 
-/// Appends a text without the terminator. The result is a prefix of the keys of all texts that start with
+/// Appends `text` without the terminator. The result is a key prefix that matches every string starting with
 /// `text`.
 pub(crate) fn push_prefix(bytes: &mut Vec<u8>, text: &str) {
     for byte in text.bytes() {

@@ -14,8 +14,8 @@ use crate::{key, record};
 /// maximum size.
 const MAX_PAGE_LEN: u32 = 500;
 
-/// Returns a page of accounts, ordered by id. Returns `None` after one point read if `known`, the epoch of the
-/// client's copy, is still current.
+/// Returns a page of accounts, ordered by id. `known` is the epoch of the client's cached copy. If that epoch
+/// is still current, returns `None` at the cost of one point read.
 pub(super) fn identities<S: Store>(
     store: &S,
     known: Epoch,

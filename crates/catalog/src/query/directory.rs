@@ -66,7 +66,7 @@ pub(super) fn buckets<S: Store>(store: &S, page: &Page<'_>) -> Result<RootView, 
     Ok(RootView::Buckets { entries, truncated })
 }
 
-/// Whether `owner` owns a bucket in any state. Reads the directory up to the first such bucket.
+/// Whether `owner` owns any bucket, whatever its state. Scans the directory until it finds one.
 pub(crate) fn owns_any<S: Store>(store: &S, owner: &str) -> Result<bool, StoreError> {
     let table = key::root::directory_prefix("");
     let mut cursor = store.cursor();

@@ -1,7 +1,7 @@
-//! Listings of objects and uploads by key, in which keys with a common prefix are grouped.
+//! Lists objects and uploads in key order, grouping keys that have a common prefix.
 //!
-//! One seek finds the first row, and one more skips all keys of a common prefix. Keys sort by their UTF-8
-//! bytes.
+//! A listing needs one seek to find its first row, and one more to skip past each common prefix. Keys sort by
+//! their UTF-8 bytes.
 
 use bytes::Bytes;
 use cairn_types::id::UploadId;

@@ -42,7 +42,8 @@ pub(super) fn head<S: Store>(
     Ok(DataView::Object(Box::new(version)))
 }
 
-/// Finds a version that is an object, and returns it with its order. `None` selects the newest version.
+/// Finds an object version (not a delete marker) and returns it with its commit sequence number. If no
+/// version is specified, finds the newest one.
 pub(crate) fn find<S: Store>(
     store: &S,
     bucket: BucketId,

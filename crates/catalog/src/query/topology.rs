@@ -16,7 +16,8 @@ pub(super) fn cluster<S: Store>(store: &S) -> Result<RootView, Error> {
     Ok(RootView::Cluster(row.map(|row| row.info)))
 }
 
-/// Returns the topology, or `None` if `known`, the epoch of the client's copy, is still current.
+/// Returns the topology, or `None` if the client's cached copy is up to date. `known` is the epoch of that
+/// copy.
 pub(super) fn topology<S: Store>(store: &S, known: Epoch) -> Result<RootView, Error> {
     let row = record::get(store, &key::root::cluster())?;
     let row = row.ok_or_else(|| Refusal::TopologyConflict {

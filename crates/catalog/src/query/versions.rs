@@ -1,6 +1,6 @@
-//! Listings of versions, by key and then newest first.
+//! Lists versions in key order, with the newest version of each key first.
 //!
-//! One seek finds the first row, and one more skips all keys and versions of a common prefix.
+//! A listing needs one seek to find its first row, and one more to skip past each common prefix.
 
 use bytes::Bytes;
 use cairn_types::id::{Order, VersionId};
@@ -84,8 +84,9 @@ impl NewestVersion {
 
 /// Returns the position of the first version after `after_key` and `after_version`.
 ///
-/// A version id contains the version's order, so the position is known even if the version no longer exists.
-/// The position of the null version is stored only in the row of its key.
+/// A version id contains the version's commit sequence number, so the position can be computed even if the
+/// version no longer exists. The null version is the exception: its position is stored only in the key's
+/// `ObjectKeyRow`.
 fn start_after_version<S: Store>(
     store: &S,
     query: &ListVersions,

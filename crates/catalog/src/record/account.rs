@@ -9,7 +9,7 @@ use cairn_types::id::Epoch;
 
 use super::Record;
 
-/// Epoch and number of all accounts.
+/// Number of accounts, and the epoch that they all share.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct IdentitiesRow {
     /// Incremented by each change of an account or an access key.

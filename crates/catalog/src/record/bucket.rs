@@ -14,19 +14,19 @@ use super::Record;
 /// Bucket that stores keys in this data group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BucketRow {
-    /// Not used by the catalog: helps people who inspect the tables.
+    /// Bucket name, stored only to help people who inspect the tables. The catalog does not use it.
     pub(crate) name: BucketName,
     /// Whether writes of objects are refused because the bucket is being deleted.
     pub(crate) is_fenced: bool,
-    /// Epoch of the latest step that created, fenced, unfenced or drained the bucket. Steps with a lower
-    /// epoch are stale.
+    /// Epoch of the latest request that created, fenced, unfenced or drained the bucket. Requests with a
+    /// lower epoch are outdated.
     pub(crate) epoch: Epoch,
     /// `None` if versioning was never configured.
     pub(crate) versioning: Option<Versioning>,
     /// Incremented by each change of the settings.
     pub(crate) settings_epoch: Epoch,
-    /// `None` without object lock. A bucket with object lock has versioning enabled, so no version is ever
-    /// overwritten.
+    /// Object lock configuration; `None` if object lock is not enabled. A bucket with object lock always has
+    /// versioning enabled, so no version is ever overwritten.
     pub(crate) lock: Option<BucketLock>,
 }
 
@@ -60,8 +60,8 @@ impl Record for BucketRow {
     }
 }
 
-/// Shows which buckets can no longer be opened. With the index of drained buckets, it distinguishes a
-/// bucket that was drained from one that is not open yet.
+/// Id below which buckets can no longer be opened. Together with the index of drained buckets, it
+/// distinguishes a bucket that was drained from one that has not been opened yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BucketHorizonRow {
     /// Buckets with lower ids can no longer be opened.
@@ -85,11 +85,11 @@ impl Record for BucketHorizonRow {
     }
 }
 
-/// Counters of a range of a bucket's keys.
+/// Counters for one key range of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RangeRow {
-    /// Order of the version that was committed last, even if it was removed. The next version gets the next
-    /// order.
+    /// Sequence number of the last committed version, even if that version has been removed. Each new version
+    /// increments it.
     pub(crate) order: Order,
     /// Exact counts of the range's objects, versions, uploads and parts.
     pub(crate) counters: Counters,

@@ -14,7 +14,7 @@ use cairn_types::time::Timestamp;
 
 use super::Record;
 
-/// Bucket that a name refers to.
+/// Entry of the bucket directory, stored under the bucket's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DirectoryRow {
     pub(crate) bucket: BucketId,
@@ -24,7 +24,8 @@ pub(crate) struct DirectoryRow {
     pub(crate) state: BucketState,
     /// Incremented by each change of the state.
     pub(crate) epoch: Epoch,
-    /// Initial settings while the bucket is being created, then empty: the data groups store them.
+    /// Initial settings of a bucket that is being created. They are cleared afterwards, because the data
+    /// groups store the settings from then on.
     pub(crate) initial: InitialSettings,
 }
 

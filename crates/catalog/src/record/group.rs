@@ -51,7 +51,7 @@ impl Record for GroupRow {
     }
 }
 
-/// Hash over the writes of all commands so far. Each command's hash covers the hash before it.
+/// Running hash over the writes of all commands so far. Each command's hash includes the previous hash.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct StateHashRow {
     /// 0 before the first command.

@@ -19,8 +19,8 @@ use cairn_types::time::Timestamp;
 
 use super::Record;
 
-/// Fields of a key's newest version that listings and write conditions need. A key whose newest version is a
-/// delete marker has no such row.
+/// Summary of a key's newest version, with the fields needed for listings and write conditions. A key has no
+/// such row if its newest version is a delete marker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CurrentObjectRow {
     /// Length in bytes.
@@ -74,7 +74,8 @@ impl Record for CurrentObjectRow {
     }
 }
 
-/// Orders of the newest version and the null version of a key. Every key that has a version has this row.
+/// Commit sequence numbers of a key's newest version and of its null version. Every key that has a version
+/// has this row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ObjectKeyRow {
     pub(crate) newest: Order,
@@ -101,7 +102,8 @@ impl Record for ObjectKeyRow {
     }
 }
 
-/// Complete version, except for the object key and the order, which are in the key of the row.
+/// All data of a version, except for the object key and the commit sequence number, which are part of the
+/// row's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(
     clippy::large_enum_variant,
@@ -109,7 +111,7 @@ impl Record for ObjectKeyRow {
 )]
 pub(crate) enum VersionRow {
     Object(ObjectRow),
-    /// Hides the older versions while it is the newest version of the key.
+    /// Delete marker. While it is the newest version, the key appears deleted.
     DeleteMarker(DeleteMarkerRow),
 }
 
@@ -173,7 +175,7 @@ impl VersionRow {
         self.object().map_or(0, |object| object.len)
     }
 
-    /// Returns `None` for a delete marker.
+    /// Returns the object, or `None` for a delete marker.
     pub(crate) fn object(&self) -> Option<&ObjectRow> {
         match self {
             Self::Object(object) => Some(object),
@@ -181,7 +183,7 @@ impl VersionRow {
         }
     }
 
-    /// Returns `None` for a delete marker.
+    /// Converts the row into its object, or `None` for a delete marker.
     pub(crate) fn into_object(self) -> Option<ObjectRow> {
         match self {
             Self::Object(object) => Some(object),

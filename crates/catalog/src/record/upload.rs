@@ -23,8 +23,8 @@ use super::Record;
 )]
 pub(crate) enum UploadRow {
     Open(UploadInfo),
-    /// The upload became a version, which still exists. Completing the upload again with the same parts
-    /// returns the same reply.
+    /// The upload is completed, and the version that it created still exists. Completing the upload again
+    /// with the same parts returns the same reply.
     Completed {
         order: Order,
     },

@@ -12,9 +12,10 @@ use super::{Cursor, Store, StoreError, Txn};
 /// Writes of an overlay by key; `None` deletes the key.
 pub type Writes = BTreeMap<Vec<u8>, Option<Bytes>>;
 
-/// Transaction over a store that is only read: writes are kept in memory, and reads include them.
+/// Transaction that never modifies the underlying store. Writes are kept in memory, and reads see them.
 ///
-/// Cost: a point read needs one look-up in the writes, and one in the store unless the key was written here.
+/// Cost: a point read needs one look-up in the pending writes, and one in the store if the key is not among
+/// them.
 #[derive(Debug)]
 pub struct Overlay<'a, S> {
     store: &'a S,
@@ -79,7 +80,7 @@ impl<S: Store> Txn for Overlay<'_, S> {
     }
 }
 
-/// Cursor over the rows of a store merged with an overlay's writes.
+/// Cursor that merges the rows of a store with an overlay's pending writes.
 #[derive(Debug)]
 pub struct OverlayCursor<'a, C> {
     stored: C,
@@ -94,7 +95,8 @@ enum Position<'a> {
     Written {
         key: &'a [u8],
         value: &'a [u8],
-        /// Whether the cursor of the underlying store is at a row with the same key, which this write hides.
+        /// Whether this write shadows a stored row with the same key, at which the underlying cursor is
+        /// positioned.
         hides_stored: bool,
     },
     Stored,
@@ -103,7 +105,8 @@ enum Position<'a> {
 }
 
 impl<C: Cursor> OverlayCursor<'_, C> {
-    /// Selects the next written or the next stored row, whichever has the smaller key. Skips deleted rows.
+    /// Moves to whichever has the smaller key: the next pending write or the next stored row. Skips deleted
+    /// rows.
     fn select_row(&mut self) -> Result<(), StoreError> {
         self.position = loop {
             let written = self.written.as_mut().and_then(|rows| rows.peek().copied());

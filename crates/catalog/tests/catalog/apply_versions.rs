@@ -109,7 +109,8 @@ fn reserve(change: impl FnOnce(&mut InitialSettings)) -> Mutation {
     })
 }
 
-/// Returns a mutation for each field that can contain the algorithm.
+/// Returns one mutation for each field that can hold a checksum algorithm, with that field set to
+/// `algorithm`.
 fn uses_of(algorithm: ChecksumAlgorithm) -> [Mutation; 5] {
     [
         put(|object| object.checksum = Some(object_checksum(algorithm))),

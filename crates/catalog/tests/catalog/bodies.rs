@@ -1,4 +1,4 @@
-//! Contents of parts that consist of one repeated byte. Their checksums are computed from real bytes and
+//! Part bodies that consist of one repeated byte. Their checksums are computed over the actual bytes and
 //! cached.
 
 use std::collections::HashMap;
@@ -33,7 +33,7 @@ impl Body {
     }
 }
 
-/// Returns the body that a part's ETag and length describe.
+/// Reconstructs a part's body from its ETag and length.
 pub(crate) fn of_part(part: &NewPart) -> Body {
     Body {
         byte: part.etag.md5()[0],

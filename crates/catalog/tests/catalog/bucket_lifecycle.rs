@@ -1,6 +1,6 @@
 //! Concurrent creation, deletion and use of buckets by several gateways.
 //!
-//! Any request may arrive late: after another gateway took the same step, after the deletion was reverted,
+//! Any request may arrive late: after another gateway sent the same request, after the deletion was reverted,
 //! after the bucket was deleted and created again, or after the sender gave up.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +75,7 @@ enum Action {
     Delay(usize),
     /// A delayed request arrives.
     Deliver(Index),
-    /// The flag selects the cached entry of the bucket instead of the entry in the directory.
+    /// Writes an object. If the flag is set, uses the cached bucket entry instead of reading the directory.
     Put(usize, bool),
     Upload(usize, bool),
     Clear(usize),
@@ -102,7 +102,7 @@ struct Simulation {
     data: BTreeMap<GroupId, Group>,
     gateways: Vec<Gateway>,
     delayed: Vec<Message>,
-    /// Last active entry of each name, as gateways cache them.
+    /// Most recent active directory entry for each bucket name, as a gateway would cache it.
     cache: BTreeMap<BucketName, BucketEntry>,
     /// Keys whose write was acknowledged and that were not deleted since.
     keys: BTreeMap<BucketId, BTreeSet<String>>,
@@ -503,7 +503,8 @@ fn message(step: Step, entry: &BucketEntry) -> Message {
     }
 }
 
-/// Creates the first bucket and starts its deletion by two gateways, which both read the state `Deleting`.
+/// Creates the first bucket and has two gateways start deleting it. Both have read the state `Deleting` when
+/// this returns.
 fn two_deletions() -> Simulation {
     let mut simulation = Simulation::new();
     simulation.perform(&Action::Begin(0, 0, Goal::Create));

@@ -75,7 +75,7 @@ fn overwritten_and_deleted_objects_free_their_blobs_once() {
     group.audit();
 
     assert_eq!(forget(&mut group, &[first]), Ok(DataReply::Done));
-    // A page can start after a blob that no longer exists.
+    // A page can start after a blob even if that blob no longer exists.
     assert_eq!(group.query(behind(&freed[0])), rest(1));
     assert_eq!(forget(&mut group, &[first, second]), Ok(DataReply::Done));
     assert_eq!(group.status().freed_blobs, 0);

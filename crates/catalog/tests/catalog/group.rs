@@ -20,10 +20,10 @@ pub(crate) const GROUP: GroupId = GroupId::new(3);
 
 pub(crate) const BUCKET: BucketId = BucketId::new(1);
 
-/// Result for a key that is deleted in a bucket without versioning.
+/// Result of deleting a key in a bucket without versioning.
 pub(crate) const REMOVED: Deleted = Deleted::Removed { is_marker: false };
 
-/// Result of a command, without the reason why a request is malformed.
+/// Result of a command. The explanatory text of a refusal is removed, so that results can be compared.
 pub(crate) type MutationResult = Result<DataReply, Refusal>;
 
 pub(crate) fn apply_data(store: &mut impl Txn, command: &Command) -> MutationResult {
@@ -65,7 +65,7 @@ fn without_reason(refusal: Refusal) -> Refusal {
     }
 }
 
-/// Group with its clock, for commands applied one after another.
+/// Data and clock of a test group, which applies commands one at a time.
 pub(crate) struct Group {
     pub(crate) store: BTreeStore,
     pub(crate) now: Timestamp,
@@ -75,7 +75,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Creates a group without rows, under apply version 1 as at genesis.
+    /// Creates an empty group that uses apply version 1.
     pub(crate) fn new() -> Self {
         Self {
             store: BTreeStore::new(),

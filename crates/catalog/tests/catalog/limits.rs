@@ -1,4 +1,4 @@
-//! Limits that hold for every proposer.
+//! Limits that the catalog enforces, whichever client sends the mutation.
 
 use bytes::Bytes;
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind};
@@ -85,7 +85,7 @@ fn invalid_extents_are_refused() {
             extent.roots = vec![[1; 16]; 4];
             extent.missing_shards = vec![1, 0];
         },
-        // One durable shard fewer than a write requires.
+        // One missing shard leaves fewer durable shards than a write requires.
         |extent| extent.missing_shards = vec![0],
         |extent| {
             extent.profile = Profile::new(2, 2).unwrap();

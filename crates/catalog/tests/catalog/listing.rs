@@ -18,7 +18,7 @@ fn list(prefix: &str, delimiter: &str, after: &str, limit: u32) -> DataQuery {
     })
 }
 
-/// Returns a group with 50 folders of 40 objects and one more object.
+/// Returns a group with 50 folders of 40 objects each, plus one object at the top level.
 fn folders() -> Group {
     let mut group = Group::with_bucket();
     for folder in 0..50 {
@@ -184,7 +184,7 @@ fn command_with_read_error_writes_nothing() {
             break;
         }
         assert!(failing.store == group.store, "{failed} reads");
-        // The same holds for an overlay.
+        // A failed command leaves no writes in an overlay either.
         let failing = FailingStore {
             store: group.store.clone(),
             reads_left: std::cell::Cell::new(failed),

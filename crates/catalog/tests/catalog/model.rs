@@ -1,5 +1,5 @@
-//! Compares the catalog with a reference model under random histories, and with itself under batches,
-//! snapshots and repeated requests.
+//! Compares the catalog with a reference model on random command histories. Also checks that batching,
+//! snapshots and repeated requests do not change the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -604,7 +604,8 @@ proptest! {
             for (index, random) in &repeats {
                 let before = index.index(at + 1);
                 let (command, outcome) = &log[before];
-                // The client repeats such a request under a new id.
+                // A client retries a request that was refused as too new under a new id, so it is not
+                // repeated here.
                 if matches!(outcome, Err(Refusal::RequestTooNew { .. })) {
                     continue;
                 }

@@ -1,4 +1,5 @@
-//! An `Overlay` reads like the store below it with the overlay's writes applied.
+//! Reading an `Overlay` gives the same results as reading the underlying store after applying the overlay's
+//! writes.
 
 use bytes::Bytes;
 use cairn_catalog::{Cursor, Overlay, Store, Txn};

@@ -50,7 +50,7 @@ pub(crate) struct Upload {
     pub(crate) initiated: Timestamp,
     pub(crate) new: NewUpload,
     pub(crate) parts: BTreeMap<u16, (NewPart, Timestamp)>,
-    /// Whether the apply version of the creation detects writes during the upload.
+    /// Whether the upload was created under an apply version that detects concurrent writes to its key.
     detects_writes: bool,
     newest_at_creation: Option<VersionId>,
 }
@@ -315,7 +315,7 @@ impl Model {
         Ok(DataReply::Done)
     }
 
-    /// Returns the bucket for a step that sets `is_fenced`, unless the step's epoch is stale.
+    /// Returns the bucket for a request to fence or unfence it. Refuses a request with an outdated epoch.
     fn bucket_for_step(
         &mut self,
         id: BucketId,
@@ -654,7 +654,7 @@ impl Bucket {
         is_same.then(|| committed(version)).flatten()
     }
 
-    /// Returns the version that an upload became, if the version still exists.
+    /// Returns the version that was created by completing an upload, if that version still exists.
     pub(crate) fn version_of(&self, upload: &UploadKey) -> Option<&Version> {
         let mut versions = self.versions.get(&upload.key)?.iter();
         versions.find(|version| {
@@ -723,7 +723,7 @@ impl Version {
     }
 }
 
-/// Derives the random bits of one of the versions that a command creates.
+/// Derives the random bits of a version id. `index` distinguishes the versions that one command creates.
 fn version_random(random: u128, index: u32) -> u64 {
     let digest =
         Sha256::new_with_prefix([&random.to_be_bytes()[..], &index.to_be_bytes()].concat());

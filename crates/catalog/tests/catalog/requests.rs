@@ -22,7 +22,7 @@ fn put(group: &mut Group, key: &str) -> Command {
     }))
 }
 
-/// Counts the rows of requests and of their expiry.
+/// Counts the rows in the request table and in the request expiry table.
 fn request_rows(store: &BTreeStore) -> usize {
     let keys = store.rows().map(|(key, _)| key[0]);
     keys.filter(|table| [3, 4].contains(table)).count()

@@ -289,7 +289,7 @@ fn name(index: usize) -> BucketName {
     BucketName::parse(NAMES[index % NAMES.len()]).unwrap()
 }
 
-/// Returns a mutation of a bucket's state, the state that it requires and the state that it sets.
+/// Returns a mutation that changes a bucket's state, along with the states before and after the change.
 fn step(
     kind: usize,
     bucket: BucketId,
@@ -501,7 +501,7 @@ proptest! {
                     assert_eq!(group.mutate_root(release), expected);
                     continue;
                 }
-                // The request contains mostly the bucket's current epoch, and sometimes an older epoch.
+                // The request usually carries the bucket's current epoch, and sometimes an older one.
                 let found = directory.values().find(|entry| entry.bucket == bucket);
                 let epoch = found.map_or(1, |entry| entry.epoch.get());
                 let epoch = Epoch::new(epoch.saturating_sub(age.saturating_sub(4)));

@@ -34,7 +34,7 @@ use crate::bodies::{self, Body};
 use crate::group::GROUP;
 use crate::reference::{Model, Version};
 
-/// Keys that share prefixes, sort in unexpected ways, or lie near the edges of the encoding.
+/// Keys that share prefixes, sort in unexpected ways, or hit edge cases of the key encoding.
 pub(crate) const KEYS: [&str; 10] = [
     "a",
     "a\0",
@@ -50,7 +50,8 @@ pub(crate) const KEYS: [&str; 10] = [
 
 const START_MS: u64 = 1_700_000_000_000;
 
-/// Command of a history, relative to the state in which it is applied.
+/// One step of a history. It becomes a command only when it is applied, because its values are relative to
+/// the state at that time.
 #[derive(Debug, Clone)]
 pub(crate) struct Step {
     action: Action,
@@ -59,13 +60,13 @@ pub(crate) struct Step {
     /// Age of the request when it is proposed, negative if the client's clock is ahead.
     age_ms: i64,
     random: u64,
-    /// Bucket of the settings guard, and the difference between the guard's epoch and the current one.
+    /// Settings guard, given as a bucket and an offset from that bucket's current settings epoch.
     guard: Option<(u64, i64)>,
     apply_version: u32,
 }
 
-/// If a variant begins with a `u64`, this is the bucket. An `i64` after the bucket is the request's epoch
-/// minus the bucket's current epoch.
+/// Mutation that a step performs. A leading `u64` in a variant is the bucket id. An `i64` after it is the
+/// offset of the request's epoch from the bucket's current epoch.
 #[derive(Debug, Clone)]
 enum Action {
     Open(u64, i64, InitialSettings),
@@ -108,9 +109,9 @@ enum VersionChange {
 enum VersionChoice {
     Key,
     Null,
-    /// An existing version, or the key if no version exists.
+    /// An existing version. If there is none, the target is the key without a version.
     Version(Index),
-    /// Version id with the order of an existing version, but with wrong random bits.
+    /// Version id with the commit sequence number of an existing version, but with wrong random bits.
     Forged(Index),
 }
 
@@ -163,8 +164,8 @@ enum Flaw {
     Unknown,
 }
 
-/// Generates histories of up to `len` commands. Each history starts with two additional commands that create
-/// buckets, the first sometimes with object lock.
+/// Generates histories of up to `len` commands. Two additional commands at the start of each history create
+/// buckets. The first bucket sometimes has object lock.
 pub(crate) fn steps(len: usize) -> impl Strategy<Value = Vec<Step>> {
     let open = |bucket, is_lock_enabled| Step {
         action: Action::Open(
@@ -409,8 +410,8 @@ impl Script {
             let len = usize::try_from(body.len).expect("at most two");
             Content::Inline(Bytes::from(vec![body.byte; len]))
         } else {
-            // Each blob after the first gets one byte, and the first gets the rest. Bodies have at least
-            // three bytes and at most two blobs.
+            // Every blob except the first holds one byte, and the first holds the rest. The rest is never
+            // empty, because a body has at least three bytes and at most two blobs.
             let mut extents = self.extents(blobs, 1);
             let rest = body.len - (extents.len() as u64 - 1);
             let first = extents.first_mut().expect("at least one blob");
@@ -564,7 +565,7 @@ fn choose_version(
     match choice {
         VersionChoice::Key => (key, None),
         VersionChoice::Null => {
-            // Null delete markers are rare, so their keys come first.
+            // Null delete markers are rare, so a key that has one is preferred.
             let is_null_marker = |version: &Version| version.is_null && version.object.is_none();
             let mut keys = row.into_iter().flat_map(|row| &row.versions);
             let key = match keys.find(|(_, versions)| versions.iter().any(is_null_marker)) {

@@ -453,7 +453,8 @@ fn settings_change_with_stale_epoch_is_refused() {
     };
     let epoch = Epoch::new(2);
     assert_eq!(group.mutate(set(BUCKET)), Ok(DataReply::Settings { epoch }));
-    // The change does not increment the bucket's own epoch, so the last step can still be repeated.
+    // Changing a setting increments only the settings epoch, so the last unfence request can still be
+    // repeated.
     step(&mut group, false, 4);
     let unknown = group.mutate(set(BucketId::new(77)));
     assert_eq!(unknown, Err(Refusal::NoSuchBucket));

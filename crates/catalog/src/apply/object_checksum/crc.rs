@@ -11,17 +11,17 @@
 
 use cairn_types::checksum::ChecksumAlgorithm;
 
-/// Arithmetic of one CRC algorithm.
+/// Parameters for polynomial arithmetic with one CRC algorithm.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Crc {
-    /// The polynomial 1 (x⁰) as a checksum. It is the highest bit, because checksums have reflected bits.
+    /// The constant polynomial 1 (x⁰). Because the bits are reflected, it is represented by the highest bit.
     one: u64,
     /// The algorithm's polynomial with reflected bits, without its highest power.
     polynomial: u64,
 }
 
 impl Crc {
-    /// Returns the arithmetic of an algorithm, or `None` if the algorithm is not a CRC.
+    /// Returns the parameters of a CRC algorithm, or `None` if the algorithm is not a CRC.
     pub(super) fn of(algorithm: ChecksumAlgorithm) -> Option<Self> {
         let (one, polynomial) = match algorithm {
             ChecksumAlgorithm::Crc32 => (1 << 31, 0xedb8_8320),
@@ -48,7 +48,8 @@ impl Crc {
         sum
     }
 
-    /// Returns x⁸ to the power of `len`. A CRC is multiplied by it when `len` more bytes follow.
+    /// Returns x⁸ to the power of `len`: the factor by which a CRC is multiplied when `len` more bytes
+    /// follow.
     fn shift(self, mut len: u64) -> u64 {
         let mut power = self.one >> 8;
         let mut product = self.one;

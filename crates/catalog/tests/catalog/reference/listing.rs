@@ -138,7 +138,7 @@ impl Model {
     }
 }
 
-/// Entry of a listing in which a key appears.
+/// Form in which a key appears in a listing: not at all, as itself, or as a common prefix.
 enum ListingEntry {
     None,
     Key,

@@ -200,7 +200,8 @@ impl Bucket {
         is_locked.then_some(DeleteRefusal::Locked)
     }
 
-    /// Returns the lock of a new version: the requested lock, completed by the default retention.
+    /// Returns the lock of a new version: the requested lock, with the bucket's default retention if none was
+    /// requested.
     pub(super) fn initial_lock(&self, mut lock: ObjectLock, now: Timestamp) -> ObjectLock {
         if lock.retention.is_none()
             && let Some(default) = self.settings.lock.and_then(|lock| lock.default)

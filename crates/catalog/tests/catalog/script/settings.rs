@@ -143,7 +143,8 @@ pub(crate) fn initial() -> impl Strategy<Value = InitialSettings> {
     arbitrary::initial_settings()
 }
 
-/// Generates mostly changes of versioning. Locks are rare, because they cannot be removed.
+/// Generates setting changes, most of which change versioning. Object lock is rarely enabled, because it
+/// cannot be disabled again.
 pub(crate) fn change() -> BoxedStrategy<SettingChange> {
     let versioning = prop_oneof![3 => Just(Versioning::Enabled), 2 => Just(Versioning::Suspended)];
     prop_oneof![

@@ -99,7 +99,7 @@ fn version_choice() -> impl Strategy<Value = VersionChoice> {
     ]
 }
 
-/// Selects mostly existing versions.
+/// Generates a choice of version, usually one that exists.
 fn existing_version() -> impl Strategy<Value = VersionChoice> {
     prop_oneof![
         1 => version_choice(),
@@ -111,12 +111,12 @@ fn bucket() -> impl Strategy<Value = u64> {
     prop_oneof![8 => Just(1_u64), 2 => Just(2), 1 => Just(3)]
 }
 
-/// Generates differences from the current epoch, mostly 1.
+/// Generates an offset from the current epoch, usually 1.
 fn epochs() -> impl Strategy<Value = i64> {
     prop_oneof![6 => Just(1_i64), 2 => Just(0), 1 => Just(-1), 1 => Just(2)]
 }
 
-/// Selects mostly the buckets that are created and drained often.
+/// Generates a bucket id, usually that of a bucket which is often created and drained.
 fn short_lived_bucket() -> impl Strategy<Value = u64> {
     prop_oneof![1 => Just(1_u64), 5 => Just(2), 5 => Just(3)]
 }
