@@ -9,10 +9,10 @@ use prost::Message;
 use crate::field::{DecodeError, Field, bits_128};
 use crate::proto;
 
-/// Format version of new commands. Older versions stay readable forever; none exists yet.
+/// Format version of new commands. This is the first version; every later release must still read it.
 pub const VERSION: u8 = 1;
 
-/// Encodes a command. Equal commands have equal bytes.
+/// Encodes a command. Equal commands produce identical bytes.
 ///
 /// Cost: one allocation for the result, one copy of inline content, and small allocations for ids. Cannot
 /// fail.
@@ -24,11 +24,11 @@ pub fn encode_command(command: &Command) -> Bytes {
     encoded.into()
 }
 
-/// Decodes a command. Only inline content shares memory with `encoded`.
+/// Decodes a command. Inline content shares memory with `encoded`; everything else is copied.
 ///
 /// # Errors
-/// `NewerFormat` if a newer release wrote the command, otherwise the invalid field. After any error, the node
-/// must stop: if it skipped the log entry, its replica would diverge from the others.
+/// `NewerFormat` if a newer release wrote the command, otherwise an error that names the invalid field. After
+/// any error, the node must stop: if it skipped the log entry, its replica would diverge from the others.
 pub fn decode_command(encoded: Bytes) -> Result<Command, DecodeError> {
     let version = Field::new("Command", "version");
     let mut message = encoded;

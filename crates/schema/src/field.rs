@@ -11,7 +11,7 @@ use cairn_types::name::{BucketName, BucketNameError, ObjectKey, ObjectKeyError};
 /// Length of 128-bit ids and hashes in bytes.
 const LEN_128: usize = 16;
 
-/// Name of a message's field, for errors about invalid input.
+/// Names a message and one of its fields, for use in decoding errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Field {
     message: &'static str,
@@ -22,7 +22,7 @@ pub struct Field {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The input is not a protobuf message, or a field has the wrong wire type.
-    #[error("not a message of this schema")]
+    #[error("not a valid protobuf message of the expected type")]
     Wire(#[source] prost::DecodeError),
     /// A required message is missing, or no field of a oneof is set.
     #[error("{at} is not set")]
@@ -30,7 +30,7 @@ pub enum DecodeError {
         /// Missing field.
         at: Field,
     },
-    /// A field with a fixed length has another length.
+    /// A fixed-length field has the wrong length.
     #[error("{at} has {len} bytes instead of {expected}")]
     Length {
         /// Invalid field.
@@ -48,7 +48,7 @@ pub enum DecodeError {
         /// Value of the field.
         number: u32,
     },
-    /// An enum has no value with this number. A newer release may have one.
+    /// The number is not a value of the enum. A newer release may define it.
     #[error("{at} has the unknown value {number}")]
     UnknownValue {
         /// Invalid field.
@@ -56,7 +56,7 @@ pub enum DecodeError {
         /// Value of the field.
         number: i32,
     },
-    /// A text is not a bucket name.
+    /// A string is not a valid bucket name.
     #[error("{at} is not a bucket name")]
     BucketName {
         /// Invalid field.
@@ -65,7 +65,7 @@ pub enum DecodeError {
         #[source]
         source: BucketNameError,
     },
-    /// A text is not an object key.
+    /// A string is not a valid object key.
     #[error("{at} is not an object key")]
     ObjectKey {
         /// Invalid field.
@@ -74,7 +74,7 @@ pub enum DecodeError {
         #[source]
         source: ObjectKeyError,
     },
-    /// A text is not a canonical id.
+    /// A string is not a valid canonical id.
     #[error("{at} is not a canonical id")]
     CanonicalId {
         /// Invalid field.
@@ -106,7 +106,7 @@ pub enum DecodeError {
 }
 
 impl Field {
-    /// Creates a field from the names of the message and the field in the schema.
+    /// Creates a `Field` from the message name and field name used in the schema.
     pub const fn new(message: &'static str, name: &'static str) -> Self {
         Self { message, name }
     }
@@ -158,8 +158,8 @@ impl Field {
         T::try_from(number).map_err(|_| DecodeError::OutOfRange { at: self, number })
     }
 
-    /// Converts a number to a generated enum. The enum's value 0 (`Unspecified`) is accepted: the caller must
-    /// check it.
+    /// Converts a number to a generated enum. The value 0 (`Unspecified`) is accepted, so the caller must
+    /// check for it.
     ///
     /// # Errors
     /// `UnknownValue`.
@@ -167,7 +167,7 @@ impl Field {
         E::try_from(number).map_err(|_| self.unknown_value(number))
     }
 
-    /// Creates an error for a number without a value in the enum.
+    /// Creates an error for a number that the enum does not define.
     pub const fn unknown_value(self, number: i32) -> DecodeError {
         DecodeError::UnknownValue { at: self, number }
     }

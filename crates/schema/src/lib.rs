@@ -35,7 +35,7 @@ pub use settings::{
 
 /// Messages generated from `proto/cairn/schema/v1`. Their fields are not validated.
 ///
-/// The module includes the records of the tables. The crate that stores a record also converts it.
+/// The module includes the messages for table rows. Their conversions are in the crate that stores the rows.
 #[allow(
     clippy::all,
     clippy::pedantic,

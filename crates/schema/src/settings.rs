@@ -90,8 +90,9 @@ impl TryFrom<TagList> for Tags {
     fn try_from(message: TagList) -> Result<Self, DecodeError> {
         let at = Field::new("TagList", "tags");
         let tags = message.tags.into_iter();
-        Self::of_object(tags.map(|tag| (tag.key, tag.value)).collect())
-            .map_err(|_| at.invalid("must have at most 10 tags with unique keys and short values"))
+        Self::of_object(tags.map(|tag| (tag.key, tag.value)).collect()).map_err(|_| {
+            at.invalid("must have at most 10 tags, with unique keys and valid lengths")
+        })
     }
 }
 

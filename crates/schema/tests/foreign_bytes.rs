@@ -46,7 +46,7 @@ fn read_as_all_types(bytes: &[u8]) {
     let _read_or_refused = decode_command(Bytes::copy_from_slice(bytes));
 }
 
-/// Changes, inserts or removes single bytes, or truncates the rest.
+/// Corrupts `bytes` by changing, inserting or removing single bytes, or by truncating.
 fn damage(mut bytes: Vec<u8>, places: &[(u8, Index, u8)]) -> Vec<u8> {
     for (how, place, value) in places {
         let at = place.index(bytes.len().max(1));

@@ -136,8 +136,8 @@ const KINDS: [&str; 39] = [
     "expire_requests",
 ];
 
-/// Returns the name in `KINDS`. The match is exhaustive, so that a new kind of mutation does not compile
-/// without a name.
+/// Returns the mutation's name as listed in `KINDS`. The match is exhaustive, so adding a kind of mutation
+/// without a name is a compile error.
 fn kind(mutation: &Mutation) -> &'static str {
     match mutation {
         Mutation::Root(root) => match root {

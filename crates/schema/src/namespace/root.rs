@@ -307,8 +307,9 @@ impl TryFrom<proto::BucketEntry> for BucketEntry {
         let at = |name| Field::new("BucketEntry", name);
         let ranges: Vec<KeyRange> = decode_all(message.ranges)?;
         if ranges.first().is_none_or(|first| !first.start.is_empty()) {
-            return Err(at("ranges")
-                .invalid("must have at least one range, the first starting at the empty key"));
+            return Err(
+                at("ranges").invalid("must begin with a range that starts at the empty key")
+            );
         }
         Ok(Self {
             bucket: BucketId::new(message.bucket),

@@ -1,4 +1,4 @@
-//! Conversion of the location of bytes: inline, in extents, or in the parts of an upload.
+//! Conversion of object content, which is stored inline, in extents, or in the parts of an upload.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cairn_types::cluster::Profile;
@@ -106,8 +106,8 @@ impl TryFrom<proto::Extent> for Extent {
     }
 }
 
-/// Joins the roots into one field. Separate fields would add a length and an allocation for each of up to 12
-/// roots.
+/// Concatenates the root hashes of the shards into one field. There are up to 12, and separate fields would
+/// cost a length prefix and an allocation each.
 fn roots_bytes(roots: &[[u8; ROOT_LEN]]) -> Bytes {
     let mut joined = BytesMut::with_capacity(roots.len() * ROOT_LEN);
     for root in roots {

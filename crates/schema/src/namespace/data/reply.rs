@@ -43,7 +43,7 @@ impl TryFrom<proto::Committed> for Committed {
     }
 }
 
-/// Decodes the result of one deletion from the older message kind, which has no delete markers.
+/// Decodes one result from the older `Deleted` message, which cannot express delete markers.
 fn deleted_without_markers(found: bool) -> Deleted {
     if found {
         Deleted::Removed { is_marker: false }
@@ -52,8 +52,9 @@ fn deleted_without_markers(found: bool) -> Deleted {
     }
 }
 
-/// Encodes deletion results as the older `Deleted` message unless they involve delete markers or refusals.
-/// Releases without delete markers can read that message, and encode the same results as the same bytes.
+/// Encodes deletion results. Uses the older `Deleted` message unless a result involves a delete marker or a
+/// refusal. Releases that predate delete markers can read that message, and they produce the same bytes for
+/// the same results.
 fn deleted_message(deleted: &[Deleted]) -> Kind {
     let found = deleted.iter().map(|one| match one {
         Deleted::Missing => Some(false),
