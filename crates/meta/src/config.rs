@@ -10,9 +10,9 @@ use tonic::transport::Channel;
 
 use crate::consensus::RaftSettings;
 
-/// Function that opens a channel to another metadata node. It gets the node's id and its address in the Raft
-/// membership, but may use a newer address. It does not wait for the connection. If calls over the channel
-/// fail, it is called again.
+/// Function that opens a channel to another metadata node, without waiting for the connection. Its arguments
+/// are the node's id and the address from the Raft membership; the function may use a newer address instead.
+/// It is called again whenever requests over the channel fail.
 pub type Dial = Arc<dyn Fn(NodeId, &str) -> Result<Channel, AddressError> + Send + Sync>;
 
 /// The configuration of a metadata node.
@@ -22,18 +22,19 @@ pub struct MetaConfig {
     pub dir: PathBuf,
     /// Name that operators give this node, returned by `identify`. May be empty.
     pub name: String,
-    /// Id of the node if its directory is new; `None` for a random id. No node may have used the id before.
-    /// If the directory already belongs to a node with another id, the node does not start.
+    /// Node id to use if the directory is new; `None` generates a random id. The id must never have been used
+    /// before. If the directory already belongs to a node with another id, the node does not start.
     pub proposed_node: Option<NodeId>,
     /// Number of data groups that `genesis` creates in a new cluster, 1 to 1,000.
     pub data_groups: u16,
     /// Number of log entries after which a group takes a new snapshot. Only entries that a snapshot covers
     /// can be purged.
     pub snapshot_entries: u64,
-    /// Approximate limit for the logs of all groups of this node together, in bytes. A follower that fell
-    /// behind continues from the log, or gets a snapshot if the entries that it needs were purged. While
-    /// snapshots are sent and shortly after, the limit is four times as high, so that their receivers can
-    /// continue from the log. The limit is lower while disk space is short.
+    /// Approximate limit on the total size of this node's Raft logs, in bytes. A follower that falls behind
+    /// catches up from the log, or needs a snapshot if those entries were purged.
+    ///
+    /// The limit is four times as high while a snapshot is being sent and shortly afterwards, so that the
+    /// receiver can then catch up from the log. It is lower while disk space is short.
     pub log_bytes: u64,
     /// Number of nodes of the cluster that share the file system of `dir`, including this one.
     pub nodes_on_disk: u64,
@@ -48,7 +49,7 @@ pub struct MetaConfig {
 }
 
 impl MetaConfig {
-    /// Creates the default configuration, with other nodes reached over TCP.
+    /// Creates the default configuration, which connects to other nodes over TCP.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
         Self {
             dir: dir.into(),
@@ -65,7 +66,7 @@ impl MetaConfig {
         }
     }
 
-    /// Sets the longest election timeout, and the shortest to two thirds of it.
+    /// Sets `election_max` to `timeout`, and `election_min` to two thirds of `timeout`.
     pub fn set_election_timeout(&mut self, timeout: Duration) {
         self.election_min = timeout * 2 / 3;
         self.election_max = timeout;

@@ -11,8 +11,8 @@ use openraft::{BasicNode, Config, ConfigError, SnapshotPolicy};
 use crate::state::{SnapshotData, StateMachine};
 
 openraft::declare_raft_types!(
-    /// openraft's type parameters. Votes are ordered by term, then by node id. So in one term, a node can
-    /// vote again, for a candidate with a higher id.
+    /// Type parameters for openraft. Votes are ordered by term and then by node id. Unlike in standard Raft,
+    /// a node can therefore vote a second time in the same term, if the new candidate has a higher id.
     pub(crate) TypeConfig:
         D = Proposal,
         R = Answer,
@@ -24,7 +24,7 @@ pub(crate) type GroupRaft = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) type Entry = EntryOf<TypeConfig>;
 /// Term, node and index of a log entry.
 pub(crate) type LogId = LogIdOf<TypeConfig>;
-/// Node that this node voted for in a term, and whether that node won.
+/// This node's vote: the term, the candidate that it voted for, and whether that candidate won.
 pub(crate) type Vote = VoteOf<TypeConfig>;
 /// Members of a group, with the id of the log entry that set them.
 pub(crate) type StoredMembership = StoredMembershipOf<TypeConfig>;
@@ -74,28 +74,31 @@ impl RaftSettings {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         Config {
             cluster_name: "cairn".to_owned(),
-            // openraft does not send heartbeats itself: see `GroupStarter::start_heartbeats`. It uses this
-            // value as their timeout, and checks its timers about five times per interval.
+            // Heartbeats are triggered by `GroupStarter::start_heartbeats`, not by openraft's timer. openraft
+            // still uses this value as the timeout of a heartbeat, and checks its timers about five times per
+            // interval.
             heartbeat_interval: millis(self.election_min * 3 / 4),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
-            // The log reader limits messages by bytes, so this limit matters only for tiny entries.
+            // The log reader already limits the size of a message in bytes, so this count matters only for
+            // tiny entries.
             max_payload_entries: 1024,
-            // Maximum in one write of the log: 256 entries with 64 KiB of inline bytes each are 16 MiB.
+            // Limits one write to the log to about 16 MiB: 256 entries with up to 64 KiB of inline data each.
             max_append_entries: Some(256),
             api_batch_capacity: 256,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
-            // `housekeeping` purges the log by bytes.
+            // Disables openraft's own purging, because `housekeeping` purges the log based on its size in
+            // bytes.
             max_in_snapshot_log_to_keep: u64::MAX,
             // Limits the whole transfer; the sender has a timeout of its own for each message.
             install_snapshot_timeout: 3_600_000,
             enable_pre_vote: Some(true),
-            // When this was enabled, linearizable reads could return stale data after a leader had been
-            // killed and quickly restarted.
+            // A restarted leader must be elected again. With this option enabled, linearizable reads could
+            // return stale data after a leader was killed and quickly restarted.
             enable_leader_restore: Some(false),
-            // A follower whose log got shorter has lost entries that it had acknowledged. It must not catch
-            // up under its old id. Instead, it does not start (`watermark`), or it joins again under a new id
-            // (`label`).
+            // A follower whose log has shrunk has lost entries that it acknowledged, so it must not catch up
+            // under its old id. Such a node either refuses to start (see `watermark`) or rejoins under a new
+            // id (see `label`).
             allow_log_reversion: None,
             ..Config::default()
         }

@@ -1,4 +1,5 @@
-//! Damaged directories: the record of damage that a running node found, and moving a node's files aside.
+//! Handles damaged metadata directories: records damage that a running node finds, and moves the files of a
+//! damaged node aside.
 
 use std::fs::{self, File};
 use std::io;
@@ -9,31 +10,33 @@ use crate::{label, watermark};
 /// File with the description of the damage.
 const RECORD_FILE: &str = "DAMAGED";
 
-/// Start of the names of the subdirectories that `set_aside` creates.
+/// Name prefix of the subdirectories that `set_aside` creates.
 pub(crate) const ASIDE_PREFIX: &str = "damaged-";
 
-/// Whether an error's text reports corrupt data. Only the text is left of errors that pass through openraft.
+/// Whether an error message reports corrupt data. The check uses the text because errors lose their type when
+/// they pass through openraft.
 pub(crate) fn is_corruption(reason: &str) -> bool {
     reason.contains("Corruption: ")
 }
 
-/// Records damage in a file, because the next start might not read the damaged data and so would miss it.
-/// Blocks, but does not sync: if the record is lost, a later read finds the damage again.
+/// Writes a marker file that describes the damage. Without it, the next start might miss the damage, because
+/// starting does not read all data. Blocks, but does not sync: if the marker is lost, a later read finds the
+/// damage again.
 pub(crate) fn record(dir: &Path, reason: &str) {
     if let Err(error) = fs::write(dir.join(RECORD_FILE), reason) {
         tracing::warn!(%error, dir = %dir.display(), "failed to record that the metadata is damaged");
     }
 }
 
-/// Returns the damage that the node in `dir` found while it ran. Such a node can still be opened, but should
-/// be replaced if the other nodes are a majority. Blocks.
+/// Returns the description of any damage that the node in `dir` recorded while running. Such a node can still
+/// be opened, but should be replaced if the other nodes form a majority without it. Blocks.
 pub fn recorded_damage(dir: &Path) -> Option<String> {
     let reason = fs::read(dir.join(RECORD_FILE)).ok()?;
     Some(String::from_utf8_lossy(&reason).into_owned())
 }
 
-/// Moves the files of a closed node to a new subdirectory, and returns its path. The next start creates a new
-/// node in `dir`, which may be a mount point. Blocks.
+/// Moves the files of a closed node to a new subdirectory, and returns the subdirectory's path. `dir` itself
+/// stays in place, because it may be a mount point. The next start creates a new node in it. Blocks.
 ///
 /// # Errors
 /// When another process has opened the node, or a file cannot be moved.
@@ -44,8 +47,8 @@ pub fn set_aside(dir: &Path) -> io::Result<PathBuf> {
         .find(|path| !path.exists())
         .ok_or_else(|| io::Error::other("there are 999 damaged copies already"))?;
     fs::create_dir(&aside)?;
-    // The label moves first and the database last. An interruption then leaves a database without a label,
-    // which still counts as damaged.
+    // The label is moved first and the database last. An interruption then leaves a database without a label,
+    // which the next start still recognizes as damaged.
     move_files(
         dir,
         &aside,
@@ -68,7 +71,7 @@ pub(crate) fn lock(dir: &Path) -> io::Result<Option<File>> {
     Ok(Some(file))
 }
 
-/// Moves those of the named files that exist, durably and in order.
+/// Moves the named files durably and in the given order, skipping any that do not exist.
 #[expect(
     clippy::disallowed_methods,
     reason = "followed by a sync of both directories"

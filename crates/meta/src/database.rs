@@ -1,7 +1,7 @@
 //! The RocksDB database of a metadata process: Raft logs, rows about groups, and tables of all groups.
 //!
 //! Column families:
-//! - `default`: a few rows for each group, see `GroupRow`;
+//! - `default`: a few rows of Raft state for each group, see `GroupRow`;
 //! - `log`: entries under `group u16 | index u64`, big endian;
 //! - `group-<id>-<generation>`: tables of a group in the catalog's layout. A snapshot is installed into new
 //!   tables with the next generation. Then one atomic write to `default` puts them into use.
@@ -38,10 +38,10 @@ pub(crate) type Rocks = DBWithThreadMode<MultiThreaded>;
 const DEFAULT: &str = "default";
 const LOG: &str = "log";
 
-/// Rows that a group stores about itself, under `group u16 | row u8`.
+/// Per-group Raft state that is stored outside the group's tables, under the key `group u16 | row u8`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum GroupRow {
-    /// `Vote`. Synced before the vote is sent.
+    /// This node's `Vote`, which is synced to disk before it is sent.
     Vote = 0,
     /// `LogId` of the last purged entry.
     Purged = 1,
@@ -49,7 +49,7 @@ pub(crate) enum GroupRow {
     Applied = 2,
     /// `StoredMembership` as of `Applied`.
     Membership = 3,
-    /// Generation of the tables that is in use (u64, big endian).
+    /// Generation number of the tables currently in use (u64, big endian).
     Generation = 4,
 }
 
@@ -73,8 +73,8 @@ pub enum DatabaseError {
         /// Corruption that was detected.
         reason: String,
     },
-    /// The disk has no room for the files that opening writes.
-    #[error("the disk of {} has no room to open the metadata: enlarge it, or move other files away from it, but none of Cairn's", dir.display())]
+    /// The disk has no room for the files that RocksDB writes when it opens.
+    #[error("the disk of {} is too full to open the metadata: enlarge the disk, or free space without removing any of Cairn's files", dir.display())]
     NoSpace {
         /// Directory of the database.
         dir: PathBuf,
@@ -96,7 +96,7 @@ pub(crate) enum AccessError {
     /// RocksDB failed.
     #[error("access the metadata on disk")]
     Rocks(#[from] rocksdb::Error),
-    /// A row about a group cannot be decoded.
+    /// A `GroupRow` cannot be decoded.
     #[error("decode the row {row:?} of group {group}")]
     Row {
         group: u16,
@@ -125,14 +125,14 @@ impl From<AccessError> for std::io::Error {
     }
 }
 
-/// Treatment of an unreadable record in the write-ahead log.
+/// Policy for opening a database whose write-ahead log contains an unreadable record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OpenMode {
-    /// The database does not open.
+    /// Opening fails if any record is unreadable.
     WholeLog,
-    /// The record and all later ones are discarded for good.
+    /// The first unreadable record and all later ones are permanently discarded.
     CutLog,
-    /// Like `CutLog`, but read-only: no file changes.
+    /// Shows the result of `CutLog` without changing any file. The database is read-only.
     Preview,
 }
 
@@ -140,16 +140,17 @@ pub(crate) enum OpenMode {
 pub(crate) struct Database {
     rocks: Rocks,
     space: Arc<Space>,
-    /// Held while a column family is created or the mode changes; locked before `names`.
+    /// Held while a column family is created or the compaction mode changes. Lock this before `names`.
     tuning: Mutex<Tuning>,
-    /// Names of the column families, which the `rocksdb` crate does not list. May include dropped ones.
+    /// Names of the column families, tracked here because the `rocksdb` crate cannot list those of an open
+    /// database. May include dropped ones.
     names: Mutex<BTreeSet<String>>,
     is_damaged: AtomicBool,
 }
 
 impl Database {
-    /// Opens or creates the database in `dir` with the groups 0 to `last_group`, or without groups for
-    /// `None`. Blocks, with a few syncs.
+    /// Opens or creates the database in `dir`, with tables for the groups 0 to `last_group`. If `last_group`
+    /// is `None`, no tables are created. Blocks for a few syncs.
     ///
     /// # Errors
     /// See `DatabaseError`.
@@ -235,10 +236,11 @@ impl Database {
         Ok(())
     }
 
-    /// Creates the missing tables of the groups 0 to `last_group`. Syncs the manifest.
+    /// Creates any missing tables for the groups 0 to `last_group`. Syncs the manifest.
     ///
     /// # Errors
-    /// `TablesGone` if a group with applied entries has no tables: empty tables must not replace lost ones.
+    /// `TablesGone` if a group has applied entries but no tables. Creating empty tables would hide the data
+    /// loss.
     pub(crate) fn make_groups(&self, last_group: u16) -> Result<(), AccessError> {
         for group in 0..=last_group {
             let current = family_name(group, self.generation(group)?);
@@ -266,7 +268,7 @@ impl Database {
         &self.rocks
     }
 
-    /// Returns the column family of the rows about groups.
+    /// Returns the column family that holds the `GroupRow` values.
     pub(crate) fn default_family(&self) -> Arc<BoundColumnFamily<'_>> {
         self.rocks
             .cf_handle(DEFAULT)
@@ -289,7 +291,7 @@ impl Database {
         sizes.iter().sum()
     }
 
-    /// Returns a group's tables of one generation, unless they were dropped.
+    /// Returns the column family for one generation of a group's tables, or `None` if it was dropped.
     pub(crate) fn tables_family(
         &self,
         group: u16,
@@ -328,7 +330,8 @@ impl Database {
         self.tuning.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Removes the log entries of all groups without reading them. No group may run.
+    /// Removes the log entries of all groups without reading them. Must not be called while any group is
+    /// running.
     pub(crate) fn drop_log(&self) -> Result<(), AccessError> {
         self.rocks.drop_cf(LOG)?;
         self.create_family(LOG)
@@ -350,7 +353,7 @@ impl Database {
         decode_row(group, row, bytes)
     }
 
-    /// Returns the generation of a group's tables that is in use; initially 0.
+    /// Returns the generation number of the tables that a group currently uses. The first generation is 0.
     pub(crate) fn generation(&self, group: u16) -> Result<u64, AccessError> {
         let key = row_key(group, GroupRow::Generation);
         let bytes = self.rocks.get_cf(&self.default_family(), key)?;

@@ -18,7 +18,7 @@ impl Failure {
     }
 }
 
-/// First fatal failure of the process. Clones share it.
+/// Holds the first fatal failure of the process. Clones share the same cell.
 #[derive(Debug, Clone)]
 pub(crate) struct FailureCell {
     first: watch::Sender<Option<Failure>>,
@@ -55,6 +55,8 @@ impl FailureCell {
             .wait_for(Option::is_some)
             .await
             .expect("self holds the sender");
-        failure.clone().expect("`wait_for` waited for a value")
+        failure
+            .clone()
+            .expect("`wait_for` returns only once a failure is set")
     }
 }

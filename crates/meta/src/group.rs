@@ -34,7 +34,8 @@ const MAX_COMMAND_LEN: usize = 2 * 1024 * 1024;
 /// Interval between two checks while waiting for a leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Running group, for proposals and reads. Its storage is released when the last reference is dropped.
+/// Running Raft group, which accepts proposals and reads. Its storage is released when the last reference is
+/// dropped.
 pub(crate) struct Group {
     id: GroupId,
     raft: GroupRaft,
@@ -42,8 +43,8 @@ pub(crate) struct Group {
     log: GroupLog,
     clock: SharedClock,
     election_max: Duration,
-    /// Time of the last message from a leader: milliseconds of the monotonic clock plus one, or 0 if there
-    /// was none.
+    /// Time of the last message from a leader, in milliseconds of the monotonic clock. One is added, so that
+    /// 0 can mean that no message has arrived.
     last_leader_message: AtomicU64,
     quorum_loss: QuorumLoss,
     /// Held during a change of members.
@@ -90,14 +91,14 @@ impl ProposeError {
     }
 }
 
-/// Failure to make a read linearizable.
+/// Failure to confirm leadership before a linearizable read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
     /// This node does not lead the group.
     #[error("this node does not lead the group")]
     NotLeader(Option<NodeId>),
     /// Too few voters responded.
-    #[error("no majority confirms that this node leads")]
+    #[error("could not confirm this node's leadership with a majority")]
     NoQuorum,
     /// The group has stopped.
     #[error("the group has stopped: {0}")]
@@ -167,12 +168,12 @@ impl Group {
         membership.get_joint_config().clone()
     }
 
-    /// Sends a heartbeat to the other members if this node leads, except during a pause (`quorum_loss`). Does
-    /// not wait for their responses.
+    /// Sends a heartbeat to the other members if this node is the leader, unless `quorum_loss` has paused
+    /// heartbeats. Does not wait for the responses.
     pub(crate) async fn send_heartbeat(&self) {
         let is_leader = self.is_leader();
-        // With up to three voters, no pause is needed: a leader without a majority reaches no other voter, so
-        // its heartbeats cannot block an election.
+        // Groups with up to three voters never need to pause heartbeats. There, a leader without a majority
+        // reaches no other voter, so its heartbeats cannot block an election.
         let is_lost =
             is_leader && !self.has_live_leader() && self.membership().voter_ids().count() > 3;
         self.quorum_loss
@@ -256,7 +257,8 @@ impl Group {
         })
     }
 
-    /// Returns the group's status. Reads the tables, so that index and hash match.
+    /// Returns the group's status. The applied index and the state hash come from one read of the tables, so
+    /// they are consistent.
     pub(crate) fn status(&self) -> io::Result<GroupStatus> {
         let (applied, state_hash) = state::applied_hash(&self.tables)?;
         let metrics = self.raft.metrics().borrow_watched().clone();
@@ -332,8 +334,8 @@ impl Group {
         tokio::time::timeout(timeout, waiting).await.is_ok()
     }
 
-    /// If this node leads, transfers leadership to the most up-to-date voter that responds. Waits for
-    /// `timeout` at most.
+    /// If this node is the leader, transfers leadership to the most up-to-date of the responsive voters.
+    /// Waits at most `timeout`.
     pub(crate) async fn hand_over(&self, timeout: Duration) {
         let Some(successor) = self.successor(|_| true) else {
             return;

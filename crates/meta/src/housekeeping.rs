@@ -18,24 +18,23 @@ use crate::node::Node;
 /// Interval of the clock checks.
 const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Number of clock checks from one warning to the next about the same problem.
+/// Number of clock checks between repeated warnings about the same problem.
 const CHECKS_BETWEEN_WARNINGS: u32 = 150;
 
-/// Interval at which groups without traffic expire old records.
+/// Interval at which idle groups remove their expired records.
 const CHORE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Maximum number of expiry commands for a group in one interval. Each command removes a thousand rows. With
-/// fewer commands, it would take days to remove the rows of thousands of deleted objects with ten thousand
-/// parts each.
+/// Maximum number of cleanup commands per group and interval. Each command removes a thousand rows. With a
+/// lower limit, cleaning up after thousands of deleted objects of ten thousand parts each would take days.
 const EXPIRY_COMMANDS_MAX: u32 = 100;
 
 /// Interval at which log sizes are measured.
 const LOG_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Factor by which the log budget grows while receivers of snapshots catch up.
+/// Factor by which the size limit of the logs is raised while a follower catches up after a snapshot.
 const FOLLOW_UP_FACTOR: u64 = 4;
 
-/// Starts the housekeeping of a node. Groups that the node gets later are included.
+/// Starts the housekeeping tasks of a node. They also cover groups that are started later.
 pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     let clock = Arc::clone(node);
     tasks.spawn_essential("meta clock", async move {
@@ -46,7 +45,7 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
             blocked_checks = count(blocked_checks, is_blocked_by_clock(&clock));
             if blocked_checks % CHECKS_BETWEEN_WARNINGS == 5 {
                 tracing::warn!(
-                    "too few voters agree with this node's clock: groups that it leads accept no writes"
+                    "too few voters agree with this node's clock: the groups led by this node reject writes"
                 );
             }
             wrong_checks = count(wrong_checks, is_clock_wrong(&clock));
@@ -89,28 +88,30 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     });
 }
 
-/// Whether this node leads a group with a live majority, but must not propose commands because of its clock.
+/// Whether this node cannot propose commands in some group only because of clock skew: it is the leader and
+/// reaches a majority, but too few voters agree with its clock.
 fn is_blocked_by_clock(node: &Node) -> bool {
     let groups = node.groups();
     let mut led = groups.iter().filter(|group| group.is_leader());
     led.any(|group| group.has_live_leader() && !node.clock_has_quorum(group))
 }
 
-/// Whether the clocks of most voters of a group differ from this node's clock.
+/// Whether, in any group, a majority of the voters disagrees with this node's clock.
 fn is_clock_wrong(node: &Node) -> bool {
     let groups = node.groups();
     let mut groups = groups.iter();
     groups.any(|group| node.skew().differs_from_majority(&group.voter_sets()))
 }
 
-/// Transfers the leaderships of this node to other nodes if its clock is wrong.
+/// Hands over the leadership of each group in which a majority of the voters disagrees with this node's
+/// clock.
 async fn resign_if_clock_is_wrong(node: &Node) {
     let mut led = node.groups();
     led.retain(|group| group.is_leader() && node.skew().differs_from_majority(&group.voter_sets()));
     if led.is_empty() {
         return;
     }
-    tracing::warn!("the clock of this node is wrong: transferring its leaderships");
+    tracing::warn!("this node's clock is wrong: handing over leadership to other nodes");
     join_all(led.iter().map(|group| group.hand_over(HAND_OVER_TIMEOUT))).await;
 }
 
@@ -133,7 +134,7 @@ pub(crate) async fn expire_records(node: &Node, group: &Group) -> Result<(), Str
         };
         match node.propose(group, request).await {
             Ok(_) => {}
-            // The new leader expires them.
+            // The new leader will remove the expired records.
             Err(ProposeError::NotLeader(_) | ProposeError::Discarded) => return Ok(()),
             Err(error @ (ProposeError::Stopped(_) | ProposeError::TooLong(_))) => {
                 return Err(error.to_string());
@@ -143,7 +144,8 @@ pub(crate) async fn expire_records(node: &Node, group: &Group) -> Result<(), Str
     Ok(())
 }
 
-/// Purges the oldest log entries beyond `budget` bytes, as far as snapshots cover them.
+/// Purges the oldest log entries until all logs together fit into `budget` bytes. Only entries that a
+/// snapshot covers can be purged, so a snapshot is taken first where necessary.
 async fn purge_logs(groups: &[Arc<Group>], budget: u64) {
     let mut sizes: Vec<LogSizes> = groups.iter().map(|group| group.log_sizes()).collect();
     for (group, upto) in groups.iter().zip(plan_purge(&mut sizes, budget)) {

@@ -18,8 +18,8 @@ pub fn identify(dir: &Path) -> Result<Option<(ClusterId, NodeId)>, LabelError> {
     Ok(label.cluster.map(|cluster| (cluster.id, label.node)))
 }
 
-/// Returns the id of the node that a directory belongs to, whether or not the node has joined a cluster.
-/// Blocks for one small read.
+/// Returns the id of the node that a directory belongs to, even if the node has not joined a cluster. Blocks
+/// for one small read.
 ///
 /// # Errors
 /// When the directory has a label that cannot be read.

@@ -1,9 +1,9 @@
-//! Reconciles the members of all groups with the members that the cluster should have, and spreads leaders
-//! over the voters.
+//! Keeps the membership of every Raft group in line with the cluster's metadata nodes, and spreads the
+//! leaders evenly over the voters.
 //!
-//! Every node runs a keeper, but only the one at the leader of the root group acts. When the leader changes,
-//! two keepers may act at the same time, and a change may be interrupted. Both are safe, because each group's
-//! own leader makes the change in steps (`group::members`) and refuses concurrent changes.
+//! Every node runs a keeper, but only the keeper on the root group's leader acts. When that leader changes,
+//! two keepers may act at the same time, or a change may be interrupted. Both cases are safe, because each
+//! group's own leader makes the change in steps (`group::members`) and refuses concurrent changes.
 
 mod plan;
 
@@ -25,15 +25,15 @@ use cairn_runtime::error_chain;
 /// Time between two checks of the members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Leaders are moved only if they are unevenly spread for this long, because after a start they spread by
-/// themselves.
+/// Time for which leaders must be unevenly spread before the keeper moves one. After a start, they usually
+/// spread out on their own.
 const UNEVEN_GRACE: Duration = Duration::from_secs(5);
 
 /// Source of the members that every group should have.
 pub(crate) enum MemberSource {
     /// Metadata nodes registered in the root group.
     Registered,
-    /// Fixed members, all in one process: leaders need not be spread over them.
+    /// Fixed set of members that all run in one process, so spreading the leaders would gain nothing.
     Fixed(Members),
 }
 
@@ -66,8 +66,8 @@ impl Keeper {
         let Some(root) = self.node.root() else {
             return Ok(());
         };
-        // Without a majority's confirmation, another node may lead already, and the members registered here
-        // may be out of date.
+        // Leadership is confirmed with a majority first. Otherwise another node might already be the leader,
+        // and this node's list of registered members might be out of date.
         if !root.is_leader() || root.read_barrier().await.is_err() {
             self.announced.clear();
             self.uneven_since = None;
@@ -112,8 +112,8 @@ impl Keeper {
         !groups.is_empty()
     }
 
-    /// Changes the members of a group to `target`. If some new voters are not up to date, makes only a part
-    /// of the change.
+    /// Changes the members of a group to `target`. If some new voters are not up to date, makes only the part
+    /// of the change that does not need them.
     async fn change_group(&self, group: &Group, target: &Members) {
         let Some(leader) = group.leader() else { return };
         for step in plan::steps(target, &group.membership()) {
@@ -155,7 +155,7 @@ impl Keeper {
         members::request_change(connection, group.id(), target).await
     }
 
-    /// Moves one leadership if leaders have been unevenly spread for `UNEVEN_GRACE`.
+    /// Moves the leadership of one group if the leaders have been unevenly spread for `UNEVEN_GRACE`.
     async fn spread_leaders(&mut self, root: &Group, target: &Members) {
         let now = self.node.clock().monotonic();
         let Some(transfer) = self.plan_transfer(root, target) else {
@@ -187,8 +187,8 @@ impl Keeper {
         }
     }
 
-    /// Returns a leadership to move, if an available voter leads too few groups. Returns `None` while any
-    /// group has no leader or changes its voters.
+    /// Plans one leadership transfer if an available voter leads too few groups. Returns `None` while any
+    /// group has no leader or is changing its voters.
     fn plan_transfer(&self, root: &Group, target: &Members) -> Option<plan::Transfer> {
         let groups = self.node.groups();
         let mut leaders = BTreeMap::new();
@@ -200,7 +200,8 @@ impl Keeper {
         }
         let me = self.node.id();
         let is_available = |voter: &NodeId| {
-            // A node with a wrong clock is left out, because it would hand over the leadership at once.
+            // A node with a wrong clock is not eligible, because it would immediately give up the leadership
+            // again.
             *voter == me
                 || (root.responded_recently(*voter) && !self.node.skew().differs_from(*voter))
         };

@@ -25,8 +25,8 @@ pub(crate) const DRAFT: &str = "NODE.draft";
 
 const FORMAT: u32 = 1;
 
-/// Contents of the file. The node id never changes; the cluster is written once, at genesis or when the node
-/// joins.
+/// Contents of the label file. The node id never changes. The cluster is set once, at genesis or when the
+/// node joins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Label {
     pub(crate) node: NodeId,
@@ -88,8 +88,8 @@ impl Label {
             .next()
             .and_then(|line| line.strip_prefix("cairn-meta "))
             .and_then(|format| format.parse().ok());
-        // If the checksum matches once the format number is replaced by `FORMAT`, the stored number was written
-        // as `FORMAT`. A higher number then means damage, not a newer release.
+        // Distinguishes a newer format from a damaged format number. If the checksum matches with `FORMAT` in
+        // place of the stored number, the label was written in this format and the number is damaged.
         let rest = text.split_once('\n').map_or("", |(_, rest)| rest);
         let has_own_format = Self::parse(&format!("cairn-meta {FORMAT}\n{rest}")).is_some();
         match format {
@@ -151,7 +151,8 @@ impl Label {
             }),
         };
         let label = Self { node, cluster };
-        // Each label has exactly one text, so the comparison covers the checksum and every byte.
+        // Encoding the label again must reproduce the file exactly. This one comparison verifies the checksum
+        // and every other byte.
         (label.text() == text).then_some(label)
     }
 }

@@ -32,11 +32,11 @@ pub(crate) use sizes::{LogSizes, plan_purge};
 pub(crate) use tail::LogEnds;
 pub(crate) use writer::{Writer, WriterCounters};
 
-/// Limit in bytes for reading entries that are sent in one message or applied in one step. A read ends with
-/// the entry that reaches the limit.
+/// Size limit in bytes for one read of log entries, which are then sent in one message or applied in one
+/// step. The entry that reaches the limit is still included.
 const READ_LEN: usize = 1024 * 1024;
 
-/// Log of a group. Clones share the log; openraft uses them as readers.
+/// Raft log of one group. Clones share the same log, and openraft uses them as log readers.
 #[derive(Clone)]
 pub(crate) struct GroupLog {
     group: u16,
@@ -74,7 +74,7 @@ impl GroupLog {
         })
     }
 
-    /// Returns the ends of the log and the vote.
+    /// Returns the last purged entry, the last entry and the vote.
     pub(crate) fn ends(&self) -> LogEnds {
         self.tail.ends()
     }
@@ -84,8 +84,8 @@ impl GroupLog {
         self.tail.sizes()
     }
 
-    /// Reads the entries in `start..end` that the log has. With a limit, stops after about that many bytes,
-    /// but returns at least one entry.
+    /// Reads the entries in `start..end`, skipping indexes outside the log. If `limit` is set, stops after
+    /// about that many bytes, but returns at least one entry.
     fn read(&self, start: u64, end: u64, limit: Option<usize>) -> io::Result<Vec<Entry>> {
         self.tail.read_consistently(start, end, |range, recent| {
             self.complete_from_disk(range, recent, limit)
@@ -150,7 +150,7 @@ impl GroupLog {
     }
 }
 
-/// Reads the ends of a group's log and its vote from the database.
+/// Reads a group's last purged entry, last entry and vote from the database.
 pub(crate) fn stored_ends(database: &Database, group: u16) -> Result<LogEnds, AccessError> {
     Ok(LogEnds {
         purged: database.row(group, GroupRow::Purged)?,
@@ -309,7 +309,8 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             .await
     }
 
-    /// The writer lowers the watermark before it deletes the entries, and does both before later appends.
+    /// Queues the truncation without waiting for it. The writer first lowers the watermark, then deletes the
+    /// entries, and only then processes later appends.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let log_len = last_log_id.map_or(0, |last| last.index + 1);
         let last = match last_log_id {
@@ -327,8 +328,8 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         Ok(())
     }
 
-    /// The purge is durable when this returns. So is everything written before it, including the effects of
-    /// the purged entries.
+    /// Purges the entries up to `log_id` and waits for the sync. The sync also makes all earlier writes
+    /// durable, including the effects of the purged entries on the tables.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let (done, purged) = writer::completion();
         self.writer

@@ -31,10 +31,11 @@ use crate::service::members::Members;
 use crate::service::{self, GroupStatus, MetadataServer, ReplicationServer};
 use crate::{damage, monitor, space, upgrade};
 
-/// Timeout for the groups of a new cluster to elect leaders: the other members may not have started yet.
+/// Timeout for the groups of a new cluster to elect leaders. It is long because the other members may not
+/// have started yet.
 const GENESIS_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Timeout for handing over all leaderships together.
+/// Total time allowed for handing over the leadership of all groups.
 pub(crate) const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout for tasks and threads to end.
@@ -42,8 +43,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Running metadata node: Raft groups with their logs and tables.
 ///
-/// The node has a runtime and threads of its own. `shutdown` ends it. Dropping it without `shutdown` hands
-/// over no leadership, and blocks until everything has ended.
+/// The node has its own runtime and threads. Call `shutdown` to stop it. If the node is dropped instead, it
+/// does not hand over leadership, and the drop blocks until all its tasks and threads have ended.
 pub struct Meta {
     dir: PathBuf,
     data_groups: u16,
@@ -62,7 +63,7 @@ pub enum GenesisError {
     Conflict {
         /// The node's directory.
         dir: PathBuf,
-        /// Difference that was found.
+        /// Description of the mismatch.
         reason: String,
     },
     /// This node is not one of the given members.
@@ -77,7 +78,7 @@ pub enum GenesisError {
     /// The groups could not be started.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// Not all groups elected a leader in time. A further attempt continues from there.
+    /// Not all groups elected a leader in time. Another attempt resumes where this one stopped.
     #[error("groups have no leaders after {0:?}: are the other members reachable?")]
     Timeout(Duration),
     /// The node is closing, or a group has failed.
@@ -90,7 +91,8 @@ impl Meta {
     /// runs the node's housekeeping. Does not block the calling thread.
     ///
     /// # Errors
-    /// See `OpenError`. Each error is one line. The remedy for damage depends on the other nodes.
+    /// See `OpenError`. Each message is one line and suggests no remedy for damage, because the remedy
+    /// depends on the state of the other nodes.
     pub async fn open(
         config: MetaConfig,
         clock: SharedClock,
@@ -116,12 +118,12 @@ impl Meta {
     /// Creates the cluster. Returns when all groups have leaders and the root group has stored the cluster.
     /// Repeating a completed call does nothing.
     ///
-    /// Call this either on one member, after the others joined or were invited, or on each member with the
-    /// same values.
+    /// Either call this on one member after the others have joined or been invited, or call it on every
+    /// member with the same arguments.
     ///
-    /// `members` are the first metadata nodes with their addresses. A single member becomes the leader at
-    /// once. The members are not registered in the root group, so use `keep_voters` afterwards, not
-    /// `keep_members`.
+    /// `members` are the first metadata nodes with their addresses. If there is only one, it becomes the
+    /// leader at once. This function does not register the members in the root group, so follow it with
+    /// `keep_voters`, not `keep_members`.
     ///
     /// # Errors
     /// See `GenesisError`.
@@ -134,8 +136,8 @@ impl Meta {
         self.create(cluster, region, members, Vec::new()).await
     }
 
-    /// Creates the cluster like `genesis`, and registers its members in the root group, as `keep_members`
-    /// needs.
+    /// Creates the cluster like `genesis`, and also registers its members in the root group, which
+    /// `keep_members` requires.
     ///
     /// # Errors
     /// See `GenesisError`.
@@ -283,10 +285,12 @@ impl Meta {
         })
     }
 
-    /// Starts the keeper. While this node leads the root group, the keeper makes the registered metadata
-    /// nodes (`Topology::meta_nodes`) the members of all groups, and spreads leaders over them. Call this on
-    /// every node of a cluster, as soon as the node is registered. From then on, the node also logs outages
-    /// of the other registered nodes.
+    /// Starts the keeper, the background task that manages group membership. While this node leads the root
+    /// group, the keeper adds all registered metadata nodes (`Topology::meta_nodes`) to every group, removes
+    /// other members, and spreads the leaders evenly.
+    ///
+    /// Call this on every node of a cluster, as soon as the node is registered. From then on, the node also
+    /// logs outages of the other registered nodes.
     pub fn keep_members(&self) {
         self.start_keeper(MemberSource::Registered);
         let monitoring = monitor::run(Arc::clone(&self.node));
@@ -374,7 +378,8 @@ impl Meta {
         async move { failure.wait().await }
     }
 
-    /// Hands over all leaderships to other voters, within two seconds, and closes the node.
+    /// Hands over the leadership of its groups to other voters, waiting at most two seconds, and then closes
+    /// the node.
     pub async fn shutdown(&self) {
         let groups = self.node.groups();
         let transfers = join_all(
@@ -386,13 +391,13 @@ impl Meta {
             .await
             .is_err()
         {
-            tracing::warn!("not all leaderships were handed over in time");
+            tracing::warn!("timed out handing over the leadership of some groups");
         }
         drop(groups);
         self.close().await;
     }
 
-    /// Stops all groups, writes pending data, and closes the database, without handing over leaderships. Use
+    /// Stops all groups, writes pending data, and closes the database, without handing over leadership. Use
     /// this when all nodes of the cluster stop together.
     pub async fn close(&self) {
         let mut running = self.running.lock().await;
@@ -417,7 +422,8 @@ impl Drop for Meta {
         if let Some(opened) = self.running.get_mut().take() {
             self.tasks.stop();
             self.node.stop_groups();
-            // Waits, so that nothing uses the directory afterwards. A panic of the thread has been logged.
+            // Waits for the closing thread, so that nothing uses the directory afterwards. If the thread
+            // panicked, the panic has already been logged.
             if let Ok(closing) = close_on_thread(opened) {
                 let _ = closing.join();
             }
@@ -455,8 +461,8 @@ pub(crate) async fn close_and_wait(opened: Opened) {
     }
 }
 
-/// Closes runtime, threads and database on a thread of its own, because a runtime must not be shut down
-/// inside another one. If no thread can be started, all three end with the process.
+/// Closes the runtime, threads and database on a separate thread, because a runtime must not be shut down
+/// from inside another runtime. If that thread cannot be started, they are released when the process exits.
 fn close_on_thread(opened: Opened) -> std::io::Result<JoinHandle<()>> {
     let Opened {
         node,
@@ -468,8 +474,8 @@ fn close_on_thread(opened: Opened) -> std::io::Result<JoinHandle<()>> {
     drop(node);
     let thread = std::thread::Builder::new().name("meta-end".to_owned());
     thread.spawn(move || {
-        // This ends the groups' tasks, which drops the last sender of the log writer. So the writer ends,
-        // too, and closes the watermark.
+        // Ending the runtime stops the groups' tasks and drops the last handle to the log writer. The writer
+        // then exits and closes the watermark.
         runtime.end(CLOSE_TIMEOUT);
         for thread in threads {
             if thread.join().is_err() {
@@ -484,8 +490,8 @@ fn close_on_thread(opened: Opened) -> std::io::Result<JoinHandle<()>> {
     })
 }
 
-/// Waits until no request and no snapshot uses the database any more, for `CLOSE_TIMEOUT` at most. The
-/// database then closes, and can be opened again.
+/// Waits at most `CLOSE_TIMEOUT` for requests and snapshots to release the database. The database then
+/// closes, and can be opened again.
 fn close_database(mut database: Arc<Database>) {
     let interval = Duration::from_millis(10);
     let mut waited = Duration::ZERO;
@@ -501,8 +507,8 @@ fn close_database(mut database: Arc<Database>) {
 }
 
 /// Whether the configured region matches the one recorded at genesis. Spaces and quotes around the recorded
-/// region are ignored; if nothing else is left, any region matches. Case is ignored too, so that an operator
-/// can correct it in the configuration.
+/// region are ignored, and an empty recorded region matches anything. The comparison ignores case, so that an
+/// operator can fix the capitalization in the configuration.
 fn is_same_region(recorded: &str, configured: &str) -> bool {
     let recorded = cairn_runtime::text::unquote(recorded);
     recorded.is_empty() || recorded.eq_ignore_ascii_case(configured)

@@ -14,10 +14,11 @@ use crate::node::Node;
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of consecutive failed checks that count as an outage. An ordinary election is shorter.
+/// Number of consecutive failed checks that count as an outage. An ordinary election finishes before this
+/// many checks fail.
 const OUTAGE_CHECKS: u32 = 3;
 
-/// Number of consecutive failed checks of one subject.
+/// Number of consecutive failed checks for one monitored condition, such as a peer's reachability.
 #[derive(Default)]
 struct FailedChecks(u32);
 
@@ -29,7 +30,7 @@ enum Outage {
 }
 
 impl FailedChecks {
-    /// Records the result of a check. Returns the start and the end of each outage once.
+    /// Records the result of a check. Returns `Some` only for the check at which an outage starts or ends.
     fn record(&mut self, has_passed: bool) -> Option<Outage> {
         if has_passed {
             return (std::mem::take(&mut self.0) >= OUTAGE_CHECKS).then_some(Outage::Ended);
@@ -44,7 +45,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     let (mut peers, mut leaders) = (BTreeMap::new(), FailedChecks::default());
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        // The keeper reports an unreadable topology.
+        // An unreadable topology is not logged here, because the keeper already reports it.
         let Some(Ok(mut registered)) = node.root().map(|root| keeper::registered(&root)) else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! State of a metadata node that its services share.
+//! State that the services of a metadata node share.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -20,7 +20,8 @@ use crate::skew::ClockSkew;
 use crate::space::Space;
 use crate::starter::GroupStarter;
 
-/// Metadata node. Outlives its groups: after they have stopped, services respond that no group runs here.
+/// Shared state of a metadata node. It outlives the node's groups. After they have stopped, the services
+/// reply that the group does not run on this node.
 pub(crate) struct Node {
     parts: NodeParts,
     cluster: OnceLock<ClusterIdentity>,
@@ -119,8 +120,8 @@ impl Node {
             if !(1..=1_000).contains(&cluster.data_groups) {
                 return Err(self.conflict("a cluster has 1 to 1,000 data groups".to_owned()));
             }
-            // The label is written before any log entry: without it, nothing would show to which cluster a
-            // log belongs.
+            // The label is written before any log entry, because it is the only record of which cluster the
+            // logs belong to.
             let label = Label {
                 node: self.id(),
                 cluster: Some(cluster),
@@ -128,7 +129,8 @@ impl Node {
             let dir = self.parts.dir.clone();
             let written = self.pool().run(move || label.write(&dir)).await;
             if let Err(error) = written {
-                // The label's contents are unknown until the next start reads them.
+                // After a failed write the label's contents are unknown, so the node must stop. The next
+                // start reads the label again.
                 self.failure().report(error_chain(&error));
                 return Err(error.into());
             }
@@ -228,7 +230,7 @@ impl Node {
         std::mem::replace(&mut running, groups)
     }
 
-    /// Returns the threads for long work.
+    /// Returns the thread pool for long-running work.
     pub(crate) fn pool(&self) -> CpuPool {
         self.parts.pool.clone()
     }
@@ -241,8 +243,9 @@ impl Node {
         &self.parts.space
     }
 
-    /// Handles a failed read of a group's tables. Usually the node must stop, so that another one leads. But
-    /// if data is damaged and the other voters cannot take over, the node goes on to serve the intact rows.
+    /// Handles a failed read of a group's tables. Normally the node must stop, so that another node becomes
+    /// the leader. The exception is corrupt data on a leader that the other voters cannot replace: that node
+    /// keeps running and serves the intact rows.
     pub(crate) fn report_unreadable(&self, group: &Group, cause: &str) {
         let reason = format!("group {}: {cause}", group.id());
         let is_other = |voter: &&u64| {
@@ -270,9 +273,9 @@ impl Node {
         &self.parts.failure
     }
 
-    /// Proposes a request to a group, as a command with a time, random bits, and an apply version that all
-    /// nodes support. Returns the command's log index and its result. If the caller is dropped, the command
-    /// may still be committed.
+    /// Proposes a request to a group. Wraps it in a command with a timestamp, random bits, and an apply
+    /// version that all nodes support. Returns the command's log index and its result. If the future is
+    /// dropped, the command may still be committed.
     ///
     /// # Errors
     /// See `ProposeError`. `NotLeader` is also returned while too few voters agree with this node's clock.

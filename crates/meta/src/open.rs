@@ -31,7 +31,8 @@ const HARMLESS: [&str; 3] = ["lost+found", label::DRAFT, BALLAST_FILE];
 /// Threads for long reads and for encoding snapshots.
 const POOL_THREADS: usize = 2;
 
-/// Threads of the runtime that Raft has for itself, so that load elsewhere does not cause elections.
+/// Number of threads in Raft's dedicated runtime. Raft has its own runtime so that load elsewhere does not
+/// cause elections.
 const RAFT_THREADS: usize = 2;
 
 /// Failure to start a metadata node.
@@ -76,7 +77,7 @@ pub enum OpenError {
     /// RocksDB could not be opened.
     #[error(transparent)]
     Database(#[from] DatabaseError),
-    /// The watermark is damaged, so lost log entries could not be detected.
+    /// The watermark is damaged, so the node cannot check whether log entries were lost.
     #[error(
         "{}/WATERMARK is damaged",
         dir.display()
@@ -88,7 +89,7 @@ pub enum OpenError {
         #[source]
         source: std::io::Error,
     },
-    /// A log or a vote is older than the watermark.
+    /// The log or the vote on disk is behind the position that the watermark recorded as durable.
     #[error(
         "the metadata in {} is damaged: {cause}; the log of group {group} is older than what this node \
          acknowledged (found {found}, expected {known})", dir.display()
@@ -98,11 +99,11 @@ pub enum OpenError {
         dir: PathBuf,
         /// Group id.
         group: u16,
-        /// Damage that shortened the log, with its place if that is known.
+        /// Description of the damage that shortened the log, including its location if known.
         cause: String,
         /// Length and vote of the log on disk.
         found: String,
-        /// Length and vote that were durable.
+        /// Log length and vote that the watermark recorded as durable.
         known: String,
     },
     /// The stored data of a group cannot be read, but is not known to be damaged.
@@ -162,7 +163,7 @@ impl OpenError {
     }
 }
 
-/// Running node with the resources that must be closed after it.
+/// Running node, together with the resources to release once the node has stopped.
 pub(crate) struct Opened {
     pub(crate) node: Arc<Node>,
     pub(crate) database: Arc<Database>,
@@ -170,8 +171,8 @@ pub(crate) struct Opened {
     pub(crate) threads: Vec<JoinHandle<()>>,
 }
 
-/// Runtime that only Raft uses. Dropping it does not wait for its tasks: if opening a node is cancelled, it
-/// is dropped inside another runtime, where waiting would panic.
+/// Dedicated runtime for Raft. Dropping it does not wait for its tasks. This matters when opening a node is
+/// cancelled: the drop then happens inside another runtime, where waiting would panic.
 pub(crate) struct RaftRuntime(Option<Runtime>);
 
 impl RaftRuntime {
@@ -289,7 +290,7 @@ pub(crate) async fn open(
     Ok(opened)
 }
 
-/// Reads the directory, or makes an empty directory a new node. Blocks.
+/// Loads the node from its directory, or creates a new node if the directory is empty. Blocks.
 fn recover(
     config: &MetaConfig,
     metrics: &Metrics,
@@ -303,7 +304,8 @@ fn recover(
     std::fs::create_dir_all(dir).map_err(unusable)?;
     let space = Arc::new(Space::open(dir, config.nodes_on_disk).map_err(unusable)?);
     let label = labelled(dir, config.proposed_node)?;
-    // The database's lock protects the other files from other processes, too.
+    // The database is opened first, because its lock also keeps other processes away from the remaining
+    // files.
     let last_group = label.cluster.map(|cluster| cluster.data_groups);
     let database = open_database(dir, last_group, &space)?;
     let (watermark, durable, keeper) = Watermark::open(
@@ -334,8 +336,8 @@ fn recover(
 }
 
 /// Returns the label of the directory. An empty directory gets a new label, with the id `proposed` or a
-/// random one. No node may have used the id before, because a node that lost its log must not vote under its
-/// old id.
+/// random one. The id must never have been used before, because a node that lost its log must not vote under
+/// its old id.
 fn labelled(dir: &Path, proposed: Option<NodeId>) -> Result<Label, OpenError> {
     if let Some(label) = Label::read(dir)? {
         return match proposed {
@@ -379,8 +381,8 @@ fn foreign_entry(dir: &Path) -> Result<Option<String>, OpenError> {
     Ok(None)
 }
 
-/// Generates a random node id. Its 48 bits are enough to make it unique, and few enough for programs that
-/// read numbers as 64-bit floats.
+/// Generates a random node id. It has 48 bits: enough to be unique, yet exactly representable in programs
+/// that parse numbers as 64-bit floats.
 fn new_node() -> NodeId {
     NodeId::new(cairn_runtime::random::u64() >> 17 | 1 << 47)
 }

@@ -1,9 +1,9 @@
-//! Opens a node's database, and distinguishes the traces of a power cut from damage.
+//! Opens a node's database, and distinguishes the normal effects of a power cut from real damage.
 //!
-//! After a power cut, any part of the write-ahead log that was not synced may be missing. RocksDB can discard
-//! everything from the first unreadable record on, but it would do the same after a flipped bit. So the log is
-//! cut off only if the part before that record has everything that the watermark lists. Otherwise the log
-//! stays as it is, for `salvage`.
+//! After a power cut, any unsynced part of the write-ahead log may be missing. RocksDB can recover by
+//! discarding everything from the first unreadable record on, but a flipped bit would then silently discard
+//! acknowledged writes too. The log is therefore truncated only if its readable part contains everything that
+//! the watermark records as durable. Otherwise the log is left untouched for `salvage`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -43,7 +43,8 @@ pub(crate) fn open_database(
     Ok(database)
 }
 
-/// Checks that a recovered log has every entry and the vote that were durable. `cause` explains a failure.
+/// Checks that a recovered log still has all the entries and the vote that the watermark recorded as durable.
+/// If it does not, the error names `cause` as the reason.
 pub(crate) fn check_log(
     dir: &Path,
     group: u16,

@@ -1,7 +1,7 @@
-//! Rebuilds a damaged node from its own files, for the case that no other nodes can replace it.
+//! Rebuilds a damaged node from its own files, when no other nodes are available to restore its data.
 //!
-//! All work is done on a draft in a subdirectory. The node's files change only in `Salvage::install`, which
-//! keeps the originals.
+//! All work is done on a draft copy in a subdirectory. The node's files change only in `Salvage::install`,
+//! which keeps the originals.
 
 mod bit_repair;
 mod group;
@@ -28,7 +28,7 @@ const DRAFT: &str = "salvage";
 pub struct Salvage {
     dir: PathBuf,
     report: SalvageReport,
-    /// Whether the draft must be kept, because the node's files were moved.
+    /// Whether `install` has started moving the node's files. From then on, the draft must not be removed.
     is_installing: bool,
     _lock: Option<File>,
 }
@@ -38,7 +38,7 @@ pub struct Salvage {
 pub struct SalvageReport {
     /// File and offset of each flipped bit that was corrected.
     pub corrected_bits: Vec<(PathBuf, usize)>,
-    /// Number of log entries whose effects are missing. They are the newest ones of their groups.
+    /// Number of log entries whose changes are lost. These are always the newest entries of their groups.
     pub lost_changes: u64,
     /// Whether more entries may be missing, because both the watermark and the write-ahead log are damaged.
     pub is_loss_unknown: bool,
@@ -101,7 +101,7 @@ impl Salvage {
             let name = file.file_name().to_string_lossy().into_owned();
             let extension = from.extension().unwrap_or_default();
             if extension == "sst" || extension == "blob" {
-                // RocksDB never changes these files.
+                // Hard links are safe here, because RocksDB never modifies these files.
                 fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?;
             } else if extension == "log" || name.starts_with("MANIFEST-") {
                 let mut bytes = fs::read(&from)?;
@@ -122,7 +122,8 @@ impl Salvage {
     fn rebuild(&mut self, draft: &Path) -> io::Result<()> {
         let durable = watermark::read(&self.dir).ok();
         let space = Arc::new(Space::open(draft, 1)?);
-        // With this record, the database opens without compactions, which would fail on damaged files.
+        // Marking the draft as damaged makes the database open with compactions paused. They would fail on
+        // damaged files.
         damage::record(draft, "");
         let open = |mode| Database::open(&draft.join("db"), None, Arc::clone(&space), mode);
         let opened = open(OpenMode::WholeLog).or_else(|_| {

@@ -23,9 +23,9 @@ use tonic::{Request, Status};
 
 use crate::node::Node;
 
-/// Status of the disk of this node, in the form in which it is sent.
+/// Protobuf message with the status of this node's disk.
 pub(crate) use cairn_rpc::proto::meta::DiskStatus;
-/// Status of one group on this node, in the form in which it is sent.
+/// Protobuf message with the status of one group on this node.
 pub use cairn_rpc::proto::meta::GroupStatus;
 pub use metadata::MetadataService;
 pub use replication::RaftService;

@@ -9,8 +9,8 @@
 //!
 //! A leader receives responses from a majority all the time, so it never has to wait for these checks.
 //!
-//! A node with a wrong clock may still be elected, because its log may be the longest. Only as leader can it
-//! bring the others up to date and then hand over.
+//! A node with a wrong clock may still be elected, because it may have the longest log. In that case it must
+//! become the leader first, so that it can bring the others up to date before handing over.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, PoisonError};
@@ -25,7 +25,8 @@ const HEADER: &str = "cairn-clock-ms";
 /// Difference between two clocks above which they disagree.
 const MAX_SKEW: Duration = Duration::from_secs(5);
 
-/// Age after which an observed clock no longer counts: either clock may have been set since.
+/// Age after which an observation of a peer's clock is ignored, because either clock may have been adjusted
+/// since.
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Most recently observed clocks of all peers.
@@ -52,7 +53,7 @@ impl ClockSkew {
         }
     }
 
-    /// Adds this node's clock to the metadata of a request or response.
+    /// Adds this node's current time to the metadata of a request or response.
     pub(crate) fn attach(&self, metadata: &mut MetadataMap) {
         metadata.insert(HEADER, self.now().into());
     }
@@ -62,8 +63,8 @@ impl ClockSkew {
         self.clock.monotonic()
     }
 
-    /// Records the clock of `node` from the metadata of a message. The node read its clock at some time
-    /// during the last `elapsed`.
+    /// Records the time that `node` reported in the metadata of a message. `elapsed` is the duration of the
+    /// call, at some point of which the node read its clock.
     pub(crate) fn observe(&self, node: u64, metadata: &MetadataMap, elapsed: Duration) {
         let theirs = metadata
             .get(HEADER)
@@ -91,9 +92,9 @@ impl ClockSkew {
         })
     }
 
-    /// Whether a majority of any set of voters has clocks that differ from this node's clock. Then this clock
-    /// is probably wrong, and another voter can lead. If fewer clocks differ, nobody can decide which one is
-    /// wrong, and nodes could hand over to each other forever.
+    /// Whether a majority in any set of voters disagrees with this node's clock. If so, this node's clock is
+    /// probably wrong, and another voter should lead. A majority is required because otherwise it is unclear
+    /// which clock is wrong, and nodes could pass the leadership back and forth forever.
     pub(crate) fn differs_from_majority(&self, voter_sets: &[BTreeSet<u64>]) -> bool {
         voter_sets.iter().any(|voters| {
             let differ = |node: &u64| self.differs(*node) == Some(true);

@@ -1,11 +1,14 @@
-//! Free space on the disk of a metadata node.
+//! Manages the free space on the disk of a metadata node.
 //!
-//! RocksDB needs free space to delete data, and even to open. So a node keeps a *reserve*:
-//! - Below the reserve, the disk is *full*: leaders refuse mutations that add data (`admission`), also if the
-//!   disk is a follower's (`peers`).
-//! - Below half of the reserve's fixed part, the disk is *exhausted*: everything that can wait does.
-//! - As the disk fills, the Raft logs get shorter, and the space of deleted rows is freed early (`reclaim`).
-//! - Other programs may use up the reserve. For that case, a file holds back some space (`ballast`).
+//! RocksDB needs free space to delete data, and even to open. A node therefore keeps a *reserve*:
+//! - When less than the reserve is free, the disk is *full*. Leaders then refuse mutations that add data
+//!   (`admission`), even if the full disk belongs to a follower (`peers`).
+//! - When less than half of the reserve's fixed part is free, the disk is *exhausted*. Work that can be
+//!   postponed, such as compactions and receiving snapshots, then stops.
+//! - As the disk fills, the Raft logs are kept shorter, and the space of deleted rows is freed sooner
+//!   (`reclaim`).
+//! - Other programs may use up the reserve. A placeholder file sets aside some space for that case
+//!   (`ballast`).
 
 mod admission;
 mod ballast;
@@ -28,13 +31,15 @@ pub(crate) use watch::start;
 
 const MIB: u64 = 1024 * 1024;
 
-/// Free space above which a node holds no ballast, so that a small store stays small.
+/// A node keeps a ballast file only while less than this many bytes are free. On a roomy disk, the ballast
+/// would needlessly inflate a small store.
 const BALLAST_BELOW: u64 = 16 * 1024 * MIB;
 
-/// Ballast for the small files that RocksDB writes when it opens: manifest, options and info log.
+/// Minimum size of the ballast. It covers the small files that RocksDB writes when it opens: manifest,
+/// options and info log.
 const MIN_BALLAST_LEN: u64 = 2 * MIB;
 
-/// Free space of a disk and its limits, in bytes.
+/// Free space on a disk, and the thresholds at which the disk counts as full or exhausted, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Room {
     pub(crate) available: u64,
@@ -70,7 +75,7 @@ struct SpaceState {
     size: u64,
     room: Room,
     usage: Usage,
-    /// Length of the mutations that were admitted and are not applied yet.
+    /// Disk space in bytes that is set aside for mutations that were admitted but are not applied yet.
     pending_len: u64,
 }
 
@@ -96,8 +101,8 @@ impl Space {
         Ok(space)
     }
 
-    /// Returns the length of one write buffer. The other sizes of RocksDB are multiples of it, so that its
-    /// temporary files fit into the reserve of a small disk, too.
+    /// Returns the size of one write buffer. RocksDB's other size limits are multiples of it, so that its
+    /// temporary files fit into the reserve even on a small disk.
     pub(crate) fn write_buffer_len(&self) -> u64 {
         self.write_buffer_len
     }
@@ -118,8 +123,8 @@ impl Space {
         }
     }
 
-    /// Measures the free space. If almost none is left, releases half of the ballast: the other half is for
-    /// the next start. Blocks, usually for microseconds.
+    /// Measures the free space. If almost none is left, releases half of the ballast and keeps the other half
+    /// for the next start. Blocks, usually for microseconds.
     pub(crate) fn measure(&self) -> Room {
         let mut ballast = self.ballast.lock().unwrap_or_else(PoisonError::into_inner);
         let room = self.update_room();
@@ -159,7 +164,7 @@ impl Space {
         self.measure().available / 4 * 3 / self.sharers
     }
 
-    /// Brings the ballast to its intended length, as far as the free space allows. Blocks.
+    /// Resizes the ballast to its intended size, as far as the free space allows. Blocks.
     fn adjust_ballast(&self) {
         let mut ballast = self.ballast.lock().unwrap_or_else(PoisonError::into_inner);
         let room = self.update_room();
@@ -175,7 +180,8 @@ impl Space {
         ballast.resize(len);
     }
 
-    /// Returns the intended length of the ballast. Each half is enough to flush all write buffers.
+    /// Returns the intended size of the ballast. It is released in two halves, and each half frees enough
+    /// space to flush all write buffers.
     fn ballast_len(&self) -> u64 {
         let usage = self.state().usage;
         let buffers_len = (usage.files_len + usage.buffers_len).min(4 * self.write_buffer_len);
@@ -185,12 +191,15 @@ impl Space {
     fn update_room(&self) -> Room {
         let measured = file_system(&self.dir);
         let mut state = self.state();
-        // If the directory is inaccessible, writes fail and report the cause.
+        // A failed measurement is ignored. If the directory is inaccessible, writes fail too and report the
+        // cause.
         if let Ok((size, available)) = measured {
             let fixed = fixed_reserve(size);
-            // With room for 1/32 of the files, `reclaim` can rewrite them all in a bounded number of steps.
+            // Reserving 1/32 of the total file size lets `reclaim` rewrite all files in a bounded number of
+            // steps.
             let working = state.usage.files_len / 32 + state.usage.compaction_len;
-            // The margin keeps a disk from changing between full and not full with every write.
+            // The margin adds hysteresis, so that the disk does not flip between full and not full with every
+            // write.
             let margin = if state.room.is_full() { fixed / 8 } else { 0 };
             state.size = size;
             state.room = Room {
@@ -223,7 +232,8 @@ fn fixed_reserve(size: u64) -> u64 {
     (size / 16).clamp(4 * MIB, 256 * MIB)
 }
 
-/// Returns the size and the available bytes of a file system. One that reports no size counts as unlimited.
+/// Returns the total and the available bytes of a file system. A file system that reports no size counts as
+/// unlimited.
 fn file_system(dir: &Path) -> io::Result<(u64, u64)> {
     let stats = rustix::fs::statvfs(dir)?;
     if stats.f_blocks == 0 {

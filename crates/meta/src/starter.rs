@@ -42,7 +42,7 @@ pub(crate) struct StarterParts {
     /// Highest `Command::apply_version` that the cluster permits.
     pub(crate) activated: Arc<AtomicU32>,
     pub(crate) metrics: Metrics,
-    /// Runtime that Raft has for itself.
+    /// Dedicated runtime for Raft.
     pub(crate) runtime: Handle,
     /// Background tasks of the node.
     pub(crate) tasks: Tasks,
@@ -54,7 +54,7 @@ pub(crate) struct NodeStorage {
     pub(crate) database: Arc<Database>,
     /// Writer of all Raft logs.
     pub(crate) writer: Writer,
-    /// Durable positions that the watermark had when it was opened, by group.
+    /// Durable log position of each group, as read from the watermark at startup.
     pub(crate) durable: BTreeMap<u16, Position>,
 }
 
@@ -66,7 +66,7 @@ impl GroupStarter {
         Self { parts }
     }
 
-    /// Returns the runtime that Raft has for itself.
+    /// Returns Raft's dedicated runtime.
     pub(crate) fn runtime(&self) -> &Handle {
         &self.parts.runtime
     }

@@ -1,4 +1,5 @@
-//! Shared storage for the tests of the log and of the state, and openraft's own test suite over both.
+//! Storage fixture for the log and state tests. Also runs openraft's storage test suite against the log and
+//! the state machine.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -31,7 +31,7 @@ pub(crate) enum ActivationError {
     Refused(#[from] Refusal),
 }
 
-/// Repeats `activate` until the rules of this release are active. Logs the node that the upgrade waits for.
+/// Retries `activate` until the rules of this release are active. Logs which node is holding up the upgrade.
 pub(crate) async fn run(node: Arc<Node>) {
     let mut logged = String::new();
     while node.apply_version() < APPLY_VERSION {
@@ -74,7 +74,7 @@ pub(crate) async fn activate(node: &Node) -> Result<(), ActivationError> {
 
 /// Checks that all voters and learners of all groups support an apply version.
 async fn check_members(node: &Node, version: u32) -> Result<(), ActivationError> {
-    // Each member with one of its groups, which provides the member's address.
+    // Maps each member to one group that it belongs to. The member's address is looked up in that group.
     let mut members: BTreeMap<NodeId, GroupId> = BTreeMap::new();
     for group in node.groups() {
         for (member, _) in group.membership().nodes() {

@@ -225,10 +225,10 @@ pub(crate) fn create(dir: &Path, positions: &BTreeMap<u16, Position>) -> io::Res
     open_file(&dir.join(FILE), false)?.write_all_at(&encode(0, positions), 0)
 }
 
-/// Opens or creates the file. A new file gets its full length at once, so that writing a slot never has to
-/// make a new length durable.
+/// Opens or creates the file. A new file is filled to its full size at once, so that later writes of a slot
+/// never have to sync a change of size.
 fn open_file(path: &Path, must_exist: bool) -> io::Result<File> {
-    let dsync = i32::try_from(OFlags::DSYNC.bits()).expect("a flag of open(2) is an int");
+    let dsync = i32::try_from(OFlags::DSYNC.bits()).expect("the flags of open(2) fit into an int");
     let file = OpenOptions::new()
         .read(true)
         .write(true)

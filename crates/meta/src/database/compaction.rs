@@ -10,7 +10,7 @@ use rocksdb::{BottommostLevelCompaction, CompactOptions, properties};
 use super::options::{CompactionMode, VALUE_AGE_CUTOFF};
 use super::{AccessError, Database, LOG};
 
-/// Number of table files in a typical compaction: one, and the ten that it overlaps in the next level.
+/// Number of table files in a typical compaction: one file, plus the ten that it overlaps in the next level.
 const COMPACTION_FILES: u64 = 11;
 
 /// Space that the database uses, in bytes.
@@ -21,7 +21,7 @@ pub(crate) struct Usage {
     pub(crate) files_len: u64,
     /// Length of all write buffers.
     pub(crate) buffers_len: u64,
-    /// Temporary space for the largest compaction of a group's tables.
+    /// Temporary space needed by the largest compaction of any group's tables.
     pub(crate) compaction_len: u64,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct Family {
     pub(crate) buffers_len: u64,
     /// Number of stored rows, including outdated ones and deletions.
     pub(crate) rows: u64,
-    /// Number of deletions that no compaction has carried out yet.
+    /// Number of deleted rows that compaction has not dropped yet.
     pub(crate) deletions: u64,
     largest_table_len: u64,
     values_len: u64,
@@ -63,7 +63,7 @@ impl Family {
         self.name == LOG
     }
 
-    /// Returns the temporary space for one compaction that rewrites no value files.
+    /// Returns the temporary space in bytes that one compaction needs if it rewrites no value files.
     pub(crate) fn compaction_len(&self) -> u64 {
         self.tables_len
             .min(COMPACTION_FILES * self.largest_table_len)
@@ -115,7 +115,8 @@ impl Database {
             let len = u64::try_from(file.size).expect("a length");
             family.tables_len += len;
             family.largest_table_len = family.largest_table_len.max(len);
-            // RocksDB loads the counts of older files lazily. Until then, any row may be a deletion.
+            // RocksDB loads the row counts of older files lazily. Until it has, assume that all of a file's
+            // rows may be deletions.
             let is_counted = file.num_entries > 0;
             family.rows += file.num_entries;
             family.deletions += if is_counted { file.num_deletions } else { len };
@@ -129,7 +130,7 @@ impl Database {
         let Some(handle) = self.rocks.cf_handle(name) else {
             return Ok(Vec::new());
         };
-        // The `rocksdb` crate has no other access to the garbage of each file.
+        // Parsing this text is the only way to get the amount of garbage per file from the `rocksdb` crate.
         let text = self
             .rocks
             .property_value_cf(&handle, properties::SSTABLES)?;
@@ -140,7 +141,7 @@ impl Database {
             .collect())
     }
 
-    /// Changes the automatic compactions of all column families. Blocks if the mode is a new one.
+    /// Sets the mode of automatic compactions for all column families. Blocks only if the mode changes.
     pub(crate) fn set_compaction_mode(&self, mode: CompactionMode) -> Result<(), AccessError> {
         let mut tuning = self.tuning();
         if tuning.mode == mode {
@@ -167,12 +168,13 @@ impl Database {
         Ok(())
     }
 
-    /// Rewrites the table files of a column family without deleted rows. Blocks.
+    /// Compacts a column family, which drops deleted rows from its table files. Blocks.
     pub(crate) fn compact(&self, name: &str) -> Result<(), AccessError> {
         let Some(handle) = self.rocks.cf_handle(name) else {
             return Ok(());
         };
-        // Unlike the compaction, the flush returns an error if the database has failed or is closing.
+        // The flush also serves as a check: it returns an error if the database has failed or is closing,
+        // whereas the compaction reports nothing.
         self.rocks.flush_cf(&handle)?;
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
@@ -181,15 +183,16 @@ impl Database {
         Ok(())
     }
 
-    /// Rewrites the oldest `count` of a column family's `total` value files without their garbage. Must not be
-    /// used in `CompactionMode::Normal`. Blocks.
+    /// Removes the garbage from the oldest `count` value files of a column family by rewriting them. `total`
+    /// is the number of value files in the family. Must not be used in `CompactionMode::Normal`. Blocks.
     pub(crate) fn rewrite_values(
         &self,
         name: &str,
         count: usize,
         total: usize,
     ) -> Result<(), AccessError> {
-        // RocksDB takes a fraction and rounds down, so half a file is added.
+        // RocksDB expects a fraction of the files and rounds the resulting count down. Adding half a file
+        // ensures that it selects exactly `count`.
         let millionths = ((2 * count + 1) * 500_000 / total).min(1_000_000);
         self.set_options(name, &[(VALUE_AGE_CUTOFF, &format!("{millionths}e-6"))])?;
         let compacted = self.compact(name);
@@ -202,7 +205,7 @@ impl Database {
         self.is_damaged.load(Ordering::SeqCst)
     }
 
-    /// Notes that a file is damaged. Returns whether that was known already.
+    /// Marks the database as damaged. Returns whether it was already marked.
     pub(crate) fn set_damaged(&self) -> bool {
         self.is_damaged.swap(true, Ordering::SeqCst)
     }

@@ -14,15 +14,16 @@ const CACHE_LEN: usize = 32 * 1024 * 1024;
 /// Length of a block of a partitioned index or filter, in bytes.
 const METADATA_BLOCK_LEN: usize = 4096;
 
-/// Option for the share of the value files, from the oldest on, that compactions rewrite.
+/// Name of the RocksDB option that sets which fraction of the value files compactions rewrite, starting with
+/// the oldest.
 pub(super) const VALUE_AGE_CUTOFF: &str = "blob_garbage_collection_age_cutoff";
 
-/// Kind of the compactions that RocksDB starts by itself.
+/// Mode of RocksDB's automatic compactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CompactionMode {
     /// Efficient compactions, each of which may need as much temporary space as a quarter of the database.
     Normal,
-    /// Compactions that fit into the reserve. They rewrite no value files.
+    /// Compactions that are small enough to fit into the disk's reserve. They rewrite no value files.
     Small,
     /// No compactions.
     Paused,
@@ -47,19 +48,22 @@ impl Tuning {
     }
 
     pub(super) fn database_options(&self, recovery: DBRecoveryMode) -> Options {
-        // The `rocksdb` crate has no setters for these two options.
-        // - By default, RocksDB preallocates 22 MiB for its log and manifest, more than a small store holds.
-        // - Each log file records where the previous one ended. Otherwise, replay would skip records that a
-        //   power cut removed from the end of the previous file, and apply later ones.
+        // These two options are set from a string, because the `rocksdb` crate has no setters for them.
+        // - `allow_fallocate`: by default, RocksDB preallocates 22 MiB for its write-ahead log and manifest,
+        //   which is more than all the data of a small store.
+        // - `track_and_verify_wals`: makes each log file record where the previous one ended. Without it,
+        //   recovery would not notice that a power cut truncated the previous file, and would apply later
+        //   records anyway.
         let mut options = Options::default()
             .get_options_from_string("allow_fallocate=false;track_and_verify_wals=true")
-            .expect("options that RocksDB has");
+            .expect("RocksDB supports these options");
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         options.set_wal_recovery_mode(recovery);
         options.set_track_and_verify_wals_in_manifest(true);
         options.set_paranoid_checks(true);
-        // RocksDB flushes old write buffers to stay below these two limits. A short log makes opening quick.
+        // RocksDB flushes old write buffers to stay below these two limits. A short write-ahead log lets the
+        // database open quickly.
         options.set_max_total_wal_size(8 * self.buffer_len);
         options.set_db_write_buffer_size(self.buffers_len(4));
         options.set_max_manifest_file_size(self.buffers_len(1));
@@ -78,9 +82,9 @@ impl Tuning {
         blocks.set_block_cache(&self.cache);
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
-        // Splits the index and the filter of each file into small blocks. In one piece, each has about a
-        // megabyte, and all of it is read again after an eviction from the cache. With half a million keys, that
-        // cost 30 times as much as everything else.
+        // Partitions the index and the filter of each file into small blocks. Unpartitioned, each is about a
+        // megabyte and must be read again in full after it is evicted from the cache. With half a million
+        // keys, those reads cost 30 times as much as everything else.
         blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         blocks.set_partition_filters(true);
         blocks.set_metadata_block_size(METADATA_BLOCK_LEN);
@@ -91,7 +95,7 @@ impl Tuning {
             .map(|(name, value)| format!("{name}={value}"));
         let mut options = Options::default()
             .get_options_from_string(compaction.join(";"))
-            .expect("options that RocksDB has");
+            .expect("RocksDB supports these options");
         options.set_write_buffer_size(self.buffers_len(1));
         options.set_max_write_buffer_number(3);
         if name.starts_with("group-") {
@@ -109,7 +113,8 @@ impl Tuning {
         options
     }
 
-    /// Returns the options of a column family that depend on the mode. They can change while it is open.
+    /// Returns the column family options that depend on the compaction mode. They can be changed while the
+    /// database is open.
     pub(super) fn compaction_options(&self, mode: CompactionMode) -> [(&'static str, String); 6] {
         let (file, level, compaction, cutoff, threshold) = match mode {
             CompactionMode::Normal => (4, 16, 100, "0.25", "0.5"),
@@ -121,7 +126,8 @@ impl Tuning {
             ("max_bytes_for_level_base", buffers(level)),
             ("max_compaction_bytes", buffers(compaction)),
             (VALUE_AGE_CUTOFF, cutoff.to_owned()),
-            // Share of garbage at which RocksDB starts a compaction to rewrite value files; 1 means never.
+            // Fraction of garbage in value files that makes RocksDB start a compaction to rewrite them; 1
+            // means never.
             (
                 "blob_garbage_collection_force_threshold",
                 threshold.to_owned(),

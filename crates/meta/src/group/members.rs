@@ -40,7 +40,7 @@ pub(crate) enum ChangeError {
     /// Another change of members is in progress.
     #[error("another change of members is in progress")]
     InProgress,
-    /// Too few members responded in time; the change may still be committed.
+    /// Too few members responded in time. The change may still be committed later.
     #[error("the change was not committed within {0:?}")]
     Timeout(Duration),
     /// The change may or may not have been committed.
@@ -100,7 +100,7 @@ impl Group {
         metrics.membership_config.membership().clone()
     }
 
-    /// Whether a member responded recently to this node, the leader.
+    /// Whether a member has recently responded to this node's heartbeats. Meaningful only on the leader.
     pub(crate) fn responded_recently(&self, node: NodeId) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -109,9 +109,9 @@ impl Group {
         last.is_some_and(|at| at.elapsed() < self.election_max * 2)
     }
 
-    /// Changes the members to `voters` and `learners`. `timeout` limits each step separately, and also the
-    /// wait for new voters to catch up. After a failure, the same call continues the change; after a success,
-    /// it does nothing. Concurrent changes are refused.
+    /// Changes the members to `voters` and `learners`. `timeout` applies separately to each step and to the
+    /// wait for new voters to catch up. Repeating the call after a failure resumes the change; repeating it
+    /// after a success does nothing. Concurrent changes are refused.
     pub(crate) async fn change_members(
         &self,
         voters: &BTreeMap<NodeId, String>,
@@ -134,8 +134,8 @@ impl Group {
             .map(|(node, address)| (node.get(), BasicNode::new(address)))
             .collect();
         let voters: BTreeSet<u64> = voters.keys().map(|node| node.get()).collect();
-        // A leader that is not among the new voters hands over first. openraft would let it go on leading as a
-        // learner, but clients stop calling a node once it is removed from the cluster.
+        // A leader that is not among the new voters transfers its leadership first. openraft would let it
+        // keep leading as a learner, but clients stop calling a node once it is removed from the cluster.
         if !voters.contains(self.raft.node_id())
             && let Some(successor) = self.successor(|node| voters.contains(&node))
             && self.transfer_leader(successor, timeout).await.is_ok()
@@ -193,8 +193,8 @@ impl Group {
         }
     }
 
-    /// Returns one of `nodes` that lacks log entries up to `goal` or does not respond. Returns `None` if all
-    /// are up to date.
+    /// Returns a node from `nodes` that does not respond or whose log has not reached the index `goal`.
+    /// Returns `None` if all are up to date.
     fn laggard(&self, nodes: &BTreeSet<u64>, goal: Option<u64>) -> Result<Option<u64>, NotReady> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         if metrics.state != ServerState::Leader {
@@ -214,15 +214,17 @@ impl Group {
         change: ChangeMembers<u64, BasicNode>,
         timeout: Duration,
     ) -> Result<(), ChangeError> {
-        // `true`: replaced voters stay as learners, until the last step removes unwanted members.
+        // Passing `true` keeps replaced voters as learners. The last step of the change removes them if
+        // necessary.
         let changing = self.raft.change_membership(change, true);
         let changed = tokio::time::timeout(timeout, changing).await;
         let changed = changed.map_err(|_| ChangeError::Timeout(timeout))?;
         changed.map(drop).map_err(not_changed)
     }
 
-    /// Returns the best next leader among the other voters that `is_eligible` accepts: the most up-to-date one,
-    /// preferring those that respond. Returns `None` unless this node leads.
+    /// Picks the best successor among the other voters for which `is_eligible` is true. Responsive voters are
+    /// preferred, and among them the one with the most up-to-date log. Returns `None` if this node is not the
+    /// leader.
     pub(super) fn successor(&self, is_eligible: impl Fn(u64) -> bool) -> Option<NodeId> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         if metrics.state != ServerState::Leader {

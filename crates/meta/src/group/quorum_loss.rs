@@ -1,21 +1,23 @@
 //! Pauses the heartbeats of a leader that has lost its majority.
 //!
-//! A follower votes for nobody while it receives heartbeats. Take five voters, of which one is down, and a
-//! leader that reaches only one follower: the three followers are a majority, but can elect a new leader only
-//! if the old one pauses (openraft's documentation, `check_quorum`).
+//! A follower refuses to vote while it receives heartbeats. Suppose that one of five voters is down and the
+//! leader can reach only one follower. The three live followers form a majority, but they cannot elect a new
+//! leader until the old one stops sending heartbeats (see `check_quorum` in openraft's documentation).
 //!
-//! openraft's `quorum_loss_probe_interval` pauses as soon as the leader's lease expires. One slow sync would
-//! then cause an election, which needs further slow syncs. So this module waits longer before the first pause.
+//! openraft's own `quorum_loss_probe_interval` pauses heartbeats as soon as the leader's lease expires. A
+//! single slow sync would then trigger an election, which itself needs more slow syncs. This module therefore
+//! waits longer before the first pause.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Length of each phase with or without heartbeats, in election timeouts. In a pause, a follower's lease
-/// expires, then its election timeout, and then it collects votes.
+/// Length of each sending phase and each pause, in election timeouts. A pause must be long enough for a
+/// follower to wait out the leader's lease, wait out its own election timeout, and collect votes.
 const PHASE_TIMEOUTS: u32 = 3;
 
-/// Schedule of a leader's heartbeats: without a majority, phases of sending alternate with pauses.
+/// Schedule of a leader's heartbeats. While the leader has no majority, it alternates between sending and
+/// pausing.
 #[derive(Default)]
 pub(super) struct QuorumLoss {
     /// Monotonic time at which the majority was lost.
@@ -33,7 +35,8 @@ impl QuorumLoss {
         self.is_paused.store(phase % 2 == 1, Ordering::Relaxed);
     }
 
-    /// Whether heartbeats are paused, including those that confirm reads.
+    /// Whether heartbeats are paused. Linearizable reads fail during a pause, because confirming them would
+    /// send heartbeats.
     pub(super) fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
     }

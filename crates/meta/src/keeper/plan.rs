@@ -1,4 +1,4 @@
-//! Decisions of the keeper: steps of a membership change, and leaderships to move.
+//! Plans the keeper's actions: the steps of a membership change, and leadership transfers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use cairn_types::id::{GroupId, NodeId};
 use crate::consensus::Membership;
 use crate::service::members::Members;
 
-/// Leadership to be moved from one node to another.
+/// Planned transfer of a group's leadership from one node to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Transfer {
     pub(super) group: GroupId,
@@ -30,7 +30,8 @@ pub(super) fn members(registered: &[MetaNode]) -> Members {
     members
 }
 
-/// Whether a group has exactly the target members at their addresses, and no change of voters in progress.
+/// Whether a group already has exactly the target members and addresses, with no change of voters in
+/// progress.
 pub(super) fn is_settled(target: &Members, current: &Membership) -> bool {
     let voters = target.voters.keys().map(|node| node.get());
     let [current_voters] = current.get_joint_config().as_slice() else {
@@ -46,11 +47,12 @@ pub(super) fn is_settled(target: &Members, current: &Membership) -> bool {
     current_voters.iter().copied().eq(voters) && places.into_iter().eq(current)
 }
 
-/// Returns the changes to request, in order, until one succeeds. The first is the whole change.
+/// Returns alternative membership changes, to be tried in order until one succeeds. The first one goes
+/// straight to `target`.
 ///
-/// If it adds several voters, smaller changes follow, so that a new voter that is not up to date does not
-/// block the others. Each smaller change adds one new voter and removes one leaving voter, if there is any.
-/// So the group never gets fewer voters than it has now, unless the target has fewer.
+/// If that change adds several voters, smaller alternatives follow, so that one lagging new voter does not
+/// block the others. Each alternative adds one new voter and removes one departing voter, if there is one.
+/// The number of voters therefore never drops, unless `target` has fewer.
 pub(super) fn steps(target: &Members, current: &Membership) -> Vec<Members> {
     let mut steps = vec![target.clone()];
     let [current_voters] = current.get_joint_config().as_slice() else {
@@ -87,8 +89,8 @@ pub(super) fn steps(target: &Members, current: &Membership) -> Vec<Members> {
     steps
 }
 
-/// Returns a leadership to move from the node that leads the most groups to the voter that leads the fewest,
-/// if they differ by two groups or more.
+/// Plans a leadership transfer from the node that leads the most groups to the voter that leads the fewest.
+/// Returns `None` unless the two counts differ by at least two.
 pub(super) fn transfer(
     leaders: &BTreeMap<GroupId, NodeId>,
     voters: &BTreeSet<NodeId>,
@@ -99,8 +101,8 @@ pub(super) fn transfer(
     if led(&from) < led(&to) + 2 {
         return None;
     }
-    // Data groups are moved before the root group, because the keeper acts only at the leader of the root
-    // group.
+    // Data groups are preferred over the root group, because moving the root group's leader also moves the
+    // active keeper.
     let led_by = leaders.iter().rev().find(|(_, leader)| **leader == from);
     led_by.map(|(group, _)| Transfer {
         group: *group,

@@ -6,7 +6,7 @@ use std::ops::Range;
 /// Length in bytes at which a segment is complete.
 const SEGMENT_LEN: u64 = 1024 * 1024;
 
-/// Number of equally long segments into which a log found on disk is divided.
+/// Number of equal segments into which an existing log is divided when it is loaded from disk.
 const RECOVERED_SEGMENTS: u64 = 32;
 
 /// Segments of a log, oldest first. Lengths are exact for entries appended by this process, and estimated for
@@ -70,7 +70,7 @@ impl LogSizes {
         }
     }
 
-    /// Removes the entries from `log_len` on.
+    /// Removes the entries at index `log_len` and above.
     pub(super) fn truncate(&mut self, log_len: u64) {
         self.cut(0..log_len);
     }
@@ -80,8 +80,8 @@ impl LogSizes {
         self.cut(first..u64::MAX);
     }
 
-    /// Removes the entries outside of `kept`. To shorten a segment, assumes that all its entries are equally
-    /// long.
+    /// Removes the entries outside `kept`. If only part of a segment is removed, its new size is estimated by
+    /// assuming that its entries are all equally long.
     fn cut(&mut self, kept: Range<u64>) {
         for segment in &mut self.segments {
             let Range { start, end } = segment.indexes.clone();
@@ -96,8 +96,8 @@ impl LogSizes {
     }
 }
 
-/// Decides what to purge so that all logs together keep about `budget` bytes: the oldest segment of the
-/// longest log, again and again until that is reached. Returns the last index to purge for each log.
+/// Plans a purge that shrinks all logs together to about `budget` bytes. It repeatedly removes the oldest
+/// segment of the largest log until the total fits. Returns the last index to purge for each log.
 pub(crate) fn plan_purge(logs: &mut [LogSizes], budget: u64) -> Vec<Option<u64>> {
     let mut upto = vec![None; logs.len()];
     let mut total: u64 = logs.iter().map(LogSizes::total).sum();

@@ -1,4 +1,4 @@
-//! In-memory part of a group's log: its ends, its vote, and its newest entries.
+//! In-memory part of a group's log: its bounds, its vote, and its newest entries.
 
 use std::collections::VecDeque;
 use std::io;
@@ -9,11 +9,11 @@ use super::sizes::LogSizes;
 use crate::consensus::{Entry, LogId, Vote};
 use crate::service::messages::entry_len;
 
-/// Bytes of durable entries that stay in memory, because openraft soon reads the newest entries again, to
-/// apply and send them.
+/// Total size in bytes of the entries that stay in memory after they are durable. openraft soon reads the
+/// newest entries again to apply and send them.
 const RECENT_LEN: usize = 1024 * 1024;
 
-/// Ends and vote of a log.
+/// Bounds of a log (last purged entry and last entry), together with the node's vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct LogEnds {
     /// Last purged entry.
@@ -24,7 +24,8 @@ pub(crate) struct LogEnds {
 }
 
 impl LogEnds {
-    /// Returns the index after the last entry, purged entries included.
+    /// Returns the index that the next entry will get, which is the length of the log including purged
+    /// entries.
     pub(crate) fn log_len(&self) -> u64 {
         self.last.max(self.purged).map_or(0, |last| last.index + 1)
     }
@@ -39,7 +40,7 @@ pub(crate) struct Tail {
 #[derive(Debug)]
 struct TailState {
     ends: LogEnds,
-    /// Consecutive entries that end at `ends.last`. Includes every entry that is not durable yet.
+    /// Newest entries, consecutive up to `ends.last`. Includes every entry that is not durable yet.
     recent: VecDeque<Entry>,
     recent_len: usize,
     /// Index below which all entries are durable.
@@ -51,7 +52,7 @@ struct TailState {
 }
 
 impl Tail {
-    /// Creates the tail of a log found on disk that has about `len` bytes.
+    /// Creates the tail for a log loaded from disk. `len` is the log's approximate size in bytes.
     pub(crate) fn new(ends: LogEnds, len: u64) -> Self {
         let first = ends.purged.map_or(0, |purged| purged.index + 1);
         Self {
@@ -78,13 +79,14 @@ impl Tail {
         self.state().ends.vote
     }
 
-    /// Sets the vote, once it is durable.
+    /// Sets the vote. Call this only after the vote is durable.
     pub(crate) fn set_vote(&self, vote: Vote) {
         self.state().ends.vote = Some(vote);
     }
 
-    /// Calls `read` with the result of `slice`. Retries if the log was truncated meanwhile, because the entries
-    /// on disk and those from memory may then be inconsistent. Only a new leader causes a truncation.
+    /// Calls `read` with the result of `slice`. Retries if the log was truncated in the meantime, because the
+    /// entries read from disk might then not match those from memory. Retries are rare, since only a new
+    /// leader causes a truncation.
     pub(crate) fn read_consistently<T>(
         &self,
         start: u64,
@@ -101,8 +103,8 @@ impl Tail {
         }
     }
 
-    /// Returns the part of `start..end` that the log has. Also returns those entries at the end of this part
-    /// that are in memory.
+    /// Clamps `start..end` to the bounds of the log. Returns the clamped range and those of its entries that
+    /// are in memory, which are always its last ones.
     fn slice(&self, start: u64, end: u64) -> (Range<u64>, Vec<Entry>) {
         let state = self.state();
         let first = state.ends.purged.map_or(0, |purged| purged.index + 1);
@@ -134,7 +136,7 @@ impl Tail {
             if index != expected && expected != 0 {
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidInput,
-                    format!("entry {index} does not continue a log of length {expected}"),
+                    format!("cannot append entry {index}: the next index of the log is {expected}"),
                 ));
             }
             state.ends.last = Some(entry.log_id);
@@ -179,7 +181,7 @@ impl Tail {
         true
     }
 
-    /// Removes entries up to `log_id`, once the purge is durable.
+    /// Removes the entries up to `log_id`. Call this only after the purge is durable.
     pub(crate) fn purge(&self, log_id: LogId) {
         let mut state = self.state();
         while state

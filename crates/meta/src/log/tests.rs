@@ -21,7 +21,7 @@ use crate::tests::Storage;
 #[derive(Debug, Clone)]
 enum Step {
     Append(u8),
-    /// Keeps this share of the entries, in 256ths.
+    /// Truncates the log, keeping n/256 of its entries.
     Truncate(u8),
     Purge(u8),
     Vote,
@@ -158,7 +158,8 @@ async fn run_all(steps: Vec<Step>) {
                 storage = Storage::open(dir.path());
             }
             Step::CheckCopy => {
-                // A truncation cannot be awaited. Jobs run in order, so it is done when a later vote is done.
+                // There is no way to wait for a truncation directly. Jobs run in order, so the test waits for
+                // a later vote instead.
                 run(&mut storage, &mut model, &Step::Vote).await;
                 let twin = copy(dir.path());
                 let mut copied = Storage::open(twin.path());
@@ -239,7 +240,7 @@ async fn append_with_a_gap_is_refused() {
 async fn reads_during_truncations_return_one_state_of_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut storage = Storage::open(dir.path());
-    // The first entry is too long to stay in memory, so each read has a part on disk.
+    // The first entry is too large to stay in memory, so every read has to get it from disk.
     let entries = |term| [entry(term, 0, 2 * READ_LEN), entry(term, 1, 8)];
     storage.log.blocking_append(entries(1)).await.unwrap();
     let (reader, mut writer) = (storage.log.clone(), storage.log.clone());

@@ -26,7 +26,7 @@ use crate::service::messages::Stored;
 use crate::watermark::{Position, Watermark};
 use cairn_runtime::error_chain;
 
-/// Maximum number of queued jobs; further jobs wait for a free place.
+/// Maximum number of queued jobs. Senders wait while the queue is full.
 const QUEUE_LEN: usize = 1024;
 
 /// Length in bytes at which a batch is complete.
@@ -48,7 +48,7 @@ pub(super) enum Job {
         vote: Vote,
         done: Completion,
     },
-    /// Deletes the entries from `log_len` on.
+    /// Deletes the entries at index `log_len` and above.
     Truncate { group: u16, log_len: u64 },
     /// Deletes the entries up to `log_id`.
     Purge {
@@ -68,7 +68,7 @@ pub(super) fn completion() -> (Completion, oneshot::Receiver<io::Result<()>>) {
 /// Waits for the result of a job.
 ///
 /// # Errors
-/// The job's error, or that the writer has stopped.
+/// When the job failed or the writer has stopped.
 pub(super) async fn completed(done: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
     done.await.unwrap_or_else(|_| Err(stopped()))
 }
@@ -77,7 +77,7 @@ fn stopped() -> io::Error {
     io::Error::new(io::ErrorKind::BrokenPipe, "the log writer has stopped")
 }
 
-/// Sender of the writer's queue. The thread stops when the last clone is dropped.
+/// Handle for queueing jobs on the writer thread. The thread stops when the last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct Writer {
     jobs: mpsc::Sender<Job>,
@@ -149,8 +149,9 @@ impl WriterThread {
                 self.failed = Some(reason);
             }
             if self.failed.is_none() {
-                // One update covers the whole batch. With one update per job, the watermark's thread could
-                // store the length between an append and a truncation, and the log would look damaged.
+                // The watermark is updated once for the whole batch. With one update per job, the watermark's
+                // thread could persist a length that a later truncation in this batch has already undone, and
+                // the log would look damaged.
                 self.watermark
                     .update(|positions| jobs.iter().for_each(|job| advance(job, positions)));
             }

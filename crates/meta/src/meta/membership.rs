@@ -1,4 +1,5 @@
-//! Information about a node's place in its cluster.
+//! Methods of `Meta` that report the node's cluster, the cluster's members, and the groups that the node
+//! leads.
 
 use cairn_types::id::{GroupId, NodeId};
 
@@ -30,8 +31,8 @@ impl Meta {
         !groups.is_empty()
     }
 
-    /// Whether this node believes that it leads a group. Two nodes may believe that at the same time, so use
-    /// this only to choose a node for work that may safely be done twice. Does not block.
+    /// Whether this node believes that it is the leader of a group. Two nodes may believe so at the same
+    /// time, so use this only to assign work that is safe to do twice. Does not block.
     pub fn leads(&self, group: GroupId) -> bool {
         self.node
             .groups()

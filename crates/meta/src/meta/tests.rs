@@ -63,7 +63,7 @@ async fn entry_that_cannot_be_applied_stops_the_node() {
     meta.shutdown().await;
 }
 
-/// More groups are blocked in long commands than Raft has threads.
+/// Blocks more groups in long commands than the Raft runtime has threads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_commands_do_not_block_other_groups() {
     let dir = tempfile::tempdir().unwrap();
@@ -171,7 +171,7 @@ async fn parts_of_a_large_aborted_upload_expire_at_once() {
         key,
         upload,
     };
-    // More rows than the abort and one expiry command remove together.
+    // Creates more parts than the abort and one cleanup command can remove together.
     let puts = (1..=1_300).map(|number| {
         let part = NewPart {
             len: 1,

@@ -44,9 +44,11 @@ fn check(bytes: &[u8]) -> Option<(usize, u32)> {
     Some((PREFIX_LEN + covered.len(), stored ^ crc32c::crc32c(covered)))
 }
 
-/// Flips the bit that makes the first record valid, if there is one, and returns its position.
+/// Looks for a single bit whose inversion makes the first record valid. If there is one, flips it and returns
+/// its position.
 fn correct(bytes: &mut [u8]) -> Option<usize> {
-    // A CRC is linear: the difference that a flipped bit causes depends only on its distance from the end.
+    // A CRC is linear, so the checksum difference caused by a flipped bit depends only on the bit's distance
+    // from the end of the record.
     let in_covered = check(bytes).and_then(|(len, difference)| {
         let mut caused = 1_u32;
         (PREFIX_LEN * 8..len * 8).rev().find(|_| {

@@ -1,4 +1,5 @@
-//! Rebuilds one group, so that its tables have the effects of all readable log entries and it needs no log.
+//! Rebuilds one group by applying all readable log entries to its tables, after which the log is no longer
+//! needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,7 +22,7 @@ use crate::state::{ReadCounters, StateMachine, Tables};
 use crate::watermark::Position;
 
 /// Rebuilds a group with `node` as its only voter. `durable` is the group's position in the old watermark.
-/// Returns its position for the new one.
+/// Returns the position to store in the new watermark.
 pub(super) fn rebuild(
     database: &Arc<Database>,
     group: u16,
@@ -93,7 +94,8 @@ fn read_all(tables: &Tables) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Applies log entries up to the first one that is missing, is damaged, or needs a damaged row.
+/// Applies log entries in order. Stops at the first entry that is missing or damaged, or that needs a damaged
+/// row.
 fn replay(tables: &Arc<Tables>) -> io::Result<()> {
     let machine = StateMachine::new(Arc::clone(tables), None, Counter::default())?;
     let apply_next = || -> io::Result<bool> {

@@ -23,7 +23,7 @@ pub struct Identity {
     pub name: String,
     /// Cluster that the node has joined, if any.
     pub cluster: Option<ClusterIdentity>,
-    /// Whether the node has a log: then its cluster exists and must not be created again.
+    /// Whether the node has a Raft log. If so, its cluster already exists and must not be created again.
     pub is_initialized: bool,
     /// Members of the root group with their addresses, according to the node's log.
     pub members: Vec<(NodeId, String)>,
@@ -64,8 +64,8 @@ pub async fn identify(channel: Channel) -> Result<Identity, Status> {
     })
 }
 
-/// Makes a metadata node without a cluster join `cluster`, durably. Only the node with the id `node` accepts
-/// the invitation. Repeating an invitation does nothing.
+/// Invites a metadata node to join `cluster`, which the node stores durably. Only the node with the id `node`
+/// accepts the invitation. Repeating an invitation does nothing.
 ///
 /// # Errors
 /// `FAILED_PRECONDITION` if another node responds, or if the node belongs to another cluster. After other

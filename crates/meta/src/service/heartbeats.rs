@@ -15,7 +15,7 @@ type RpcError = RPCError<TypeConfig>;
 /// Node id, and the address of the node in a group's membership.
 type PeerAddress = (u64, String);
 
-/// Heartbeats that wait to be sent, by receiver.
+/// Pending heartbeats, grouped by receiver.
 #[derive(Default)]
 pub(super) struct HeartbeatBatches {
     waiting: Mutex<HashMap<PeerAddress, Vec<PendingHeartbeat>>>,
@@ -26,8 +26,8 @@ struct PendingHeartbeat {
     answer: oneshot::Sender<Result<raft::HeartbeatAnswer, RpcError>>,
 }
 
-/// Held by the caller that must send a batch: the one that added the first heartbeat. Dropping this value
-/// drops the batch.
+/// Guard for the task that added the first heartbeat to a batch and is therefore responsible for sending it.
+/// Dropping the guard discards the batch.
 struct BatchSender<'a> {
     batches: &'a HeartbeatBatches,
     peer: Option<PeerAddress>,
@@ -112,7 +112,8 @@ impl Drop for BatchSender<'_> {
     }
 }
 
-/// Passes each sender its response, in order, or the same error to all.
+/// Hands each waiting sender its own answer from the batch response. If the call failed, all senders get the
+/// same error.
 fn distribute(
     senders: Vec<oneshot::Sender<Result<raft::HeartbeatAnswer, RpcError>>>,
     response: Result<raft::HeartbeatResponse, RpcError>,

@@ -21,8 +21,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a transfer of leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Timeout for a response: covers a failed handover, the three steps of a change, and the wait before the
-/// second step.
+/// Timeout for the leader's response. It is long enough for a failed leadership transfer, the three steps of
+/// a membership change, and the wait for new voters to catch up.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Members of a group, with their addresses.
@@ -77,7 +77,7 @@ pub(crate) async fn request_change(
         .map(drop)
 }
 
-/// Requests a transfer of leadership to `successor` from the leader of a group.
+/// Requests that the leader of a group transfer its leadership to `successor`.
 pub(crate) async fn request_transfer(
     connection: Connection,
     group: GroupId,

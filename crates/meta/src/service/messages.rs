@@ -211,7 +211,7 @@ impl Stored for Entry {
     }
 }
 
-/// Approximate length of an entry in bytes, for limits.
+/// Returns the approximate size of an entry in bytes, for enforcing size limits.
 pub(crate) fn entry_len(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Blank => 32,
@@ -377,7 +377,7 @@ pub(crate) struct SnapshotHeader {
     pub(crate) vote: Vote,
     /// Last log entry and membership that the snapshot covers.
     pub(crate) meta: SnapshotMeta,
-    /// Hash chained over all applied commands.
+    /// Running hash over all applied commands.
     pub(crate) state_hash: u128,
 }
 
@@ -411,10 +411,10 @@ impl SnapshotHeader {
     }
 }
 
-/// Reads a received hash of 16 bytes.
+/// Decodes a 16-byte hash received from a peer.
 ///
 /// # Errors
-/// When the length differs.
+/// When `bytes` has any other length.
 pub(crate) fn read_hash(bytes: &[u8]) -> Result<u128, MessageError> {
     <[u8; 16]>::try_from(bytes)
         .map(u128::from_be_bytes)

@@ -215,8 +215,8 @@ impl Meta for MetadataService {
 
 type IndexedResult = (u64, Result<View, Refusal>);
 
-/// Runs a query on the current tables. Also returns a log index: the result includes all entries up to this
-/// index, and maybe later ones.
+/// Runs a query on the current tables. Also returns a log index. The result reflects all entries up to that
+/// index, and possibly later ones.
 fn read(
     tables: &Tables,
     group: GroupId,
@@ -257,10 +257,12 @@ fn is_long(query: &Query) -> bool {
     }
 }
 
-/// Responds to a mutation for which a disk has no room. A `Refusal` guarantees that no attempt of the request
-/// had an effect, but this attempt never reaches the log, where an earlier one would be detected. So a
-/// `Refusal` is returned only if the client has ruled out earlier effects (`is_unapplied`). Otherwise the
-/// result is an `UNAVAILABLE` status that refuses just this attempt.
+/// Responds to a mutation that was not admitted because a disk is full.
+///
+/// A `Refusal` promises that no attempt of the request had an effect. Earlier attempts are detected only when
+/// a command is applied, and this attempt never gets that far. A `Refusal` is therefore returned only if the
+/// client has ruled out earlier effects (`is_unapplied`). Otherwise the result is an `UNAVAILABLE` status,
+/// which rejects only this attempt.
 fn no_room(group: &Group, is_unapplied: bool) -> Result<meta::MutateResponse, Status> {
     let refusal = Refusal::MetadataDiskFull;
     if !group.is_leader() {

@@ -40,8 +40,9 @@ use crate::skew::ClockSkew;
 use crate::space::PeerRooms;
 use crate::state::{SnapshotBatch, SnapshotData, SnapshotRows};
 
-/// Timeout for a response to entries, as a multiple of openraft's timeout for heartbeats: about two seconds by
-/// default. It is longer because entries are synced before the response.
+/// Timeout for appending entries on a peer, as a multiple of openraft's heartbeat timeout. By default this is
+/// about two seconds. Appends get longer than heartbeats because the peer syncs the entries before it
+/// responds.
 const APPEND_TIMEOUT_FACTOR: u32 = 7;
 
 /// Timeout for a peer to report its identity.
@@ -51,8 +52,8 @@ const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 /// install the snapshot and respond.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Maximum number of snapshots sent concurrently. This limits memory: a node that lost its data needs the
-/// snapshots of all groups at once, and both sides hold a few batches of each snapshot that is being sent.
+/// Maximum number of snapshots sent concurrently. The limit bounds memory use. A node that lost its data
+/// needs snapshots of all groups at once, and each transfer keeps a few batches in memory on both sides.
 const CONCURRENT_SNAPSHOTS_MAX: usize = 2;
 
 /// Maximum number of batches of one snapshot that are queued for the socket.
@@ -61,7 +62,7 @@ const BATCHES_IN_FLIGHT: usize = 2;
 /// Minimum age of a broken channel before it is replaced.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time for which log entries are kept after a snapshot was sent, so that its receiver can continue from the
+/// Time for which log entries are kept after a snapshot was sent, so that the receiver can catch up from the
 /// log.
 const FOLLOW_UP_GRACE: Duration = Duration::from_mins(1);
 
@@ -82,12 +83,12 @@ struct SharedPeers {
     channels: RwLock<Channels>,
     heartbeats: HeartbeatBatches,
     transfers: Mutex<SnapshotTransfers>,
-    /// Permits for sending snapshots. Never closed.
+    /// Permits that limit concurrent snapshot transfers. The semaphore is never closed.
     transfer_permits: Semaphore,
 }
 
-/// Addresses and open channels. Each group uses the addresses in its own membership. So after a node has
-/// moved, groups may have different addresses for it for a while.
+/// Addresses and open channels. Each group uses the addresses from its own membership, so the groups may
+/// briefly disagree about the address of a node that has moved.
 #[derive(Default)]
 struct Channels {
     /// Addresses by group and node.
@@ -99,7 +100,7 @@ struct Channels {
 /// Purpose of a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Purpose {
-    /// Requests with quick responses.
+    /// Short request-response calls, that is, everything except snapshots.
     Messages,
     Snapshots,
 }
@@ -117,11 +118,11 @@ struct SnapshotTransfers {
     last_ended_at: Option<Duration>,
 }
 
-/// Counts a snapshot as being sent until dropped.
+/// Guard that counts a snapshot transfer as in progress until the guard is dropped.
 struct TransferGuard(Arc<SharedPeers>);
 
 impl Peers {
-    /// Creates an empty set of connections, to be opened by `dial`.
+    /// Creates an empty set of connections. `dial` opens them on demand.
     pub(crate) fn new(dial: Dial, skew: Arc<ClockSkew>) -> Self {
         Self {
             shared: Arc::new(SharedPeers {
@@ -142,14 +143,14 @@ impl Peers {
         &self.shared.rooms
     }
 
-    /// Sets the identity that all requests carry. No request can be sent before that.
+    /// Sets the identity that all requests carry. No request can be sent until this has been called.
     pub(crate) fn caller(&self, cluster: ClusterId, node: NodeId) {
         let caller = || CallerIdentity::new(cluster, node, Role::Meta);
         self.shared.caller.get_or_init(caller);
     }
 
-    /// Sets the address that a group's membership has for a node. Closes channels to addresses that no group
-    /// uses any more.
+    /// Records a node's address as it appears in a group's membership. Closes channels to addresses that no
+    /// group uses any more.
     pub(crate) fn set_address(&self, group: u16, node: u64, address: &str) {
         let shared = &self.shared;
         let is_known = shared
@@ -169,8 +170,8 @@ impl Peers {
         });
     }
 
-    /// Whether a snapshot is being sent or was sent recently: then its receiver still needs the entries that
-    /// follow it.
+    /// Whether a snapshot is being sent or was sent recently. If so, its receiver still needs the log entries
+    /// that follow the snapshot.
     pub(crate) fn has_snapshot_followers(&self) -> bool {
         let now = self.shared.skew.monotonic();
         let transfers = self.shared.transfers();
@@ -311,14 +312,14 @@ impl SharedPeers {
         }
     }
 
-    /// Creates a request with this node's clock.
+    /// Wraps a message in a request that carries this node's current time, for detecting clock skew.
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         self.skew.attach(request.metadata_mut());
         request
     }
 
-    /// Waits for a response, for `timeout` at most, and records the clock of the responding node.
+    /// Waits at most `timeout` for a response, and records the time that the responding node reported.
     async fn response<T>(
         &self,
         (group, node): (u16, u64),
@@ -507,7 +508,8 @@ async fn send_snapshot(
     let mut call = std::pin::pin!(call);
     let sent = tokio::select! {
         sent = rows_sent => sent,
-        // A response before the end of the snapshot reports a higher vote or an error.
+        // If the receiver responds before the snapshot is complete, it is reporting a higher vote or an
+        // error.
         response = &mut call => return snapshot_response(response),
     };
     sent?;

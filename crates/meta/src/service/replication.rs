@@ -19,10 +19,11 @@ use crate::group::Group;
 use crate::node::Node;
 use crate::state::{SnapshotData, StageError, Staging};
 
-/// Timeout for receiving the next batch of a snapshot. The sender has usually read it in advance.
+/// Timeout for receiving the next batch of a snapshot. The sender has usually read that batch from disk
+/// already.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Minimum length of an append request for `is_backlog`, in bytes.
+/// Minimum size in bytes of an append request that counts as catch-up traffic; see `is_backlog`.
 const BACKLOG_LEN: usize = 256 * 1024;
 
 /// Raft service of a node, for other nodes of the same cluster.
@@ -44,7 +45,8 @@ impl RaftService {
         admit(&self.node, RAFT_CALLERS, request)
     }
 
-    /// Records the caller's clock and creates a response with this node's clock and free space.
+    /// Records the time that the caller reported, and builds a response that carries this node's time and
+    /// free disk space.
     fn respond<T>(&self, caller: &MetadataMap, node: u64, message: T) -> Response<T> {
         let skew = self.node.skew();
         skew.observe(node, caller, Duration::ZERO);
@@ -70,8 +72,8 @@ impl RaftService {
         let (clock, is_heartbeat) = (self.node.clock(), request.entries.is_empty());
         let appending = group.raft().append_entries(request);
         let response = if is_heartbeat {
-            // A group that waits for its disk must not delay the other heartbeats of its batch. The sender's
-            // timeout is longer.
+            // Heartbeats arrive in batches, so a group that is waiting for its disk must not hold up the
+            // others. This timeout is shorter than the sender's timeout for the whole batch.
             let response = tokio::time::timeout(group.election_max() / 4, appending).await;
             response.map_err(|_| Status::deadline_exceeded("the group did not respond in time"))?
         } else {
@@ -110,8 +112,8 @@ fn sender(request: &raft::AppendEntriesRequest) -> u64 {
     request.vote.as_ref().map_or(0, |vote| vote.node)
 }
 
-/// Whether a request is large and starts with entries that are already committed, so this node is catching up.
-/// The leader may have admitted those entries without checking this node's free space.
+/// Whether an append request is catch-up traffic: it is large and starts with entries that are already
+/// committed. The leader may have accepted those entries without checking this node's free space.
 fn is_backlog(request: &raft::AppendEntriesRequest) -> bool {
     let index = |log_id: &Option<raft::LogId>| log_id.as_ref().map(|log_id| log_id.index);
     index(&request.previous) < index(&request.committed)
@@ -261,7 +263,7 @@ fn add(mut staging: Staging, rows: Bytes) -> Result<Staging, StageError> {
 
 fn not_staged(error: &StageError) -> Status {
     match error {
-        // With this code, the sender waits before its next attempt.
+        // `UNAVAILABLE` makes the sender back off before its next attempt.
         StageError::NoRoom => Status::unavailable(error.to_string()),
         _ => Status::internal(error.to_string()),
     }

@@ -18,7 +18,7 @@ pub(super) struct SlowAppends {
     warned_at: Mutex<Option<Duration>>,
 }
 
-/// Timer that measures an append until the timer is dropped, so appends that the leader cancels count too.
+/// Timer for one append. It stops when it is dropped, so appends that the leader cancels are measured too.
 pub(super) struct AppendTimer<'a> {
     appends: &'a SlowAppends,
     clock: &'a SharedClock,

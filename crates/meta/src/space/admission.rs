@@ -1,7 +1,8 @@
 //! Decides whether the disks of a group's voters have room for a mutation.
 //!
-//! One full voter is enough for a refusal. If the others went on, that voter would fall behind, and could not
-//! take part in deletions after the next failure.
+//! A mutation is refused if even one voter's disk is full. If the other voters continued without it, that
+//! voter would fall behind. After the next node failure, it could then not help to commit the deletions that
+//! free space.
 
 use cairn_types::id::BucketId;
 use cairn_types::namespace::{
@@ -12,10 +13,11 @@ use super::{Room, Space};
 use crate::group::Group;
 use crate::node::Node;
 
-/// Number of times that a mutation is written before its response: as a log entry, and as rows.
+/// Number of times that a mutation is written to disk before it is acknowledged: once as a log entry and once
+/// as rows.
 const COPIES: u64 = 2;
 
-/// Admitted mutation. Its length counts as used until this value is dropped.
+/// Space reservation for an admitted mutation. The space counts as used until this value is dropped.
 pub(crate) struct Admission<'a> {
     space: &'a Space,
     len: u64,
@@ -33,7 +35,8 @@ enum Growth {
     Data,
     /// Stores little, and may be needed before data can be deleted. Refused if a disk is exhausted.
     Little,
-    /// Like `Little` in a bucket with versioning, where it creates delete markers. Otherwise like `Essential`.
+    /// Deletes objects. Treated like `Little` in a versioned bucket, where it creates delete markers, and
+    /// like `Essential` otherwise.
     Markers(BucketId),
     /// Frees space or keeps the cluster working. Never refused.
     Essential,
@@ -70,7 +73,7 @@ pub(crate) fn admit<'a>(
 fn growth(mutation: &Mutation) -> Growth {
     let mutation = match mutation {
         Mutation::Root(RootMutation::ReserveBucket { .. }) => return Growth::Data,
-        // Processes register nodes, pools and users when they start.
+        // These must never be refused, because processes register nodes, pools and users when they start.
         Mutation::Root(_) => return Growth::Essential,
         Mutation::Data(mutation) => mutation,
     };

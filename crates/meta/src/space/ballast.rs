@@ -1,4 +1,4 @@
-//! File without content that holds back disk space, so that other programs cannot use it.
+//! Placeholder file that reserves disk space, so that other programs cannot use that space.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -26,8 +26,8 @@ impl Ballast {
         self.len
     }
 
-    /// Allocates or frees space without writing to it. A failure is not an error: some file systems cannot
-    /// allocate in advance, and the node works without ballast.
+    /// Grows or shrinks the file without writing any data. Failures are only logged, because some file
+    /// systems cannot preallocate and the node also works without ballast.
     pub(super) fn resize(&mut self, len: u64) {
         if len == self.len {
             return;
@@ -54,7 +54,7 @@ impl Ballast {
             )?);
         }
         file.set_len(len)?;
-        // A file system with a journal reuses the blocks only after a commit.
+        // A journaling file system can reuse the freed blocks only after the truncation is synced.
         file.sync_all()
     }
 }

@@ -1,25 +1,26 @@
 //! Frees the space of purged log entries and deleted rows when space is short.
 //!
-//! RocksDB frees space only as a side effect of further writes, which a full disk does not get. It also
-//! ignores how much temporary space that takes. So this module starts compactions that are known to fit.
+//! RocksDB frees space only as a side effect of new writes, and a full disk receives none. RocksDB also does
+//! not check whether a compaction's temporary files will fit. This module therefore starts compactions
+//! itself, and only ones that are known to fit.
 
 use crate::database::{AccessError, CompactionMode, Database, Family, ValueFile};
 
-/// Space is freed if at least one in this many rows or bytes is garbage.
+/// Threshold for freeing space, as a divisor: more than 1/8 of the rows or bytes must be garbage.
 const GARBAGE_SHARE: u64 = 8;
 
 /// Like `GARBAGE_SHARE`, on a disk that is full or almost full.
 const URGENT_GARBAGE_SHARE: u64 = 128;
 
-/// Number of deleted rows above which a full or almost full disk gets a compaction, even if they are a small
-/// share of all rows: their values may be large.
+/// Number of deleted rows that triggers a compaction on a full or almost full disk, even if they are only a
+/// small share of all rows. A few deleted rows can hold much space if their values are large.
 const URGENT_DELETIONS: u64 = 3_000;
 
-/// Adapts the compactions to the free space, and frees space if it is short. `log_len` is the length of all
-/// log entries that are not purged. Blocks, for minutes in a large database.
+/// Adapts the compaction mode to the free space, and frees space if it is short. `log_len` is the total size
+/// in bytes of the log entries that are not purged. Blocks, possibly for minutes in a large database.
 pub(super) fn reclaim(database: &Database, log_len: u64) -> Result<(), AccessError> {
     let space = database.space();
-    // A compaction that reads a damaged file stops all writes.
+    // Compactions stay paused, because RocksDB stops all writes if a compaction reads a damaged file.
     if database.is_damaged() {
         return database.set_compaction_mode(CompactionMode::Paused);
     }
@@ -62,7 +63,8 @@ fn reclaim_rows(database: &Database, family: &Family, is_urgent: bool) -> Result
         // This drops deleted rows, and counts their values as garbage.
         database.compact(&family.name)?;
     }
-    // RocksDB rewrites value files from the oldest on, so it may take many steps to reach the garbage.
+    // RocksDB always rewrites the oldest value files first, so reaching the files with garbage may take many
+    // rounds.
     let mut files = database.value_files(&family.name)?;
     for _ in 0..files.len() {
         let live_len: u64 = files.iter().map(|file| file.live_len).sum();
@@ -77,8 +79,9 @@ fn reclaim_rows(database: &Database, family: &Family, is_urgent: bool) -> Result
     Ok(())
 }
 
-/// Returns how many of the oldest files can be rewritten within `len` bytes. Assumes that the largest files are
-/// rewritten, because RocksDB splits a long compaction and selects the oldest files again for each part.
+/// Returns how many of the oldest value files can be rewritten in `len` bytes of temporary space. The
+/// estimate uses the largest files instead of the oldest. RocksDB splits a long compaction into parts and
+/// selects the oldest files anew for each part, so any file may end up being rewritten.
 fn files_that_fit(files: &[ValueFile], len: u64) -> usize {
     let mut lens: Vec<u64> = files.iter().map(|file| file.live_len).collect();
     let oldest_fits = lens.first().is_some_and(|oldest| *oldest <= len);

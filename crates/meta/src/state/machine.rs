@@ -27,8 +27,8 @@ const BATCH_ENTRIES: usize = 128;
 /// Maximum length of the entries in one write, in bytes.
 const BATCH_LEN: usize = 1024 * 1024;
 
-/// Number of rows after which a write ends and the next begins. This limits memory, because a single command
-/// may remove thousands of rows.
+/// Number of changed rows after which the current write batch is flushed and a new one begins. This limits
+/// memory, because a single command may remove thousands of rows.
 const WRITE_ROWS: usize = 20_000;
 
 type EntryItem = EntryResponder<TypeConfig>;
@@ -36,8 +36,8 @@ type EntryItem = EntryResponder<TypeConfig>;
 /// State machine of a group: the catalog over the group's tables.
 pub(crate) struct StateMachine {
     tables: Arc<Tables>,
-    /// Highest `Command::apply_version` that the cluster permits, updated by this machine. `None` in data
-    /// groups.
+    /// Highest `Command::apply_version` that the cluster permits. The root group's state machine updates it;
+    /// in data groups it is `None`.
     activated: Option<Arc<AtomicU32>>,
     entries: Counter,
 }
@@ -58,8 +58,8 @@ impl StateMachine {
         Ok(machine)
     }
 
-    /// Applies entries in order, in one write, or in several if there are very many rows. Each command sees
-    /// the effects of earlier commands. Blocks.
+    /// Applies entries in order and writes their effects as one batch, or as several if they change very many
+    /// rows. Each command sees the effects of earlier commands. Blocks.
     pub(crate) fn apply_batch(&self, batch: &[EntryItem]) -> io::Result<Vec<Answer>> {
         let mut answers = Vec::with_capacity(batch.len());
         while answers.len() < batch.len() {
@@ -72,7 +72,7 @@ impl StateMachine {
         Ok(answers)
     }
 
-    /// Applies entries until one write is full or none are left, and writes their effects.
+    /// Applies entries until the write batch is full or no entries are left, and then writes the batch.
     fn apply_one_write(&self, entries: &[EntryItem]) -> io::Result<Vec<Answer>> {
         let view = self.tables.latest();
         let mut overlay = Overlay::new(&view);
@@ -118,8 +118,8 @@ impl StateMachine {
     }
 }
 
-/// Waits for the next entry. Returns it together with the entries after it that are available without
-/// waiting. Returns no entries at the end of the stream.
+/// Waits for the next entry, and returns it together with any further entries that are immediately available.
+/// Returns an empty list at the end of the stream.
 async fn next_batch<S>(entries: &mut S) -> io::Result<Vec<EntryItem>>
 where
     S: Stream<Item = Result<EntryItem, io::Error>> + Unpin,
@@ -159,7 +159,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 return Ok(());
             }
             let answers = blocking(|| self.apply_batch(&batch))?;
-            // Sent after the write: later reads must see what was acknowledged.
+            // Replies are sent only after the write, so that later reads see everything that was
+            // acknowledged.
             for ((_, responder), answer) in batch.into_iter().zip(answers) {
                 if let Some(responder) = responder {
                     responder.send(answer);
@@ -197,7 +198,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         })
     }
 
-    /// Creates a new snapshot on each call: the tables themselves are the current snapshot.
+    /// Creates a new snapshot on each call. No snapshot is stored, because the tables themselves serve as
+    /// one.
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         if self.tables.applied().log_id.is_none() {
             return Ok(None);
@@ -217,6 +219,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         self.snapshot
             .take()
-            .unwrap_or_else(|| Err(io::Error::other("a snapshot builder can be used once")))
+            .unwrap_or_else(|| Err(io::Error::other("a snapshot builder can be used only once")))
     }
 }

@@ -22,10 +22,10 @@ use super::tables::{Applied, TableView, Tables};
 use crate::consensus::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 use crate::database::{AccessError, GroupRow, decode_generation, decode_row, row_key};
 
-/// Length of a batch in bytes; a larger row is a batch of its own.
+/// Target size of a batch in bytes. A row larger than this is sent as a batch of its own.
 const BATCH_LEN: usize = 1024 * 1024;
 
-/// Maximum number of batches that wait for the network after they were read from the tables.
+/// Maximum number of batches that are read ahead from the tables and wait to be sent.
 const BATCHES_AHEAD: usize = 2;
 
 /// Part of a snapshot, as it is sent.
@@ -42,10 +42,10 @@ pub(crate) enum SnapshotBatch {
     },
 }
 
-/// Stream of a snapshot's rows. Reading starts with the first call of `next`, because most snapshots are
-/// created only for their log position. Dropping the stream stops the reader.
+/// Stream of a snapshot's rows. Reading starts only at the first call of `next`, because most snapshots are
+/// never sent: openraft needs only their log position. Dropping the stream stops the reader.
 pub(crate) struct SnapshotRows {
-    /// Hash chained over all commands that led to these rows.
+    /// Running hash over all commands that produced these rows.
     pub(crate) state_hash: u128,
     start: Option<oneshot::Sender<()>>,
     batches: mpsc::Receiver<io::Result<SnapshotBatch>>,
@@ -81,7 +81,8 @@ pub(crate) enum SnapshotData {
 }
 
 impl SnapshotData {
-    /// Copies the rows into a new generation of `tables`, unless they are there already.
+    /// Copies the snapshot's rows into a new generation of `tables`. A received snapshot is already staged
+    /// and is returned as it is.
     pub(super) async fn stage(self, tables: &Arc<Tables>) -> Result<Staging, StageError> {
         let mut rows = match self {
             Self::Received(staging) => return Ok(staging),
@@ -199,8 +200,8 @@ impl Staging {
 
     /// Activates the new generation in place of the current one. Durable when it returns. Blocks for a sync.
     pub(super) fn install(mut self, applied: Applied) -> Result<(), AccessError> {
-        // Set first, so that the new tables are kept even after an error: they may be in use. If they are
-        // not, the next start drops them.
+        // The flag is set before activating, because the new tables may be in use even if activation fails
+        // and so must not be dropped. If they are not in use, the next start drops them.
         self.is_installed = true;
         self.tables.activate(self.generation, applied)
     }
@@ -299,7 +300,7 @@ fn read_tables(tables: &Tables, channels: ReaderChannels) {
     }
 }
 
-/// Returns the last applied entry and the hash chained over all commands up to it, as one consistent read.
+/// Returns the last applied entry and the state hash at that entry, from one consistent read.
 pub(crate) fn applied_hash(tables: &Tables) -> io::Result<(Option<LogId>, u128)> {
     let ((meta, state_hash), _) = freeze(tables)?;
     Ok((meta.last_log_id, state_hash))

@@ -35,7 +35,7 @@ pub(crate) struct Tables {
     database: Arc<Database>,
     /// Generation of the tables in use. A snapshot from another node is installed as a new generation.
     generation: AtomicU64,
-    /// Newest generation that was created, in use or not.
+    /// Highest generation number created so far, whether or not that generation is in use.
     newest: AtomicU64,
     applied: RwLock<Applied>,
     snapshot_error: Mutex<Option<String>>,
@@ -112,7 +112,7 @@ impl Tables {
         }
     }
 
-    /// Writes the effects of entries together with the log position after them. Does not sync.
+    /// Writes the effects of applied entries and the new applied position in one batch. Does not sync.
     pub(crate) fn write(&self, writes: Writes, applied: Applied) -> Result<(), AccessError> {
         let mut batch = WriteBatch::default();
         let family = self.family();
@@ -129,7 +129,7 @@ impl Tables {
         Ok(())
     }
 
-    /// Replaces the tables by empty ones, to which the log must be applied from its start.
+    /// Replaces the tables with empty ones. The whole log must then be applied again.
     pub(crate) fn clear(&self) -> Result<(), AccessError> {
         self.activate(self.begin_generation()?, Applied::default())
     }
@@ -156,8 +156,8 @@ impl Tables {
         Ok(generation)
     }
 
-    /// Puts a filled generation into use, durably, and drops the previous one. After an error, either of them
-    /// may be in use, so the group must stop.
+    /// Durably switches to a fully populated generation of tables, and drops the previous generation. After
+    /// an error it is unknown which of the two is in use, so the group must stop.
     pub(super) fn activate(&self, generation: u64, applied: Applied) -> Result<(), AccessError> {
         let mut batch = WriteBatch::default();
         batch.put_cf(
@@ -167,7 +167,7 @@ impl Tables {
         );
         self.add_applied(&applied, true, &mut batch);
         self.database.write(batch)?;
-        // One sync makes the new tables' rows, written earlier, and the activation durable.
+        // This one sync makes both the activation and the previously written rows of the new tables durable.
         self.database.sync()?;
         let before = self.generation.swap(generation, Ordering::SeqCst);
         self.set_applied(applied);
@@ -203,7 +203,8 @@ impl Tables {
         *self.applied.write().unwrap_or_else(PoisonError::into_inner) = applied;
     }
 
-    /// Returns the column family in use. Loops because `activate` may drop it between the two reads.
+    /// Returns the column family currently in use. Retries because `activate` may drop a generation between
+    /// reading its number and looking up its column family.
     fn family(&self) -> Arc<BoundColumnFamily<'_>> {
         loop {
             let generation = self.generation.load(Ordering::SeqCst);
@@ -282,7 +283,7 @@ impl Cursor for TableCursor<'_> {
     }
 
     fn next(&mut self) -> Result<(), StoreError> {
-        // RocksDB reports an error when an invalid iterator moves.
+        // Calling `next` on an invalid iterator would make RocksDB report an error.
         if !self.rows.valid() {
             return Ok(());
         }

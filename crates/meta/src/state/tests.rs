@@ -204,7 +204,8 @@ async fn effects_and_log_position_are_written_together() {
     let hash = applied_hash(&storage.tables).unwrap();
     assert_eq!(hash.0.unwrap().index, 99);
     storage.close();
-    // Nothing was synced, but after an orderly end the operating system has all writes.
+    // Nothing was synced, but the writes survive a clean shutdown, because they have reached the operating
+    // system.
     let storage = Storage::open(dir.path());
     assert_eq!(applied_hash(&storage.tables).unwrap(), hash);
     storage.close();

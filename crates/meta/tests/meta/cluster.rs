@@ -220,7 +220,7 @@ async fn node_without_a_majority_serves_no_reads_and_no_writes() {
         Ok(Err(status)) => assert_eq!(status.code(), Code::Unavailable),
         Ok(Ok(done)) => panic!("{done:?} without a majority"),
     }
-    // The node may still name itself as the leader, but must not be ready.
+    // The node may still report itself as the leader, but must not report that it is ready.
     let is_ready = || cluster.node(leader).meta.is_ready();
     eventually("the node is not ready", async || !is_ready()).await;
     for other in (1..=3).filter(|id| *id != leader) {
@@ -245,7 +245,7 @@ async fn quickly_restarted_leader_serves_no_stale_reads() {
         }
         let leader = cluster.leader().await;
         cluster.take(leader).kill();
-        // From round to round the downtime grows from below to above the election timeout.
+        // The downtime grows with each round, starting below the election timeout and ending above it.
         tokio::time::sleep(Duration::from_millis(37 * round)).await;
         cluster.restart(leader).await;
         let read = client.get(&name).await;
@@ -286,7 +286,7 @@ async fn lost_member_is_replaced_by_a_new_node() {
     };
     eventually("the members have changed", async || has_changed()).await;
     cluster.check_agreement().await;
-    // The new node is a full voter: with it, one of the old nodes may fail.
+    // The new node is a full voter, so the cluster now survives the failure of one of the old nodes.
     let old = wanted.iter().find(|id| ![4, leader].contains(*id)).unwrap();
     cluster.take(*old).kill();
     client.put("after", "x").await;

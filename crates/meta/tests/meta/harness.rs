@@ -172,13 +172,14 @@ impl Running {
         self.metrics.counter(counter, &[]).get()
     }
 
-    /// Shuts the node down in order.
+    /// Shuts the node down gracefully.
     pub(crate) async fn stop(self) {
         self.meta.shutdown().await;
     }
 
-    /// Drops the node: it hands over no leadership, and its connections break. Its writer threads still
-    /// finish, so this tests the remaining nodes, not the state of a disk after a crash.
+    /// Simulates a failure by dropping the node, which breaks its connections without handing over
+    /// leadership. Its writer threads still finish. This therefore tests how the other nodes react, not the
+    /// state of a disk after a crash.
     pub(crate) fn kill(self) {
         drop(self);
     }
@@ -356,7 +357,7 @@ impl RetryingClient {
         self.mutate(&request).await.1.unwrap();
     }
 
-    /// Calls one node after the other, each with a timeout of one second, for 30 seconds at most.
+    /// Tries the nodes in turn for at most 30 seconds, with a timeout of one second per call.
     async fn retry<T>(&mut self, call: impl AsyncFn(&mut Client) -> Result<T, Status>) -> T {
         let calling = async {
             loop {

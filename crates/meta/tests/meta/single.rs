@@ -73,7 +73,7 @@ async fn genesis_is_quick_and_idempotent() {
         .genesis(CLUSTER, "eu".to_owned(), members(&[1]))
         .await
         .unwrap();
-    // The goal is 150 ms; the rest allows for a machine that is busy with other tests.
+    // The target is 150 ms. The limit is much higher, because the machine may be busy with other tests.
     let took = begun.elapsed();
     eprintln!("genesis took {took:?}");
     assert!(took < Duration::from_secs(2), "{took:?}");
@@ -204,7 +204,7 @@ async fn retry_is_never_reported_as_without_effect_because_of_a_full_disk() {
     applied.unwrap().1.unwrap();
     node.stop().await;
 
-    // No disk has room for so many nodes.
+    // Pretending that this many nodes share the disk makes any disk count as full.
     let mut crowded = config(dir.path(), 1);
     crowded.nodes_on_disk = 1 << 38;
     let node = Running::start(crowded, &Net::default()).await.unwrap();

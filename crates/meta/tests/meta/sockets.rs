@@ -22,7 +22,8 @@ use tonic::{Code, Status};
 
 use crate::harness::{CLUSTER, Client, eventually, mutate, now};
 
-/// Number of data groups of these clusters. Invited nodes are configured for more, which must not matter.
+/// Number of data groups in the test clusters. Invited nodes are configured with a higher number, which they
+/// must ignore.
 const DATA_GROUPS: u16 = 2;
 
 const IDENTITY: ClusterIdentity = ClusterIdentity {
@@ -128,7 +129,7 @@ impl Cluster {
         eventually("all nodes are ready", async || are_ready()).await;
     }
 
-    /// Requests the change from every node until each group's leader has accepted it.
+    /// Sends the change for each group to every node in turn, until the group's leader accepts it.
     async fn change(&self, voters: &BTreeMap<u64, String>, learners: &BTreeMap<u64, String>) {
         for group in 0..=u32::from(DATA_GROUPS) {
             let request = ChangeMembersRequest {
