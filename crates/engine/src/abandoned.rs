@@ -3,12 +3,12 @@
 //! When a write ends before its commit (an error, a disconnected client, a dropped future), its
 //! `UncommittedBlobs` value is dropped and queues the blobs here. Then:
 //!
-//! 1. The blobs' metadata group condemns those that no version refers to.
+//! 1. The metadata group condemns each blob that no version refers to.
 //! 2. The shards of the condemned blobs are removed.
 //!
 //! This is also safe after a commit with an unknown outcome. If the commit was applied, its blobs are not
-//! condemned. If it arrives later, the group refuses it: the group remembers condemned blobs until its
-//! collection horizon passes them.
+//! condemned. If the commit arrives later, the group refuses it, because the group remembers condemned blobs
+//! until they are older than its collection horizon.
 
 use std::time::Duration;
 
@@ -21,15 +21,15 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-/// Maximum number of abandoned writes that wait for removal. If there are more, their blobs are left
-/// to the collector of orphans.
+/// Maximum number of abandoned writes that are queued for removal. The blobs of any further writes are left
+/// to the orphan collector.
 const QUEUE_LEN: usize = 1024;
 
 /// Maximum number of abandoned writes whose blobs are removed at the same time.
 const CONCURRENT_REMOVALS: usize = 16;
 
-/// Maximum number of attempts to remove the blobs of a write. After that, they are left to the collector of
-/// orphans. The pause between two attempts is one second at first, and doubles each time.
+/// Maximum number of attempts to remove the blobs of a write. After that, the blobs are left to the orphan
+/// collector. The pause between attempts starts at one second and doubles each time.
 const ATTEMPTS: u32 = 8;
 
 /// Blobs of one abandoned write, with the disks that may hold shards of them.
@@ -46,8 +46,8 @@ pub(crate) struct AbandonedQueue {
     abandoned_blobs: Counter,
 }
 
-/// Blobs of a write that is not committed yet. Dropping this value abandons them: they are removed in the
-/// background.
+/// Drop guard for the blobs of a write that is not committed yet. Dropping the guard queues the blobs for
+/// removal in the background.
 #[derive(Debug)]
 pub(crate) struct UncommittedBlobs {
     queue: AbandonedQueue,
@@ -77,13 +77,13 @@ impl UncommittedBlobs {
         self.blobs.push((blob, disks));
     }
 
-    /// Abandons the blob that was added last, whatever becomes of the write.
+    /// Queues the most recently added blob for removal, even if the write later succeeds.
     pub(crate) fn abandon_last(&mut self) {
         let mut last = self.queue.guard(self.group);
         last.blobs.extend(self.blobs.pop());
     }
 
-    /// Keeps the blobs: a committed version refers to them.
+    /// Disarms the guard, so that the blobs are kept. Call this once a committed version refers to them.
     pub(crate) fn keep(mut self) {
         self.blobs.clear();
     }
@@ -105,11 +105,11 @@ impl Drop for UncommittedBlobs {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => tracing::warn!(
                 blobs = count,
-                "queue of abandoned writes is full, left blobs to the collector of orphans"
+                "queue of abandoned writes is full, left blobs to the orphan collector"
             ),
-            // The process is stopping. The collector of orphans will remove these blobs.
+            // The process is stopping. The orphan collector will remove these blobs.
             Err(TrySendError::Closed(_)) => {
-                tracing::debug!(blobs = count, "left blobs to the collector of orphans");
+                tracing::debug!(blobs = count, "left blobs to the orphan collector");
             }
         }
     }
@@ -142,7 +142,7 @@ pub(crate) fn start(
     }
 }
 
-/// Removes the blobs of one write, with retries for some minutes.
+/// Removes the blobs of one abandoned write, retrying for a few minutes if necessary.
 async fn remove(mut abandoned: AbandonedWrite, blobs: &Blobs, shards: &ShardClient) {
     let mut pause = Duration::from_secs(1);
     for _ in 0..ATTEMPTS {
@@ -158,7 +158,7 @@ async fn remove(mut abandoned: AbandonedWrite, blobs: &Blobs, shards: &ShardClie
     tracing::warn!(
         group = %abandoned.group,
         blobs = abandoned.blobs.len(),
-        "failed to remove abandoned blobs, left them to the collector of orphans"
+        "failed to remove abandoned blobs, left them to the orphan collector"
     );
 }
 
@@ -168,8 +168,8 @@ async fn try_remove(
     shards: &ShardClient,
 ) -> Result<(), String> {
     let ids: Vec<_> = abandoned.blobs.iter().map(|(blob, _)| *blob).collect();
-    // The blobs must be condemned before any shard is removed. The group condemns none that a committed
-    // version refers to.
+    // The blobs must be condemned before any shard is removed. The metadata group does not condemn a blob
+    // that a committed version refers to.
     let condemned = blobs
         .condemn(abandoned.group, &ids)
         .await
@@ -183,8 +183,9 @@ async fn try_remove(
     let removals: FuturesUnordered<_> = removals.collect();
     let failed: Vec<_> = removals
         .filter_map(|removed| async { removed.err() })
-        // A disk may be unavailable for long, and waiting for it would delay other removals. The collector of
-        // orphans removes its shards once the disk is back, because no version refers to them.
+        // Unavailable disks are not retried: they may be down for a long time, and waiting would delay other
+        // removals. Once such a disk is back, the orphan collector removes its shards, because no version
+        // refers to them.
         .filter(|error| {
             let is_unavailable = matches!(
                 error.kind,

@@ -1,4 +1,4 @@
-//! Limits on the memory that holds bytes of bodies.
+//! Memory budgets that limit how much object data is buffered at a time.
 
 mod reads;
 
@@ -15,8 +15,8 @@ pub use reads::{GrantedRead, ReadBudget};
 /// could not exceed 4 GiB.
 const UNIT: usize = 1024;
 
-/// Limited number of bytes that can be reserved. Waiting reservations are served in order of arrival. Clones
-/// share the limit.
+/// Memory budget from which callers reserve bytes. Callers that have to wait are served in order of arrival.
+/// Clones share the budget.
 #[derive(Debug, Clone)]
 pub struct Budget {
     units: Arc<Semaphore>,
@@ -24,9 +24,9 @@ pub struct Budget {
     used: Gauge,
 }
 
-/// Error of a reservation for which no memory became free in time.
+/// Error returned when a reservation times out waiting for memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("no memory for {wanted_bytes} bytes became free within {waited:?}")]
+#[error("timed out after {waited:?} waiting for {wanted_bytes} bytes of memory")]
 pub struct BudgetExhausted {
     /// Size of the reservation.
     pub wanted_bytes: usize,
@@ -34,11 +34,11 @@ pub struct BudgetExhausted {
     pub waited: Duration,
 }
 
-/// Reserved bytes of a budget. Dropping this value returns them.
+/// Bytes reserved from a `Budget`. Dropping this value releases them.
 #[derive(Debug)]
 pub struct Reservation {
     permit: OwnedSemaphorePermit,
-    /// Permit of a second budget that caps reservations of one kind.
+    /// Matching reservation in a second budget that limits one kind of use, such as reads. See `Budget::cap`.
     cap: Option<OwnedSemaphorePermit>,
     used: Gauge,
 }
@@ -85,9 +85,11 @@ impl Budget {
         permit.ok().map(|permit| self.reservation(permit))
     }
 
-    /// Returns whether a reservation waits, or at most a quarter of the budget is free.
+    /// Returns whether memory is scarce: a caller is waiting for memory, or at most a quarter of the budget
+    /// is free.
     pub(crate) fn is_scarce(&self) -> bool {
-        // This also detects waiting reservations: the semaphore assigns all free permits to the first one.
+        // This also detects waiting callers: the semaphore assigns all free permits to the first waiter, so
+        // none are available.
         self.units.available_permits() <= self.total_units / 4
     }
 
@@ -101,8 +103,8 @@ impl Budget {
         self.try_take(bytes)
     }
 
-    /// Creates a second budget that limits how much reservations of one kind take from this one. Its size is
-    /// `part / of` of this budget's size. No gauge shows it.
+    /// Creates a second budget whose size is the fraction `part / of` of this one. Reserving from both limits
+    /// how much of this budget one kind of use can take. The second budget is not reported in any gauge.
     fn cap(&self, part: u64, of: u64) -> Self {
         let units = u64::try_from(self.total_units).unwrap_or(u64::MAX);
         let unit = u64::try_from(UNIT).expect("it is small");
@@ -120,8 +122,8 @@ impl Budget {
 }
 
 impl Reservation {
-    /// Ties the reservation to `bytes`: it ends when the last clone or slice of the returned buffer is
-    /// dropped.
+    /// Ties the reservation to `bytes`. The memory is released when the last clone or slice of the returned
+    /// buffer is dropped.
     pub fn attach_to(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         Bytes::from_owner(ReservedBytes {
             bytes,
@@ -129,12 +131,12 @@ impl Reservation {
         })
     }
 
-    /// Splits off the part for `bytes`, or everything if less is reserved.
+    /// Moves `bytes` of this reservation into a new reservation, or all of it if less is reserved.
     #[must_use]
     pub fn split(&mut self, bytes: usize) -> Self {
         let part = |permit: &mut OwnedSemaphorePermit| {
             let units = bytes.div_ceil(UNIT).min(permit.num_permits());
-            permit.split(units).expect("no more than the permit has")
+            permit.split(units).expect("limited to the permit's size")
         };
         Self {
             permit: part(&mut self.permit),
@@ -148,7 +150,7 @@ impl Reservation {
         self.permit.num_permits() * UNIT
     }
 
-    /// Adds `cap`, a reservation from the budget that caps this one. Both end together.
+    /// Attaches `cap`, the matching reservation in the limiting budget, so that both are released together.
     fn capped_by(mut self, mut cap: Self) -> Self {
         let all = cap.permit.num_permits();
         self.cap = cap.permit.split(all);
@@ -162,14 +164,16 @@ impl Drop for Reservation {
     }
 }
 
-/// Memory for the stripes of bodies.
+/// Memory budget for the stripes that are being uploaded, downloaded or copied.
 ///
-/// A write reserves a whole stripe at once, so half-filled stripes never wait for each other. While memory is
-/// scarce, slow clients lose their reservations: see `receive` for uploads and `Download` for downloads.
+/// A write reserves a whole stripe at once, so that writes with half-filled stripes cannot deadlock. While
+/// memory is scarce, slow clients lose their reservations: see `receive` for uploads and `Download` for
+/// downloads.
 ///
 /// When a stripe is written again after a failure, memory is reserved for it a second time, while its first
-/// reservation is still held. If disks become unavailable, this happens to many stripes at once, and they
-/// could hold the whole budget. So there is a reserve for them alone, in addition to the budget.
+/// reservation is still held. If disks become unavailable, this happens to many stripes at once, and their
+/// first reservations could fill the whole budget. So retries have a reserve of their own, in addition to the
+/// budget.
 #[derive(Debug, Clone)]
 pub struct StripeBudget {
     common: Budget,
@@ -207,12 +211,12 @@ impl StripeBudget {
         &self.common
     }
 
-    /// Returns the budget for bytes that are read for clients.
+    /// Returns the budget for downloads.
     pub fn reads(&self) -> &ReadBudget {
         &self.reads
     }
 
-    /// Returns the budget for bytes that copies read.
+    /// Returns the budget for reading the source of a copy.
     ///
     /// Lock order: a copy reserves from here before it reserves memory for writing, and never the other way
     /// round.
@@ -220,8 +224,8 @@ impl StripeBudget {
         &self.copies
     }
 
-    /// Reserves `bytes` for a write, waiting for `timeout` at most. `is_retry`: the bytes were written
-    /// before, and that write failed.
+    /// Reserves `bytes` for a write, waiting for `timeout` at most. Set `is_retry` if an earlier write of the
+    /// same bytes failed; the reserve for retries may then be used.
     ///
     /// # Errors
     /// When no memory became free in time.

@@ -1,4 +1,4 @@
-//! Bytes of an existing version as the source of a write.
+//! Server-side copies: reads an existing version as the `Source` of a new write.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub struct CopyFrom {
     pub range: Option<Range<u64>>,
 }
 
-/// Source of a write that reads an existing version. Reads nothing before its bytes are requested.
+/// `Source` that reads an existing version in order to copy it. Reads nothing until its bytes are requested.
 #[derive(Debug)]
 pub struct CopySource {
     reader: RangeReader,
@@ -63,9 +63,9 @@ impl Source for CopySource {
 }
 
 impl Engine {
-    /// Opens an existing version for copying: pass the result to `stage`.
+    /// Opens an existing version for copying. Pass the result to `stage`.
     ///
-    /// The source declares the version's checksum if that covers exactly the copied bytes.
+    /// If the whole version is copied and it has a full-object checksum, the source declares that checksum.
     ///
     /// # Errors
     /// See `get`.
@@ -73,7 +73,8 @@ impl Engine {
         let len = from.version.len;
         let range = from.range.clone().unwrap_or(0..len);
         let is_whole = range == (0..len);
-        // Boxed to keep the caller's future small: it also contains the future of the write.
+        // Boxed to keep the caller's future small, because that future also has to hold the state of the
+        // write.
         let reader = Box::pin(self.get_for_copy(&from.bucket, &from.version, range));
         let checksum = from.version.checksum.clone();
         Ok(CopySource {
@@ -83,7 +84,7 @@ impl Engine {
         })
     }
 
-    /// Opens blobs that no version refers to yet, to write their bytes elsewhere.
+    /// Opens the blobs of a staged body as a source, so that they can be copied.
     pub(crate) async fn staged_source(
         &self,
         extents: &[Extent],

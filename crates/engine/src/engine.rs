@@ -26,26 +26,26 @@ use crate::receive::Spool;
 pub struct Config {
     /// Maximum length in bytes of objects that are stored in the metadata record, 0 to 65,536.
     pub inline_len_max: usize,
-    /// Limit on the bytes of bodies in memory: half for stripes that are read or written, half for data in
-    /// flight to disks.
+    /// Limit on the object data in memory, in bytes. Half is for stripes that are being read or written, and
+    /// half for data in flight to disks.
     pub budget_bytes: u64,
-    /// Time for which a request waits for memory before it is rejected: long enough to serve a burst of
-    /// requests one after the other.
+    /// Time that a request waits for memory before it is rejected. It should be long enough for a burst of
+    /// requests to be served one after the other.
     pub budget_timeout: Duration,
     /// Directory of the temporary file that holds the bytes of slow uploads while memory is scarce.
     pub spool_directory: PathBuf,
-    /// Time that a write gives to late shards.
+    /// Limits on how long a write waits for slow disks.
     pub stragglers: StragglerLimits,
-    /// Time to wait for unavailable disks before a request fails: a read that has too few cells, or a write
-    /// that has no placement.
+    /// Time that a request waits for unavailable disks before it fails. Applies to a read that cannot get
+    /// enough cells, and to a write that finds no usable placement group.
     pub disk_timeout: Duration,
     /// Number of bytes that a download reads ahead of its client while memory is plentiful.
     pub read_ahead_bytes: usize,
-    /// Minimum and maximum of the time after which a cell is late and other cells are read instead. Between
-    /// them, the time is the 95th percentile of recent reads.
+    /// Lower and upper bound of the hedge delay: the time after which a cell counts as late and other cells
+    /// are read instead. Within these bounds, the delay is the 95th percentile of recent read latencies.
     pub hedge_after: (Duration, Duration),
-    /// Time after which a running download pins its blobs, so that disks do not reuse their space. It is
-    /// reduced to a third of the time for which storage nodes keep removed data, if that is shorter.
+    /// Time after which a running download pins its blobs, so that disks do not reuse their space. If a third
+    /// of the time for which storage nodes keep removed data is shorter, that is used instead.
     pub pin_after: Duration,
 }
 
@@ -67,9 +67,9 @@ impl Default for Config {
 
 /// Dependencies of an engine.
 pub struct Dependencies {
-    /// Buckets, and through them the metadata.
+    /// Client for buckets, which also provides the metadata client.
     pub buckets: Buckets,
-    /// Client of the disks.
+    /// Client that reads and writes shards on the storage nodes.
     pub shards: ShardClient,
     /// Cache of the cluster's nodes, disks and placement groups.
     pub topology: TopologyCache,
@@ -99,7 +99,7 @@ impl Target {
     }
 }
 
-/// Object storage over a cluster. Clones are cheap and share all state.
+/// Reads and writes the objects in a cluster. Clones are cheap and share all state.
 #[derive(Clone)]
 pub struct Engine {
     pub(crate) shared: Arc<SharedEngine>,
@@ -115,11 +115,11 @@ pub(crate) struct SharedEngine {
     pub(crate) tasks: Tasks,
     /// Memory for stripes that are read from clients or disks.
     pub(crate) stripe_budget: StripeBudget,
-    /// Memory for parity, for copies of cells in flight to disks, and for cells that are read to decode
-    /// others.
+    /// Memory for parity, for copies of cells in flight to disks, and for the extra cells that a degraded
+    /// read needs.
     ///
-    /// Lock order: reserved after `stripe_budget`, while memory from there is held. Nothing waits forever,
-    /// because disks always free this memory within a limited time.
+    /// Lock order: reserve from `stripe_budget` first, then from here while still holding that memory. This
+    /// cannot deadlock, because transfers to and from disks always release this memory within a limited time.
     pub(crate) transfer_budget: Budget,
     pub(crate) spool: Arc<Spool>,
     /// Held while a fallback group is created, so that concurrent writes create only one.
@@ -216,12 +216,12 @@ impl Engine {
         self.objects.buckets()
     }
 
-    /// Returns the client of object records, for requests that need no body.
+    /// Returns the client for object records, for requests that transfer no object data.
     pub fn objects(&self) -> &Objects {
         &self.objects
     }
 
-    /// Returns the client of multipart uploads, for requests that need no body.
+    /// Returns the client for multipart uploads, for requests that transfer no object data.
     pub fn uploads(&self) -> &Uploads {
         &self.uploads
     }

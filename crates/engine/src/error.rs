@@ -36,7 +36,7 @@ pub enum StageError<E: Error + Send + Sync + 'static> {
     /// Spooled bytes cannot be read back.
     #[error("read from engine.spool_directory")]
     Spool(#[source] std::io::Error),
-    /// Too few disks can be written to, or too many of them failed.
+    /// Too few disks are writable, or too many failed during the write.
     #[error("the shards cannot be made durable: {reason}")]
     Unavailable {
         /// Cause, usually the last error of a disk.
@@ -48,11 +48,11 @@ pub enum StageError<E: Error + Send + Sync + 'static> {
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The range reaches beyond the end of the object.
-    #[error("bytes {start} to {end} were requested of an object of {len} bytes")]
+    #[error("range {start}..{end} does not fit an object of {len} bytes")]
     Range {
         /// First requested byte.
         start: u64,
-        /// Byte after the last requested one.
+        /// End of the requested range, exclusive.
         end: u64,
         /// Length of the object.
         len: u64,
@@ -64,13 +64,13 @@ pub enum ReadError {
     /// No memory became free in time.
     #[error("too many bytes are in flight")]
     Busy(#[from] BudgetExhausted),
-    /// The metadata did not return the parts or the topology.
+    /// A metadata query for the object's parts or for the topology failed.
     #[error("query the metadata")]
     Metadata(#[from] QueryError),
     /// Fewer than `k` cells of a stripe can be read.
     #[error("read stripe {stripe} of {blob:?}: too few cells")]
     Stripe {
-        /// Blob of the stripe.
+        /// Blob that the stripe belongs to.
         blob: BlobId,
         /// Number of the stripe in the blob, from 0.
         stripe: u32,
@@ -78,7 +78,8 @@ pub enum ReadError {
         #[source]
         source: Option<ShardError>,
     },
-    /// The record contradicts itself or the topology, or this version of the software does not support it.
+    /// The version's record is inconsistent with itself or with the topology, or uses a format that this
+    /// release does not support.
     #[error("the record of the version is invalid: {reason}")]
     Record {
         /// Problem that was found.

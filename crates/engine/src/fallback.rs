@@ -1,6 +1,6 @@
-//! Search for the placement of a new blob: a group of the write pool or, if necessary, a fallback group.
+//! Finds a placement group for a new blob: a group in the write pool or, if necessary, a fallback group.
 //!
-//! When too many disks of the write pool are unavailable, new blobs go to fallback groups over the live
+//! When too many disks of the write pool are unavailable, new blobs go to fallback groups made of the live
 //! disks. Fallback groups are created on demand, and used until the write pool can take blobs again.
 
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::engine::SharedEngine;
 use crate::placement::{Choice, FallbackDisks, NoPlacement, Placement, choose};
 use crate::pools::{self, TopologyConflicts};
 
-/// Interval of new searches while too few nodes are live.
+/// Interval at which the search for a placement is repeated while too few nodes are live.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Reason why a blob has no placement.
+/// Reason why no placement group was found for a blob.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FindPlacementError {
     #[error(transparent)]
@@ -34,13 +34,13 @@ pub(crate) enum FindPlacementError {
     Conflicts(#[from] TopologyConflicts),
 }
 
-/// Finds the placement of the next blob.
+/// Finds a placement group for the next blob.
 ///
-/// When the known topology has none, this reads the newest topology and creates a fallback group if
-/// necessary. While too few nodes are live, it waits for nodes to restart, for `disk_timeout` at most.
+/// If the cached topology has no usable group, fetches the newest topology and creates a fallback group if
+/// necessary. While too few nodes are live, waits up to `disk_timeout` for nodes to restart.
 ///
 /// # Errors
-/// Nothing was written to any disk.
+/// See `FindPlacementError`. After an error, nothing of the blob has been written to any disk.
 pub(crate) async fn find_placement(shared: &SharedEngine) -> Result<Placement, FindPlacementError> {
     let deadline = shared.clock.monotonic() + shared.config.disk_timeout;
     loop {
@@ -61,8 +61,8 @@ async fn search_once(shared: &SharedEngine) -> Result<Placement, FindPlacementEr
         return Ok(placement);
     }
     for _ in 0..pools::ATTEMPTS {
-        // Concurrent writes share one request. So if the root group does not reply, they fail together and
-        // not one after the other.
+        // Concurrent writes share one topology request. So if the root group does not reply, they all fail
+        // together instead of timing out one after the other.
         let newest = shared.topology.refresh().await?;
         let disks = match choose_in(shared, &newest)? {
             Choice::Placement(placement) => return Ok(placement),
@@ -81,8 +81,8 @@ fn choose_in(shared: &SharedEngine, layout: &Layout) -> Result<Choice, NoPlaceme
     choose(layout, &shared.shards, random::below)
 }
 
-/// Creates the fallback pool or, if that exists, a placement group in it. Does nothing after a conflict with
-/// another process.
+/// Creates the fallback pool, or a placement group in it if the pool already exists. A conflict with another
+/// process is not an error, because the caller searches again.
 async fn prepare_fallback_group(
     shared: &SharedEngine,
     layout: &Layout,
@@ -91,7 +91,8 @@ async fn prepare_fallback_group(
     let pools = &layout.topology().pools;
     let is_wanted = |pool: &&Pool| pool.is_fallback && pool.profile == live.profile;
     let change = if let Some(pool) = pools.iter().find(is_wanted) {
-        // It does not matter how many groups a disk is in already: this is a single group, and temporary.
+        // The number of groups that each disk is already in is ignored, because only one temporary group is
+        // created.
         let candidates = pools::candidates(layout, &live.disks, |_| 0);
         RootMutation::CreatePlacementGroups {
             pool: pool.id,

@@ -1,4 +1,4 @@
-//! Reads: streams of the bytes of a version, which read a bounded number of bytes ahead of the client.
+//! Read path: streams the bytes of a version, reading a bounded amount ahead of the client.
 
 mod download;
 mod hedge_budget;
@@ -28,19 +28,19 @@ use pin::BlobPins;
 use plan::{ReadPlan, ReadSize, ReadStep, StripeRead};
 use stripe::read_stripe;
 
-/// Longest wait for memory once a download has begun. It is long because the client has already received the
-/// response headers.
+/// Maximum wait for memory once a download has begun. It is long because the client has already received the
+/// response headers, so a failure would abort the response.
 const ONGOING_DOWNLOAD_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Reader of the requested bytes of a version. Dropping it stops all reads.
 pub(crate) struct RangeReader {
     shared: Arc<SharedEngine>,
-    /// Bytes for which no read was started yet.
+    /// Requested bytes, with the position at which the next read starts.
     plan: ReadPlan,
     consumer: Consumer,
     /// Started reads whose bytes were not returned yet, in order.
     reads: VecDeque<StartedRead>,
-    /// Length of the frames that `reads` request from disks.
+    /// Total number of bytes that the entries of `reads` request from disks.
     reading_bytes: usize,
     /// Whether the last reservation was for a single frame only.
     is_memory_scarce: bool,
@@ -50,12 +50,13 @@ pub(crate) struct RangeReader {
     ready: VecDeque<Bytes>,
     len: u64,
     has_begun: bool,
-    /// After an error the stream returns only errors, and never ends as if it were complete.
+    /// Whether a read has failed. From then on the stream returns only errors, so that it never ends as if it
+    /// were complete.
     has_failed: bool,
     pins: Option<BlobPins>,
 }
 
-/// Recipient of the bytes, which decides when they are read.
+/// Kind of recipient of the bytes. It determines whether they are read ahead or on demand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Consumer {
     /// A client that takes the bytes at its own pace. They are read ahead, with memory from the budget for
@@ -63,8 +64,8 @@ enum Consumer {
     Client,
     /// A slow client whose read-ahead memory was reclaimed. Each frame is read only when it is requested.
     SlowClient,
-    /// A write of the same bytes. Each read starts when its bytes are requested, and fits into the memory
-    /// that `prepare` reserved.
+    /// A copy that writes the bytes elsewhere. Each read starts on demand, and fits into the memory that
+    /// `prepare` reserved.
     Copy,
 }
 
@@ -78,13 +79,14 @@ enum StartedRead {
 }
 
 impl Engine {
-    /// Starts to read bytes `range` of a version. `version` must be a complete record, not a `head` result.
+    /// Starts to read the byte range `range` of a version. `version` must be a complete record, not a `head`
+    /// result.
     ///
-    /// Returns once the first bytes have arrived, so that an immediate failure is an error here and not
-    /// within the body.
+    /// Returns once the first bytes have arrived, so that an immediate failure is reported here instead of in
+    /// the middle of the response body.
     ///
-    /// A download takes at most `read_ahead_bytes` and two stripes from the memory budget, or one cell or
-    /// frame while memory is scarce. The caller may be slow: see `Download`.
+    /// A download takes at most `read_ahead_bytes` plus two stripes from the memory budget, or one cell or
+    /// frame while memory is scarce. The caller may consume it slowly: see `Download`.
     ///
     /// # Errors
     /// `Superseded` if the version was replaced or removed before its parts were looked up: the caller should
@@ -105,7 +107,7 @@ impl Engine {
         Ok(Download::new(reader))
     }
 
-    /// Opens bytes `range` of a version for a write of the same bytes. Starts no read yet.
+    /// Opens the byte range `range` of a version as the source of a copy. Does not read anything yet.
     pub(crate) async fn get_for_copy(
         &self,
         bucket: &Arc<BucketEntry>,
@@ -119,8 +121,8 @@ impl Engine {
         Ok(reader)
     }
 
-    /// Opens blobs that no version refers to yet, for a write of the same bytes. They need no pins: the
-    /// staged body keeps them meanwhile.
+    /// Opens the blobs of a staged body as the source of a copy. The blobs need no pins, because they are not
+    /// removed while the staged body exists.
     pub(crate) async fn get_staged(
         &self,
         extents: &[Extent],
@@ -154,7 +156,7 @@ impl RangeReader {
         }
     }
 
-    /// Returns the length of the requested range in bytes, however many of them were returned already.
+    /// Returns the total length of the requested range in bytes, including bytes that were already returned.
     pub(crate) fn len(&self) -> u64 {
         self.len
     }
@@ -194,10 +196,10 @@ impl RangeReader {
         }
     }
 
-    /// Reserves memory for the reads of a copy, which use it one after another. Does nothing while bytes of
-    /// earlier reads are left; otherwise replaces the reservation of the previous call.
+    /// Reserves the memory that the next reads of a copy will reuse, replacing the previous reservation. Does
+    /// nothing while bytes from earlier reads remain to be consumed.
     ///
-    /// A write must call this before it reserves memory for the same bytes: see the lock order of
+    /// A copy must call this before it reserves memory for writing the same bytes: see the lock order of
     /// `StripeBudget::copies`.
     ///
     /// # Errors
@@ -281,7 +283,7 @@ impl RangeReader {
         Ok((size, memory))
     }
 
-    /// Returns the largest read that fits into the memory of a copy.
+    /// Returns the largest read size that fits into `copy_memory`.
     fn copy_read_size(&self) -> ReadSize {
         let reserved = self.copy_memory.as_ref().map_or(0, Reservation::len_bytes);
         let sizes = [ReadSize::Stripe, ReadSize::Cell];
@@ -387,8 +389,8 @@ impl std::fmt::Debug for RangeReader {
     }
 }
 
-/// Reads the requested bytes of a stripe, and splits `memory` among the returned buffers. Each returns its
-/// part when it is dropped.
+/// Reads the requested bytes of a stripe, and splits `memory` among the returned buffers. Each buffer
+/// releases its share when it is dropped.
 async fn read_with_memory(
     shared: &SharedEngine,
     read: StripeRead,

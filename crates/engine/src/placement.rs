@@ -1,4 +1,4 @@
-//! Choice of the placement group of a new blob.
+//! Chooses the placement group for a new blob.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ pub(crate) struct Placement {
     pub(crate) profile: Profile,
     /// Maximum length of a cell in bytes.
     pub(crate) cell_len: u32,
-    /// Whether the disk is known to be unavailable, by shard: nothing is sent to such a disk.
+    /// For each shard, whether its disk is known to be unavailable. Nothing is sent to such a disk.
     pub(crate) unavailable: Vec<bool>,
 }
 
@@ -30,7 +30,8 @@ pub(crate) struct FallbackDisks {
     pub(crate) profile: Profile,
     /// Maximum length of a cell in bytes.
     pub(crate) cell_len: u32,
-    /// At least as many as the profile needs. With several nodes, one disk of each.
+    /// Live disks to choose from, at least as many as the profile needs. In a cluster with several nodes, the
+    /// list has one disk per live node.
     pub(crate) disks: Vec<DiskId>,
 }
 
@@ -111,8 +112,8 @@ pub(crate) fn choose(
     Ok(Choice::Placement(placement(group, pool, disks, most)))
 }
 
-/// Chooses a fallback group: 2+2 if at least four nodes are live, otherwise 1+1. On a single node, its live
-/// disks are counted instead. Returns `None` on a single node with fewer than two live disks.
+/// Chooses a fallback group. Its profile is 2+2 if at least four nodes are live, and 1+1 otherwise. A
+/// single-node cluster counts live disks instead of nodes, and gets `None` if it has fewer than two.
 fn choose_fallback(
     layout: &Layout,
     pool: &Pool,
@@ -145,7 +146,7 @@ fn choose_fallback(
         2 | 3 => (1, 1),
         _ => (2, 2),
     };
-    let profile = Profile::new(k, m).expect("1+1 and 2+2 are profiles");
+    let profile = Profile::new(k, m).expect("1+1 and 2+2 are valid profiles");
     let is_usable = |group: &&PlacementGroup| {
         let members = || group.members.iter();
         let member_nodes: BTreeSet<_> = members()
@@ -184,7 +185,8 @@ fn placement(
     disks: &impl DiskStates,
     live: usize,
 ) -> Placement {
-    // Without a quorum of live members, the write tries every disk.
+    // If too few members are live for a write quorum, the write tries every disk, in case the known states
+    // are outdated.
     let is_trusted = live >= pool.profile.write_quorum();
     Placement {
         group: group.clone(),
@@ -238,7 +240,7 @@ mod tests {
         }
     }
 
-    /// Groups of profile 2+2 over these disks, which are all in one node.
+    /// Builds a layout with these 2+2 placement groups, all on one node.
     fn layout(groups: &[[u128; 4]]) -> Layout {
         let members = groups.iter().map(|members| members.to_vec());
         let pool = (PoolId::new(1), "2+2", false);
@@ -249,7 +251,8 @@ mod tests {
         )
     }
 
-    /// Pools and their groups, over 12 disks that are in these nodes. The first pool is the write pool.
+    /// Builds a layout with these pools and groups on 12 disks. `node_of` assigns each disk to a node. The
+    /// first pool is the write pool.
     fn cluster(
         pools: &[(PoolId, &str, bool)],
         groups: &[(u32, Vec<u128>)],
@@ -317,7 +320,7 @@ mod tests {
             Ok(Choice::Placement(_))
         ));
         let cases = [
-            // Two members are unavailable, but not their nodes.
+            // Two member disks are unavailable, but their nodes each have another live disk.
             (vec![1, 3], "2+2", vec![2, 4, 6, 8, 10, 12]),
             (vec![1, 2, 3, 4], "2+2", vec![6, 8, 10, 12]),
             (vec![1, 2, 3, 4, 5, 6], "1+1", vec![8, 10, 12]),
@@ -358,7 +361,8 @@ mod tests {
         let choice = |disks| choose(&layout, &unavailable(disks), |_| 0);
         assert!(matches!(choice(3..=9), Ok(Choice::Fallback(live)) if live.disks.len() == 5));
         assert!(matches!(choice(1..=9), Ok(Choice::Fallback(live)) if live.profile.m() == 1));
-        // One live disk allows no fallback group, so the write tries the others in case they have recovered.
+        // One live disk is too few for a fallback group, so the write tries the other disks in case they have
+        // recovered.
         assert!(
             matches!(choice(2..=12), Ok(Choice::Placement(placement)) if placement.unavailable == [false; 6])
         );

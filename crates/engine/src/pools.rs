@@ -1,4 +1,5 @@
-//! Changes of pools and placement groups, for fallback groups here and for the planner of `workers`.
+//! Helpers for changing pools and placement groups. The engine uses them for fallback groups, and so does the
+//! planner in `workers`.
 //!
 //! Other processes may change the topology at any time, so a change applies only to the topology that it was
 //! planned for. After a conflict the caller plans again with the newest topology, `ATTEMPTS` times at most.
@@ -10,8 +11,8 @@ use cairn_types::cluster::Location;
 use cairn_types::id::{DiskId, PoolId};
 use cairn_types::namespace::{Refusal, RootMutation};
 
-/// Maximum number of attempts to plan and apply a change of the topology. A new write pool takes four (create
-/// the pool, create its groups, select it, check), and the others are for conflicts.
+/// Maximum number of attempts to plan and apply a topology change. Setting up a new write pool uses four
+/// (create the pool, create its groups, select it, check the result), and the rest allow for conflicts.
 pub const ATTEMPTS: usize = 6;
 
 /// Error when every attempt to change the topology conflicted with a change by another process.
@@ -26,8 +27,9 @@ pub fn next_pool_id(layout: &Layout) -> PoolId {
     PoolId::new(last.unwrap_or(0) + 1)
 }
 
-/// Returns those of `disks` that are in the topology, as candidates for placement groups. `group_count`
-/// returns the number of groups that a disk is in already: disks in fewer groups get more of the new ones.
+/// Converts `disks` to candidates for new placement groups, skipping disks that are not in the topology.
+/// `group_count` returns how many groups a disk is already in; disks in fewer groups get more of the new
+/// ones.
 pub fn candidates(
     layout: &Layout,
     disks: &[DiskId],

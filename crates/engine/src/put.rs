@@ -1,4 +1,4 @@
-//! Writes in two steps: `stage` makes the bytes of a body durable, and `commit` makes them visible as a
+//! Write path, in two steps: `stage` makes the bytes of a body durable, and `commit` makes them visible as a
 //! version or part.
 
 mod blob;
@@ -65,7 +65,7 @@ pub struct StagedBody {
     etag: ETag,
     checksum: Option<ObjectChecksum>,
     default_checksum: Option<Checksum>,
-    /// `None` after the commit.
+    /// Drop guard that removes the body's blobs; `None` after the commit.
     uncommitted: Option<UncommittedBlobs>,
 }
 
@@ -186,9 +186,9 @@ impl Engine {
         })
     }
 
-    /// Copies the blobs of a staged body, so that it can be committed in `group`. The old blobs cannot be
-    /// used: a blob's id contains its group, and no other group commits it. After an error `staged` is
-    /// unchanged.
+    /// Copies the blobs of a staged body, so that it can be committed in the metadata group `group`. The old
+    /// blobs cannot be reused, because a blob's id names the only group that may commit it. On error,
+    /// `staged` is unchanged.
     async fn move_to_group(
         &self,
         group: GroupId,
@@ -267,8 +267,9 @@ impl StagedBody {
         }
     }
 
-    /// Keeps the blobs after a confirmed commit. Without this call, dropping the body abandons them: blobs
-    /// that no version refers to are condemned, so a commit of unknown outcome cannot succeed later.
+    /// Disarms the drop guard after a confirmed commit. Without this call, dropping the body condemns those
+    /// of its blobs that no version refers to. That also keeps a commit with an unknown outcome from
+    /// succeeding later.
     fn keep_blobs(&mut self) {
         if let Some(uncommitted) = self.uncommitted.take() {
             uncommitted.keep();
@@ -276,7 +277,7 @@ impl StagedBody {
     }
 }
 
-/// Returns `len` as a buffer size if a body of this length is stored in the metadata record.
+/// Returns `len` as a `usize` if a body of this length is short enough to be stored in the metadata record.
 fn inline_len(shared: &SharedEngine, len: u64) -> Option<usize> {
     let len = usize::try_from(len).ok();
     len.filter(|len| *len == 0 || *len <= shared.config.inline_len_max)

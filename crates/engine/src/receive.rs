@@ -1,10 +1,11 @@
-//! Reception of a client's bytes into reserved memory, without making other requests wait for that client.
+//! Receives a client's bytes into reserved memory, without letting a slow client hold up other requests.
 //!
 //! Normally the bytes go straight into memory. If the client is slow while memory is scarce, its bytes move
-//! to the spool, and the memory is returned. It is reserved again when all bytes have arrived.
+//! to the spool and the memory is released. The memory is reserved again when all bytes have arrived.
 //!
-//! A client's grace period (`CLIENT_GRACE`) starts when its memory is requested, not when it is granted. So the
-//! grace periods of queued clients overlap, and the last request in the queue does not wait for their sum.
+//! A client's grace period (`CLIENT_GRACE`) starts when its memory is requested, not when it is granted. So
+//! the grace periods of queued clients overlap, and the last request in the queue does not wait for their
+//! sum.
 
 mod pieces;
 mod spool;
@@ -31,12 +32,12 @@ const CLIENT_GRACE: Duration = Duration::from_millis(100);
 /// rejected as soon as memory is scarce.
 const NO_SPOOL_GRACE: Duration = Duration::from_secs(5);
 
-/// Minimum time that remains of `NO_SPOOL_GRACE`, however long the request waited for memory. Without it, a
-/// brief pause of the client would fail the request.
+/// Minimum grace period left once memory is granted, even if waiting for it used up `NO_SPOOL_GRACE`. Without
+/// this minimum, a brief pause by the client would fail the request.
 const QUEUED_NO_SPOOL_GRACE: Duration = Duration::from_millis(250);
 
-/// Minimum time that remains of `CLIENT_GRACE`, however long the request waited for memory. It is enough to
-/// read the bytes that have already arrived.
+/// Minimum grace period left once memory is granted, even if waiting for it used up `CLIENT_GRACE`. This is
+/// enough to read the bytes that have already arrived.
 const QUEUED_CLIENT_GRACE: Duration = Duration::from_millis(5);
 
 /// Extension of the grace period per received byte. A client that sends 16 MB/s or more keeps its memory.
@@ -52,19 +53,19 @@ const BACKLOG_LEN: usize = 16 * 1024;
 /// Interval at which a slow upload checks whether memory has become scarce.
 const SCARCITY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Length in bytes of the allocations for bytes that are not spooled yet.
+/// Allocation size in bytes for the buffers that collect data until there is a full block to spool.
 const TAIL_PIECE_LEN: usize = 4096;
 
 /// Description of the next bytes to receive from a body.
 pub(crate) struct Reception<'a> {
     pub(crate) spool: &'a Arc<Spool>,
-    /// Budget whose scarcity makes a slow client return its memory.
+    /// Budget that is watched for scarcity. While it is scarce, a slow client has to release its memory.
     pub(crate) budget: &'a Budget,
-    /// Number of bytes. Fewer are received if the body ends.
+    /// Number of bytes to receive, unless the body ends sooner.
     pub(crate) len: usize,
     /// Length of the pieces in which the bytes are returned.
     pub(crate) piece_len: usize,
-    /// Whether to keep waiting after `len` bytes until more bytes arrive or the body ends.
+    /// Whether, after receiving `len` bytes, to wait until it is clear whether the body continues or ends.
     pub(crate) looks_ahead: bool,
 }
 
@@ -78,8 +79,8 @@ struct SpooledBytes {
 }
 
 impl Engine {
-    /// Reads the first `len_max` bytes of `source`, or all of a shorter one, and reserves `memory_len` bytes
-    /// of `budget` for them. A slow source holds no memory that other requests wait for.
+    /// Reads up to `len_max` bytes from `source`, and reserves `memory_len` bytes of `budget` for them. If
+    /// the source is slow while memory is scarce, the memory is released until the bytes have arrived.
     ///
     /// # Errors
     /// When the source fails, or no memory became free within `timeout`.
@@ -107,8 +108,9 @@ impl Engine {
 }
 
 impl Reception<'_> {
-    /// Receives the bytes, and returns them with memory from `reserve`. Reads nothing before the first
-    /// reservation, so that an overloaded server can reject a body before the client sends it.
+    /// Receives the bytes, and returns them together with a reservation obtained from `reserve`. Reads
+    /// nothing before the first reservation, so that an overloaded server can reject a body before the client
+    /// sends it.
     pub(crate) async fn run<S, F>(
         &self,
         body: &mut Body<S>,
@@ -138,7 +140,8 @@ impl Reception<'_> {
             }
             Err(pieces) => pieces,
         };
-        // Bytes are missing here only if the spool has failed.
+        // Normally all bytes have arrived by now. If the spool failed, receive the rest into memory, with a
+        // longer grace period.
         let deadline = (requested_at + NO_SPOOL_GRACE).max(timer_now() + QUEUED_NO_SPOOL_GRACE);
         if self.fill(body, &mut pieces, deadline).await? {
             return Ok((pieces, memory));
@@ -146,7 +149,8 @@ impl Reception<'_> {
         Err(StageError::TooSlow)
     }
 
-    /// Appends the missing bytes to `pieces`. Returns `false` if the client has to return its memory first.
+    /// Receives the remaining bytes into `pieces`. Stops and returns `false` if memory is scarce after the
+    /// client's `deadline`, which is extended as bytes arrive.
     async fn fill<S: Source>(
         &self,
         body: &mut Body<S>,
@@ -176,7 +180,7 @@ impl Reception<'_> {
         }
     }
 
-    /// Waits until memory is scarce, at `deadline` or later.
+    /// Sleeps until `deadline`, and then waits until memory is scarce.
     async fn await_scarcity(&self, deadline: Instant) {
         tokio::time::sleep_until(deadline).await;
         while !self.budget.is_scarce() {
@@ -225,8 +229,8 @@ impl Reception<'_> {
         }
     }
 
-    /// Returns up to `missing` bytes, and none once the reception is complete. Cancel safe if the source's
-    /// `next` is.
+    /// Returns up to `missing` bytes, or an empty buffer when there is nothing more to receive. Cancel safe
+    /// if the source's `next` is.
     async fn next_bytes<S: Source>(
         &self,
         body: &mut Body<S>,

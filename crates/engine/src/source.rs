@@ -1,4 +1,4 @@
-//! Bodies: sources of bytes to be stored.
+//! The `Source` trait, which supplies the body of a write, and a reader for it.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -44,8 +44,8 @@ impl From<Option<u64>> for BodyLength {
 
 /// Body of a write, read in chunks.
 pub trait Source: Send {
-    /// Whether the source produces bytes as soon as they are requested, and needs memory of its own for them.
-    /// If not, the source is a client that may be slow, and its `next` must be cancel safe.
+    /// Whether the source is a server-side copy, which produces bytes on demand and needs memory of its own
+    /// for them. If false, the source is a client that may be slow, and its `next` must be cancel safe.
     const NEEDS_MEMORY: bool = false;
 
     /// Failure of the source, such as a broken connection or a wrong checksum.
@@ -53,8 +53,8 @@ pub trait Source: Send {
 
     /// Reserves the memory that the source itself needs for its next bytes, waiting for `timeout` at most.
     ///
-    /// The engine calls this before it reserves memory for the bytes, so that `next` never waits for memory
-    /// while the engine holds some. The default is for sources that need none.
+    /// The engine calls this before it reserves its own memory for those bytes, so that `next` never waits
+    /// for memory while the engine holds some. The default implementation does nothing.
     fn prepare(
         &mut self,
         timeout: Duration,
@@ -71,7 +71,8 @@ pub trait Source: Send {
     fn declared(&self) -> DeclaredChecksums;
 }
 
-/// Reader of a source that fills buffers of any size, and can read bytes again.
+/// Buffered reader for a `Source`. It can return any number of bytes at a time, and lets the caller put bytes
+/// back to read them again.
 pub(crate) struct Body<S> {
     source: S,
     /// Rest of the chunk that the source returned last.
@@ -104,12 +105,12 @@ impl<S: Source> Body<S> {
         self.has_begun
     }
 
-    /// Returns whether bytes are written a second time, because a first write of them failed.
+    /// Returns whether the current bytes were put back for a retry after a failed write.
     pub(crate) fn is_retry(&self) -> bool {
         self.is_retry
     }
 
-    /// Calls `Source::prepare`, unless bytes are left that need no memory of the source.
+    /// Calls `Source::prepare`, unless buffered bytes remain, so that the source is not needed yet.
     pub(crate) async fn prepare(&mut self, timeout: Duration) -> Result<(), StageError<S::Error>> {
         if !self.chunk.is_empty() || !self.put_back.is_empty() {
             return Ok(());
@@ -120,7 +121,7 @@ impl<S: Source> Body<S> {
             .map_err(StageError::Source)
     }
 
-    /// Returns the number of bytes that were read, without those that are to be read again.
+    /// Returns the number of bytes read so far, excluding those that were put back.
     pub(crate) fn read_len(&self) -> u64 {
         self.read_len
     }
@@ -161,7 +162,7 @@ impl<S: Source> Body<S> {
         Ok(piece)
     }
 
-    /// Appends the next `count` bytes to `buffer`; fewer are an error.
+    /// Appends the next `count` bytes to `buffer`. Fails if the body ends sooner.
     pub(crate) async fn fill(
         &mut self,
         buffer: &mut Vec<u8>,
@@ -212,7 +213,7 @@ impl<S: Source> Body<S> {
         Ok(self.source.declared())
     }
 
-    /// Returns the error for a body of `got` bytes.
+    /// Returns the error for a body whose actual length, `got`, differs from the declared one.
     pub(crate) fn wrong_length(&self, got: u64) -> StageError<S::Error> {
         let expected = match self.length {
             BodyLength::Known(len) => len,
@@ -233,7 +234,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// Source of these chunks, for tests.
+    /// Test source that returns the given chunks.
     #[derive(Default)]
     pub(crate) struct Chunks(pub(crate) VecDeque<Bytes>);
 

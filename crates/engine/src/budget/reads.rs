@@ -1,38 +1,38 @@
-//! Memory for bytes that are read for clients, who take them at their own pace.
+//! Memory budget for downloads, whose clients may consume the data arbitrarily slowly.
 
 use std::time::Duration;
 
 use super::{Budget, BudgetExhausted, Reservation, STRIPE_LEN_MAX, UNIT};
 
-/// Time for which a read waits for the memory of a whole cell before it settles for the memory of a frame.
-/// Fast clients return memory all the time, so this short wait is often enough.
+/// Time that a read waits for enough memory for a whole cell before it falls back to a single frame. Fast
+/// clients release memory all the time, so this short wait is often enough.
 const CELL_WAIT_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Memory for bytes that were read and not yet taken by their clients, however slow the clients are.
+/// Memory budget for data that has been read from disks but not yet consumed by clients.
 ///
 /// Any number of clients can be slow at once, and neither writes nor other reads should wait for them:
 ///
 /// - Reads take at most half of the common budget, so that some is always left for writes.
-/// - While half of that share is free, a read gets memory for whole stripes, and may read ahead of
-///   its client. Otherwise it gets memory for one cell at a time and does not read ahead.
+/// - While half of that share is free, a read gets memory for whole stripes, and may read ahead of its
+///   client. Otherwise it gets memory for one cell at a time and does not read ahead.
 /// - When there is not even memory for a cell, a read gets memory for one frame at a time, from a separate
 ///   budget.
-/// - At most a fifth of the common budget is lent to connections, which keep it for as long as their
-///   clients take. All other memory can be taken back from a slow client: see `Download`.
+/// - At most a fifth of the common budget is lent to connections, which keep it until their clients have read
+///   the data. All other memory can be taken back from a slow client: see `Download`.
 ///
-/// A read that holds memory for a frame never waits for memory that another waiting read holds. So no two
-/// reads wait for each other forever.
+/// A read that holds memory for a frame never waits for memory that another waiting read holds, so reads
+/// cannot deadlock.
 #[derive(Debug, Clone)]
 pub struct ReadBudget {
     common: Budget,
     /// Limit on the part of `common` that reads hold.
     cap: Budget,
-    /// Limit on the part of `cap` that connections hold.
+    /// Limit on the read memory that is lent to connections, from where it cannot be reclaimed.
     loans: Budget,
     frames: Budget,
 }
 
-/// Amount of data for which a read got memory.
+/// Amount of data that a reservation from `ReadBudget::take` covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GrantedRead {
     /// The requested cell.
@@ -58,21 +58,23 @@ impl ReadBudget {
         Some(self.common.try_take(bytes)?.capped_by(cap))
     }
 
-    /// Reserves the right to pass `bytes` of reserved memory to a connection, if the limit allows it.
+    /// Reserves `bytes` of the allowance for buffers that are lent to connections. Returns `None` if too
+    /// little of it is left.
     pub(crate) fn try_lend(&self, bytes: usize) -> Option<Reservation> {
         self.loans.try_take(bytes)
     }
 
-    /// Returns whether the common budget is scarce, or reads hold too much to read the widest stripe ahead.
+    /// Returns whether memory for reads is scarce: either the common budget is scarce, or reads already hold
+    /// so much that a stripe of the maximum size could not be read ahead.
     pub(crate) fn is_scarce(&self) -> bool {
         let free = self.cap.units.available_permits();
         let plentiful = free.saturating_sub(self.cap.total_units / 2) * UNIT;
         self.common.is_scarce() || (plentiful as u64) < STRIPE_LEN_MAX
     }
 
-    /// Reserves memory for a cell of `cell_len` bytes, or for a frame of it when no memory for a cell is
-    /// free. Waits for `timeout` at most. `is_scarce`: the last reservation was for a frame only, so this one
-    /// need not wait for a cell first.
+    /// Reserves memory for a cell of `cell_len` bytes, or for one of its frames if there is not enough for
+    /// the cell. Waits for `timeout` at most. Set `is_scarce` if the previous call got only a frame; this
+    /// call then skips the initial wait for a whole cell.
     ///
     /// # Errors
     /// When no memory became free in time.

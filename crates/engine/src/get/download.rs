@@ -18,7 +18,7 @@ const STEP_LEN: usize = 1024 * 1024;
 const STEP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Number of consecutive steps that a slow client must finish within `STEP_TIMEOUT` each to count as fast
-/// again. Together they exceed the buffers of a socket.
+/// again. These steps add up to more than a socket can buffer, so the client must really have read data.
 const RECOVERY_STEPS: usize = 8;
 
 /// Interval at which a download checks whether it has to return its memory.
@@ -34,7 +34,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// connection buffers, outside the budget.
 #[derive(Debug)]
 pub struct Download {
-    /// Locked while the client waits for bytes, and briefly by the task that takes memory back.
+    /// State of the download. Locked during `next`, and briefly by the task that reclaims memory.
     delivery: Arc<Mutex<Delivery>>,
     len: u64,
 }
@@ -47,7 +47,8 @@ struct Delivery {
     pace: Pace,
 }
 
-/// Speed of a client. Time in which the client waits for the server does not count.
+/// Measurement of how fast a client consumes data. Time that the client spends waiting for the server does
+/// not count.
 #[derive(Debug, Default)]
 struct Pace {
     /// Start of the current wait for the client.
@@ -74,7 +75,7 @@ impl Download {
         Self { delivery, len }
     }
 
-    /// Returns the length of the requested range in bytes, however many of them were returned already.
+    /// Returns the total length of the requested range in bytes, including bytes that were already returned.
     #[expect(clippy::len_without_is_empty, reason = "it is no collection")]
     pub fn len(&self) -> u64 {
         self.len
@@ -104,13 +105,15 @@ impl Download {
 }
 
 impl Delivery {
-    /// Returns the next bytes in a buffer that the client may keep for long. Cancel safe.
+    /// Returns the next bytes in a buffer that the client may hold indefinitely: the original buffer if the
+    /// limit on lent memory allows it, otherwise a copy of one frame. Cancel safe.
     async fn lend_or_copy(&mut self) -> Result<Option<Bytes>, ReadError> {
         if self.rest.is_empty() {
             let Some(bytes) = self.reader.next_undelivered().await? else {
                 return Ok(None);
             };
-            // The buffer also holds the unrequested bytes of its first and last frame.
+            // Disks are read in whole frames, so the underlying buffer may be up to one frame longer at each
+            // end.
             let buffer_len = bytes.len() + 2 * FRAME_LEN;
             let budget = self.reader.shared.stripe_budget.reads();
             if bytes.len() > FRAME_LEN
@@ -160,8 +163,8 @@ impl Pace {
     }
 }
 
-/// Takes the memory of a download back once its client is slow while memory is scarce. Ends after that, or
-/// with the download.
+/// Watches a download and reclaims its memory if the client is slow while memory is scarce. Returns after
+/// reclaiming it, or when the download is dropped.
 async fn watch(delivery: Weak<Mutex<Delivery>>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;

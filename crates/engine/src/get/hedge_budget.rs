@@ -2,11 +2,11 @@
 
 use std::sync::{Mutex, PoisonError};
 
-/// Number of normal reads that add one token, which allows one hedged read.
+/// Number of normal reads that it takes to earn one token. Each token allows one hedged read.
 const READS_PER_HEDGE: u32 = 10;
 
-/// Maximum number of hedged reads in a burst. It is enough for eight late cells: in the widest stripes,
-/// decoding each takes eight other cells.
+/// Maximum number of hedged reads in a burst. This covers eight late cells even in the widest stripes, where
+/// eight other cells are needed to decode one.
 const BURST: u32 = 64;
 
 /// Token bucket that limits hedged reads. When a cell is late, hedged reads request other cells of its stripe

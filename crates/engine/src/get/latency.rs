@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Number of recent reads from which the percentile is computed.
 const WINDOW: usize = 256;
 
-/// Number of reads from one computation of the percentile to the next.
+/// Number of reads after which the percentile is recomputed.
 const STEP: usize = 32;
 
 /// Sliding window over the latency of cell reads from all disks.
@@ -15,13 +15,14 @@ pub(crate) struct ReadLatency {
     min: Duration,
     max: Duration,
     recent: Mutex<RecentReads>,
-    /// In microseconds.
+    /// Current hedge delay in microseconds.
     hedge_after: AtomicU64,
 }
 
 #[derive(Default)]
 struct RecentReads {
-    /// In microseconds, as a ring buffer: once it is full, the oldest is at `next`.
+    /// Recent read latencies in microseconds. This is a ring buffer; when it is full, `next` points to the
+    /// oldest entry.
     reads: Vec<u64>,
     next: usize,
     since_computed: usize,
@@ -60,8 +61,8 @@ impl ReadLatency {
         self.hedge_after.store(bounded, Ordering::Relaxed);
     }
 
-    /// Returns how long a stripe read waits for the next reply before its first hedge: the 95th percentile of
-    /// recent reads, within the bounds.
+    /// Returns the hedge delay: how long a stripe read waits for a reply before it first requests other
+    /// cells. It is the 95th percentile of recent read latencies, clamped to `min` and `max`.
     pub(crate) fn hedge_after(&self) -> Duration {
         Duration::from_micros(self.hedge_after.load(Ordering::Relaxed))
     }

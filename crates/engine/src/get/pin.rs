@@ -1,8 +1,8 @@
-//! Pins that keep the blobs of a long download on the disks.
+//! Pins that keep disks from removing the blobs of a long download.
 //!
 //! The shards of a replaced version stay readable for about 30 seconds. After a third of that time, a
-//! download that is still running pins the blobs it has yet to deliver, so that the disks keep them. It renews
-//! the pins before they expire. So replacing an object does not end a download of it.
+//! download that is still running pins the blobs it has yet to deliver, so that the disks keep them. It
+//! renews the pins before they expire. So replacing an object does not end a download of it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,7 +27,8 @@ pub(super) struct BlobPins {
 }
 
 impl BlobPins {
-    /// Starts the task. It pins nothing before `first_pause` is over, and most downloads end earlier.
+    /// Starts the pinning task. It first waits for `first_pause`, so most downloads finish without pinning
+    /// anything.
     pub(super) fn start(shared: &Arc<SharedEngine>, plan: &ReadPlan) -> Self {
         let (stop, mut stopped) = oneshot::channel::<()>();
         let (sections, position) = plan.progress();
@@ -48,8 +49,8 @@ impl BlobPins {
     }
 }
 
-/// Returns the time until the first pins. It ends well before any disk reuses the space of a blob that was
-/// removed since the download began.
+/// Returns the delay before a download first pins its blobs. The delay is well below the time for which disks
+/// keep a removed blob, so the pins arrive before its space is reused.
 fn first_pause(shared: &SharedEngine) -> Duration {
     let pause = shared.config.pin_after;
     let grace = shared.shards.read_grace();

@@ -1,4 +1,4 @@
-//! Mapping of a range of a version to stripes of blobs.
+//! Read plans, which map a byte range of a version to the blobs and stripes that store it.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -25,7 +25,7 @@ const PARTS_PER_PAGE: u32 = 1000;
 pub(super) struct BlobLocation {
     pub(super) blob: BlobId,
     pub(super) geometry: Geometry,
-    /// Indexed by shard.
+    /// Disk of each shard, indexed by shard number.
     pub(super) disks: Vec<DiskId>,
 }
 
@@ -41,17 +41,18 @@ pub(super) enum Section {
     },
 }
 
-/// Read of the requested bytes of one stripe, or of a part of them.
+/// Single read from one stripe. It covers all the requested bytes in that stripe, or only one cell or frame
+/// (see `ReadSize`).
 #[derive(Debug, Clone)]
 pub(super) struct StripeRead {
     pub(super) location: Arc<BlobLocation>,
     /// Number of the stripe in the blob, from 0.
     pub(super) stripe: u32,
-    /// Requested bytes, at most one slice of each data cell, in order.
+    /// Byte ranges to read, in order. There is at most one per data cell.
     pub(super) slices: Vec<CellSlice>,
 }
 
-/// Upper limit on the bytes that one read takes from a plan.
+/// Maximum extent of a single read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReadSize {
     /// The rest of the current stripe.
@@ -62,7 +63,7 @@ pub(super) enum ReadSize {
     Frame,
 }
 
-/// Next bytes of a plan.
+/// Next step of a `ReadPlan`: either inline bytes or a read from a stripe.
 #[derive(Debug, Clone)]
 pub(super) enum ReadStep {
     Inline(Bytes),
@@ -79,17 +80,17 @@ pub(super) struct ReadPlan {
     offset: u64,
     /// Index of the first section that is not delivered completely, shared with the task that pins blobs.
     undelivered_section: Arc<AtomicUsize>,
-    /// Number of delivered bytes of that section.
+    /// Number of bytes already delivered from the section at `undelivered_section`.
     delivered_len: u64,
 }
 
 impl StripeRead {
-    /// Returns the number of bytes to be read from disks: whole frames.
+    /// Returns the number of bytes to read from disks, which is rounded up to whole frames.
     pub(super) fn len(&self) -> usize {
         self.slices.iter().map(|slice| slice.frames_len).sum()
     }
 
-    /// Returns the number of requested bytes in these frames.
+    /// Returns the number of requested bytes, without the rounding to whole frames.
     fn requested_len(&self) -> u64 {
         let requested: usize = self.slices.iter().map(|slice| slice.take).sum();
         u64::try_from(requested).expect("at most a stripe")
@@ -122,8 +123,8 @@ impl ReadPlan {
             Content::Extents(extents) => builder.push_extents(extents).await?,
             Content::Parts { upload, parts } => {
                 let rows = PartRows {
-                    // The request was authorized when the record was read. A later change of settings does
-                    // not end it.
+                    // The request was authorized when the version's record was read. A later change of the
+                    // bucket's settings must not abort it, so no settings guard is used.
                     uploads: uploads.unguarded(),
                     bucket,
                     key: &version.key,
@@ -182,7 +183,8 @@ impl ReadPlan {
         self.section = index + 1;
     }
 
-    /// Records that the next `len` bytes, all of one section, were delivered and are never read again.
+    /// Records that the next `len` bytes were delivered, so that `rewind` does not go back to them. The bytes
+    /// must all be in one section.
     pub(super) fn record_delivery(&mut self, len: usize) {
         let index = self.undelivered_section.load(Ordering::Relaxed);
         let section_len = match self.sections.get(index) {
@@ -217,8 +219,8 @@ impl ReadPlan {
         )
     }
 
-    /// Returns the number of the stripe at the current position, and the offset in the blob at which a read
-    /// of at most `size` ends.
+    /// Returns the number of the stripe at the current position, and the blob offset at which the next read
+    /// ends if it is limited to `size`.
     fn next_read(&self, location: &BlobLocation, range: &Range<u64>, size: ReadSize) -> (u32, u64) {
         let Some(first) = location.geometry.slices(self.offset..range.end).next() else {
             return (0, range.end);
@@ -240,7 +242,8 @@ fn first_offset(sections: &[Section], index: usize) -> u64 {
     }
 }
 
-/// Builder of a plan. The contents of a version are pushed in order, and it collects the sections in `range`.
+/// Builder for a `ReadPlan`. The caller pushes the contents of a version in order, and the builder keeps the
+/// sections that overlap `range`.
 struct PlanBuilder<'a> {
     shared: &'a SharedEngine,
     range: Range<u64>,
@@ -274,8 +277,8 @@ impl<'a> PlanBuilder<'a> {
         })
     }
 
-    /// Counts the next `len` bytes of the version. Returns which of them are requested, as a range relative
-    /// to their start, or `None` if none is.
+    /// Advances over the next `len` bytes of the version. Returns the part of them that is in the requested
+    /// range, relative to their start, or `None` if there is no overlap.
     fn push_len(&mut self, len: u64) -> Option<Range<u64>> {
         let begin = self.pushed_len;
         self.pushed_len = begin.saturating_add(len);
@@ -330,7 +333,7 @@ impl<'a> PlanBuilder<'a> {
             match &part.content {
                 Content::Inline(bytes) => self.push_inline(bytes)?,
                 Content::Extents(extents) => self.push_extents(extents).await?,
-                Content::Parts { .. } => return Err(invalid_record("a part consists of parts")),
+                Content::Parts { .. } => return Err(invalid_record("a part has nested parts")),
             }
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! Read of the requested bytes of one stripe: from their data cells, or decoded from other cells.
+//! Reads the requested bytes of one stripe, either directly from their data cells or by decoding other cells.
 //!
 //! The reader first requests only the frames that contain requested bytes, from their data cells.
 //!
@@ -7,19 +7,20 @@
 //! time. The read ends as soon as it has either all requested frames, or `k` cells from which it decodes the
 //! missing frames.
 //!
-//! Decoding needs the same frames of each cell: the *span*, from the first to the last frame that contains a
-//! requested byte in any cell. So the whole span of the other cells is read.
+//! Decoding needs the same range of frames from every cell. This range is called the *span*. It runs from the
+//! first to the last frame that contains a requested byte in any cell. The other cells are always read over
+//! the whole span.
 //!
-//! A *hedge* requests other cells because some are late. Each of these requests takes a token of the
+//! A *hedge* requests other cells because some are late. Each of these requests takes a token from the
 //! `HedgeBudget`. No tokens are needed if all late disks were already known to be slow, and the disks of the
 //! other cells are not.
 //!
 //! If fewer than `k` cells can be read because disks are unavailable, the reader retries these disks for a
-//! while: a restarting node, or a disk that is being opened, is back soon.
+//! while, because a restarting node or a disk that is being opened will be back soon.
 //!
 //! The caller holds memory for the requested frames. A degraded read reserves memory for the other cells from
-//! the transfer budget, all at once. It may have to wait for this memory, but not forever: a read that
-//! already has it needs no more, and returns it as soon as the disks have replied. A hedge does not wait for
+//! the transfer budget, all at once. It may have to wait for this memory, but cannot deadlock: a read that
+//! already has it needs no more, and releases it as soon as the disks have replied. A hedge does not wait for
 //! memory.
 
 use std::time::Duration;
@@ -43,12 +44,12 @@ use crate::error::ReadError;
 /// Time after which a cell that has not arrived counts as failed.
 const CELL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// First and longest pause before unavailable disks are tried again, when no other cells are left. The pause
-/// doubles each time.
+/// Initial and maximum backoff before unavailable disks are retried, which happens when no other cells are
+/// left. The pause doubles each time.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
-/// Longest input in bytes that is decoded on the async thread: for so few bytes, the detour over the CPU pool
-/// costs more time than it saves.
+/// Maximum number of bytes that are decoded directly on the async thread. For so few bytes, handing the work
+/// to the CPU pool costs more time than it saves.
 const ASYNC_DECODING_LEN: usize = 64 * 1024;
 
 /// Consecutive frames of a cell.
@@ -58,8 +59,8 @@ struct FrameRange {
     count: u32,
 }
 
-/// State of the request for the span of one cell. `Failed` and a late `InFlight` may also refer to a request
-/// for only those frames that contain requested bytes.
+/// State of the request for one cell's span (see the module documentation). `Failed` and a late `InFlight`
+/// are also used for a narrower request that covers only the frames with requested bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum CellState {
     NotRequested,
@@ -73,11 +74,11 @@ enum CellState {
     },
 }
 
-/// State of those frames of one cell that contain requested bytes.
+/// State of the frames in one cell that contain bytes which the client requested.
 #[derive(Debug, Clone, Default)]
 struct RequestedFrames {
-    /// Whether exactly these frames were requested from the disk. Stays false if they are the whole span:
-    /// `CellState` covers that request.
+    /// Whether a request for exactly these frames was sent to the disk. Stays false if the frames are the
+    /// whole span, because `CellState` tracks that request.
     is_requested: bool,
     received: Option<Bytes>,
 }
@@ -105,9 +106,9 @@ struct StripeReader<'a> {
     shared: &'a SharedEngine,
     read: &'a StripeRead,
     span: FrameRange,
-    /// Indexed by shard.
+    /// State of the requested frames in each cell, indexed by shard number.
     requested: Vec<RequestedFrames>,
-    /// Indexed by shard.
+    /// State of each cell's span, indexed by shard number.
     cells: Vec<CellState>,
     in_flight: FuturesUnordered<BoxFuture<'a, CellReply>>,
     decode_memory: DecodeMemory<'a>,
@@ -225,8 +226,8 @@ impl<'a> StripeReader<'a> {
         }
     }
 
-    /// Requests the frames that contain requested bytes. Skips disks that are known to be slow or unavailable
-    /// if at least `k` others remain, and requests other cells instead.
+    /// Requests the frames that contain the client's bytes. If a disk is known to be slow or unavailable and
+    /// at least `k` healthy disks remain, skips that disk and requests other cells instead.
     fn request_slices(&mut self) {
         let readable = (0..self.cells.len()).filter(|shard| self.is_readable(*shard));
         let has_enough = readable.count() >= self.read.location.geometry.profile().k();
@@ -242,8 +243,8 @@ impl<'a> StripeReader<'a> {
         self.request_substitutes();
     }
 
-    /// Treats all cells in flight as late: reports their disks, and requests other cells instead. Requests
-    /// nothing if there is too little memory or there are too few tokens.
+    /// Treats all cells in flight as late: reports their disks as slow, and requests other cells instead.
+    /// Requests nothing if memory or hedge tokens are short.
     fn hedge(&mut self) {
         let late: Vec<usize> = (0..self.cells.len())
             .filter(|shard| self.is_in_flight(*shard))
@@ -343,8 +344,8 @@ impl<'a> StripeReader<'a> {
         }
     }
 
-    /// If the read is degraded, requests further cells until `k` have arrived or are in flight and not late.
-    /// If there is no memory for them, requests none yet and starts to wait for it.
+    /// If the read is degraded, requests more cells until `k` have either arrived or are expected in time. If
+    /// no memory is free for them, starts waiting for memory instead.
     fn request_substitutes(&mut self) {
         if !self.is_degraded {
             return;
@@ -365,8 +366,8 @@ impl<'a> StripeReader<'a> {
         }
     }
 
-    /// Returns which cells to request in addition to `expected` others, to have `k` in total. Prefers disks
-    /// that are not known to be slow or unavailable, and omits the cells in `except`.
+    /// Chooses further cells to request, so that together with the `expected` cells there are `k`. Prefers
+    /// disks that are not known to be slow or unavailable, and never chooses a cell in `except`.
     fn substitutes(&self, expected: usize, except: &[usize]) -> Vec<usize> {
         let mut substitutes: Vec<usize> = (0..self.cells.len())
             .filter(|shard| self.cells.get(*shard) == Some(&CellState::NotRequested))
@@ -398,10 +399,10 @@ impl<'a> StripeReader<'a> {
         }
     }
 
-    /// Returns how many bytes of memory decoding needs: the span of all `k+m` cells.
+    /// Returns how many bytes to reserve for decoding: the length of the span for each of the `k+m` cells.
     ///
-    /// Cells whose requested frames are the whole span do not count, because the caller holds memory for
-    /// them. Nor do the copies that decoding makes of cells with shared buffers.
+    /// Cells whose requested frames cover the whole span are not counted, because the caller already holds
+    /// memory for them. The copies that the decoder makes of shared buffers are not counted either.
     fn decode_memory_len(&self) -> usize {
         let cell_len = self.read.location.geometry.cell_len(self.read.stripe);
         let span_len = frames_len(cell_len, self.span).unwrap_or(0);
@@ -503,8 +504,8 @@ impl<'a> StripeReader<'a> {
             if slice.frame_count == self.span.count {
                 return Some(cell.slice(requested));
             }
-            // Copied, because a slice would keep the whole span in memory. That memory is reserved only until
-            // this function returns.
+            // Copy the bytes, because a slice would keep the whole span in memory, and the span's memory is
+            // reserved only until this function returns.
             cell.get(requested).map(Bytes::copy_from_slice)
         });
         slices
@@ -610,8 +611,8 @@ fn frames_len(cell_len: usize, frames: FrameRange) -> Option<usize> {
     end.checked_sub(start).filter(|len| *len > 0)
 }
 
-/// Joins the bytes of the messages that a disk sent for one slice. Nearly always it is a single message,
-/// which is not copied.
+/// Joins the messages that a disk sent in reply to one read. There is nearly always only one message, which
+/// is returned without copying.
 fn concat(mut pieces: Vec<Bytes>, len: usize) -> Bytes {
     if pieces.len() == 1 {
         return pieces.pop().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Writing of one blob: the body is cut into stripes, which are encoded and sent to the disks of a placement
+//! Writes one blob: cuts the body into stripes, encodes them and sends them to the disks of a placement
 //! group.
 
 use std::sync::Arc;
@@ -22,17 +22,20 @@ use crate::fallback::find_placement;
 use crate::placement::Placement;
 use crate::source::{Body, Source};
 
-/// Longest stripe in bytes that is encoded on the async thread: for so few bytes, the detour over the CPU
-/// pool costs more time than it saves.
+/// Maximum length in bytes of a stripe that is encoded directly on the async thread. For so few bytes,
+/// handing the work to the CPU pool costs more time than it saves.
 const ASYNC_ENCODING_LEN: usize = 64 * 1024;
 
-/// Copies of a cell that exist while it is sent, besides the cell itself: one in the connection's buffer, and
+/// Number of extra copies of a cell that exist while it is being sent: one in the connection's buffer, and
 /// one that the storage role assembles if it runs in this process.
 const IN_FLIGHT_COPIES: usize = 2;
 
-/// Attempts to write a blob while all bytes that were read for it are in memory. The second attempt avoids
-/// the disks that failed in the first one. The third is for a node whose connection broke: at first only one
-/// of its disks counts as unavailable, so the second attempt may have used another disk of the same node.
+/// Maximum number of attempts to write a blob. A retry is possible only while the bytes read so far are still
+/// in memory.
+///
+/// The second attempt avoids the disks that failed in the first. The third covers a node whose connection
+/// broke: at first only one of its disks is marked as unavailable, so the second attempt may have picked
+/// another disk of the same node.
 const ATTEMPTS: usize = 3;
 
 /// Failure of one attempt to write a blob.
@@ -106,9 +109,9 @@ async fn write_to<S: Source>(
     let geometry = Geometry::new(placement.profile, placement.cell_len, len)
         .map_err(|error| unavailable(&error))?;
     let first = read_stripe(shared, body, &geometry, 0, length).await?;
-    // A blob can be written again only while all bytes that were read for it are in memory: until its second
-    // stripe is read. So that stripe is read only after a quorum of disks is connected: by then, unavailable
-    // nodes are detected.
+    // A blob can be retried only while all bytes read so far are in memory, which ends when its second stripe
+    // is read. So the second stripe is read only after a quorum of disks has connected, by which time any
+    // unavailable nodes have been detected.
     let whole_blob = first.is_last.then(|| first.plain_bytes());
     let blob = BlobId::new(
         placement.group.id,
@@ -148,8 +151,8 @@ async fn write_to<S: Source>(
             if let Err(error) = uploads.send(encoded).await {
                 return Err(without_quorum(shared, error, whole_blob.as_ref()).await);
             }
-            // Without this timeout, the cells of a stalled disk would stay in memory for as long as the
-            // client is slow.
+            // If the client is slow to send the next stripe, drop the stalled disks after a timeout.
+            // Otherwise their cells would stay in memory until that stripe arrives.
             let timeout = shared.config.stragglers.quorum_timeout;
             let read = tokio::time::timeout(timeout, next_is_read.notified());
             if read.await.is_err() {
@@ -187,9 +190,9 @@ fn extent(placement: &Placement, blob: BlobId, len: u64, durable: DurableShards)
 
 /// Reserves memory for the parity of a stripe and for the copies that exist while it is sent.
 ///
-/// This memory becomes free at the pace of disks. If too little is free after `StragglerLimits::grace`, this
-/// leaves out the disks that have stalled in this write, because their cells may hold the missing memory.
-/// Then it waits again.
+/// This memory is released only as disks accept data. If too little is free after `StragglerLimits::grace`,
+/// the disks that have stalled in this write are left out, because their cells may be holding the memory. The
+/// function then waits again.
 async fn reserve_transfer(
     shared: &SharedEngine,
     profile: Profile,
@@ -262,11 +265,11 @@ fn target_disks(placement: &Placement) -> Vec<cairn_types::id::DiskId> {
         .collect()
 }
 
-/// Converts a missing write quorum into a failed attempt. If a disk reported a newer topology, reads the
-/// newest one first.
+/// Converts a `NoQuorum` error into a failed attempt. If a disk reported that the cached topology is
+/// outdated, refreshes it first.
 ///
 /// `ShardClient` has recorded the disks that failed, so the next attempt of any write avoids them.
-/// `read_bytes`: all bytes that were read for the blob, if they are still in memory.
+/// `read_bytes` holds the bytes read so far for the blob, if they are all still in memory.
 async fn without_quorum<E: std::error::Error + Send + Sync + 'static>(
     shared: &SharedEngine,
     error: NoQuorum,

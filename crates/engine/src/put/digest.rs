@@ -4,8 +4,8 @@ use bytes::Bytes;
 use cairn_runtime::CpuPool;
 use md5::{Digest as _, Md5};
 
-/// Longest input in bytes that is hashed on the async thread: for so few bytes, the detour over the CPU pool
-/// costs more time than it saves. Hashing 16 KiB takes about 30 µs.
+/// Maximum number of bytes that are hashed directly on the async thread. For so few bytes, handing the work
+/// to the CPU pool costs more time than it saves. Hashing 16 KiB takes about 30 µs.
 const ASYNC_HASHING_LEN: usize = 32 * 1024;
 
 /// MD5 state of the bytes so far, cloned for each attempt to write a blob.
@@ -19,7 +19,7 @@ impl Md5Digest {
         Self { state: Md5::new() }
     }
 
-    /// Adds the next bytes, in order. Not cancel safe: dropping the future loses all bytes so far.
+    /// Hashes the next bytes, in order. Not cancel safe: dropping the future loses the hash state.
     pub(super) async fn update(&mut self, cpu: &CpuPool, pieces: Vec<Bytes>) {
         let len: usize = pieces.iter().map(Bytes::len).sum();
         let mut state = std::mem::take(&mut self.state);
@@ -58,7 +58,7 @@ mod tests {
         assert_eq!(whole.finish(), pieces.finish());
         let mut abc = Md5Digest::new();
         abc.update(&cpu, vec![Bytes::from_static(b"abc")]).await;
-        // RFC 1321, appendix A.5.
+        // Test vector from RFC 1321, appendix A.5.
         let expected = 0x9001_5098_3cd2_4fb0_d696_3f7d_28e1_7f72_u128;
         assert_eq!(u128::from_be_bytes(abc.finish()), expected);
     }

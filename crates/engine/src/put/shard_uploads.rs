@@ -15,8 +15,8 @@ use crate::budget::Reservation;
 use crate::engine::SharedEngine;
 use crate::placement::Placement;
 
-/// Maximum number of cells queued for one disk. A disk may fall behind the others by these cells and those in
-/// the connection's buffer.
+/// Maximum number of cells queued for one disk. A disk can fall behind the others by this many cells, plus
+/// whatever its connection buffers.
 const QUEUE_LEN: usize = 1;
 
 /// Data and parity cells of one stripe, ready to be sent.
@@ -24,32 +24,31 @@ const QUEUE_LEN: usize = 1;
 pub(super) struct EncodedStripe {
     /// Number of the stripe in the blob, from 0.
     pub(super) number: u32,
-    /// Each cell with its frame hashes, by shard.
+    /// Each cell with its frame hashes, indexed by shard number.
     pub(super) cells: Vec<(Bytes, Bytes)>,
-    /// Memory for the copies of each cell that exist while it is sent, by shard.
+    /// Memory reserved for the copies that are made of each cell while it is sent, indexed by shard number.
     pub(super) copy_memory: Vec<Arc<Reservation>>,
     /// Whether this is the last stripe of the blob.
     pub(super) is_last: bool,
 }
 
-/// Shards of a blob after a write quorum of disks confirmed theirs.
+/// Result of uploading a blob, once a write quorum of disks has confirmed that their shards are durable.
 #[derive(Debug)]
 pub(super) struct DurableShards {
-    /// Root hash of every shard, including the missing ones, by shard.
+    /// Root hash of every shard, including the missing ones, indexed by shard number.
     pub(super) roots: Vec<[u8; 16]>,
-    /// Shards that are not durable, ascending.
+    /// Numbers of the shards that are not durable, in ascending order.
     pub(super) missing: Vec<u8>,
 }
 
-/// Error of an upload that too few disks accept or confirm.
+/// Error returned when fewer than a write quorum of disks accept or confirm their shards.
 #[derive(Debug, thiserror::Error)]
 #[error("only {available} of {quorum} required shards are available: {reason}")]
 pub(super) struct NoQuorum {
     available: usize,
     quorum: usize,
     reason: String,
-    /// Whether the last error shows that the known topology is outdated: a disk refused its shard for that
-    /// reason.
+    /// Whether the last error was a disk refusing its shard because the sender's topology is outdated.
     pub(super) is_stale: bool,
 }
 
@@ -70,7 +69,7 @@ struct ShardUpload {
     disk: DiskId,
     /// Hash of all cells so far.
     root: ShardRoot,
-    /// `None` once the shard is left out.
+    /// Stream to the disk; `None` once the shard is left out of the write.
     stream: Option<UploadStream>,
     /// Reservation for the send buffers of the newest cell. It is alive only while that cell is in flight, so
     /// `leave_out_stalled` uses it to detect a stalled disk.
@@ -186,11 +185,12 @@ impl<'a> ShardUploads<'a> {
         self.check_quorum()
     }
 
-    /// Leaves out the disks that have not received the newest stripe, if the others are a write quorum.
+    /// Leaves out the disks that have not received the newest stripe, provided that the remaining disks form
+    /// a write quorum.
     ///
     /// Call this while the next stripe cannot be sent, because memory is short or the client is slow.
-    /// Otherwise late disks would be detected only by the next `send`, and their cells may hold the missing
-    /// memory.
+    /// Otherwise late disks would be detected only by the next `send`, and their cells may be holding the
+    /// memory that is needed.
     pub(super) fn leave_out_stalled(&mut self) {
         let is_stalled =
             |upload: &ShardUpload| upload.stream.is_some() && upload.in_flight.strong_count() > 0;
@@ -204,8 +204,8 @@ impl<'a> ShardUploads<'a> {
         }
     }
 
-    /// Ends all uploads and waits until the shards are durable. Leaves out stragglers, and shards for which
-    /// the disk reports another root hash than the one computed here.
+    /// Ends all uploads and waits until the shards are durable. Leaves out stragglers, and any shard whose
+    /// root hash on the disk differs from the one computed here.
     pub(super) async fn finish(mut self) -> Result<DurableShards, NoQuorum> {
         let expected: Vec<u8> = self.remaining_shards().collect();
         let suspects = self.suspects();
@@ -249,7 +249,7 @@ impl<'a> ShardUploads<'a> {
         rest.map(|upload| upload.shard)
     }
 
-    /// Returns the shards that are not left out and whose disks were late recently.
+    /// Returns the remaining shards whose disks were late recently.
     fn suspects(&self) -> Vec<u8> {
         let rest = self.uploads.iter().filter(|upload| upload.stream.is_some());
         rest.filter(|upload| self.shared.shards.is_suspect(upload.disk))
@@ -257,8 +257,8 @@ impl<'a> ShardUploads<'a> {
             .collect()
     }
 
-    /// Reports the disks of stragglers, so that the next writes avoid them. `expected`: the shards that were
-    /// not left out before this step.
+    /// Reports the disks of stragglers as late, so that the next writes avoid them. `expected` lists the
+    /// shards that took part in this step.
     fn report_stragglers<E>(&self, expected: &[u8], results: &ShardResults<(), E>) {
         if !results.has_stragglers {
             return;

@@ -1,11 +1,12 @@
-//! Rules for how long a write waits for late shards.
+//! Rules for how long a write waits for late shards (stragglers).
 //!
-//! A write waits for all shards, but a shard that fails or is late is left out as soon as the others are a
-//! write quorum. So a slow disk costs a write little time, and never its durability.
+//! A write normally waits for all shards, but it leaves out a failed or late shard as soon as the others form
+//! a write quorum. So a slow disk delays a write only briefly, and never compromises its durability.
 //!
-//! A shard is late after three times the median time of the write's shards, within these bounds:
+//! A shard is late once it has taken three times as long as the median shard of the write, within these
+//! bounds:
 //!
-//! - normally at least `grace`, because every disk stalls now and then when much is to be synced
+//! - normally at least `grace`, because every disk stalls now and then when it has much data to sync
 //! - between `min_grace` and `grace` if all missing shards are on *suspect* disks: disks that were late
 //!   recently
 
@@ -15,15 +16,15 @@ use cairn_runtime::SharedClock;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-/// Time that a write gives to late shards, measured from the start of each step (connect, send a stripe,
-/// sync).
+/// Limits on how long a write waits for late shards, measured from the start of each step (connect, send a
+/// stripe, sync).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StragglerLimits {
     /// Minimum wait for a disk that was late recently.
     pub min_grace: Duration,
     /// Maximum wait for a disk that was late recently, and minimum wait for any other.
     pub grace: Duration,
-    /// Maximum wait while there is no write quorum. Then the write fails.
+    /// Maximum wait for a write quorum, after which the write fails.
     pub quorum_timeout: Duration,
 }
 
@@ -38,11 +39,11 @@ impl Default for StragglerLimits {
 }
 
 impl StragglerLimits {
-    /// Returns the time after the start at which the missing shards are late. Returns `None` until half of
-    /// the `expected` shards have succeeded, because the median is unknown before.
+    /// Returns how long after the start of the step the unfinished shards count as late. Returns `None` until
+    /// half of the `expected` shards have succeeded, because the median is not known until then.
     ///
-    /// `waits`: times at which shards succeeded, ascending. `is_suspect`: whether the disks of all missing
-    /// shards were late recently.
+    /// `waits` lists how long each successful shard took, in ascending order. `is_suspect` is true if the
+    /// disks of all unfinished shards were late recently.
     fn late_after(
         &self,
         waits: &[Duration],
@@ -78,11 +79,11 @@ impl<T, E> ShardResults<T, E> {
     }
 }
 
-/// Waits for `pending`, a future for each shard, until all have finished or the remaining ones are late.
+/// Waits until all futures in `pending`, one per shard, have finished or the remaining ones are late.
 ///
-/// Before `quorum` shards have succeeded, the others are late only after `quorum_timeout`. Returns at once
-/// when a quorum has become impossible. `suspects`: shards whose disks were late recently. Dropping
-/// this future drops `pending` and the results so far.
+/// Until `quorum` shards have succeeded, the others count as late only after `quorum_timeout`. Returns at
+/// once when a quorum has become impossible. `suspects` lists the shards whose disks were late recently.
+/// Dropping this future drops `pending` and the results so far.
 pub(super) async fn await_shards<T, E, F>(
     mut pending: FuturesUnordered<F>,
     quorum: usize,
@@ -129,7 +130,7 @@ where
     results
 }
 
-/// Progress of one step over all shards. It contains no clock, so that tests need none.
+/// Progress of all shards through one step of a write. Times are passed in, so that tests need no clock.
 struct Progress {
     expected: usize,
     /// Unfinished shards whose disks were late recently.
@@ -137,7 +138,7 @@ struct Progress {
     quorum: usize,
     limits: StragglerLimits,
     failed: usize,
-    /// Times after the start at which shards succeeded, ascending.
+    /// Time that each successful shard took from the start of the step, in ascending order.
     waits: Vec<Duration>,
 }
 
@@ -187,8 +188,8 @@ mod tests {
 
     #[test]
     fn shard_is_late_after_three_times_the_median_within_bounds() {
-        // Times of finished shards, number of all shards, and the times after which suspect and other shards
-        // are late. All times are in milliseconds.
+        // Each case has the times of the finished shards, the total number of shards, the expected limit for
+        // suspect disks and the expected limit for other disks. All times are in milliseconds.
         type Case = (&'static [u64], usize, Option<u64>, Option<u64>);
         let cases: &[Case] = &[
             (&[], 6, None, None),
@@ -210,8 +211,8 @@ mod tests {
         }
     }
 
-    /// Simulates shards that succeed or fail after these milliseconds. Returns how many succeeded and when
-    /// the wait ended.
+    /// Simulates one step in which each shard succeeds or fails after the given number of milliseconds.
+    /// Returns how many succeeded and when the wait ended.
     fn run(quorum: usize, suspects: &[u8], shards: &[(u64, bool)]) -> (usize, u64) {
         let mut progress = Progress {
             expected: shards.len(),

@@ -1,4 +1,4 @@
-//! Reading of one stripe from a body.
+//! Reads one stripe at a time from the body of a write.
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use crate::error::StageError;
 use crate::receive::Reception;
 use crate::source::{Body, Source};
 
-/// Longest wait for memory once bytes of the body were read. It is long because rejecting the body would
+/// Maximum wait for memory once part of the body has been read. It is long because rejecting the body would
 /// waste what the client has sent.
 pub(super) const ONGOING_BODY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Number of bytes that a blob takes from the body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BlobLength {
-    /// Exactly this many. A body that ends earlier is an error.
+    /// Exact number of bytes. A body that ends earlier is an error.
     Exactly(u64),
-    /// At most this many, because the body may end earlier. At least one byte is left and has arrived.
+    /// Upper limit, for a body that may end earlier. At least one more byte of the body has already arrived.
     UpTo(u64),
 }
 
@@ -27,15 +27,15 @@ pub(super) enum BlobLength {
 pub(super) struct PlainStripe {
     /// Number of the stripe in the blob, from 0.
     pub(super) number: u32,
-    /// `k` cells of equal length, with zeros after the end of the blob.
+    /// The `k` data cells, all of equal length, padded with zeros after the end of the blob.
     pub(super) cells: Vec<Bytes>,
-    /// Number of bytes in `cells` that belong to the body, without the zeros after them.
+    /// Number of bytes in `cells` that belong to the body, excluding padding.
     pub(super) plain_len: usize,
     pub(super) is_last: bool,
 }
 
 impl PlainStripe {
-    /// Returns the bytes of the body without the zeros after them. Copies nothing.
+    /// Returns the stripe's bytes without the padding. Copies nothing.
     pub(super) fn plain_bytes(&self) -> Vec<Bytes> {
         let mut rest = self.plain_len;
         let pieces = self.cells.iter().map(|cell| {
@@ -68,7 +68,7 @@ pub(super) async fn read_stripe<S: Source>(
     if S::NEEDS_MEMORY && !is_retry {
         body.prepare(timeout).await?;
     } else if body.has_begun() {
-        // A client that pauses between stripes needs no memory.
+        // Wait for data before reserving memory, so that a client that pauses between stripes holds none.
         body.await_bytes().await?;
     }
     let (budget, k) = (&shared.stripe_budget, geometry.profile().k());

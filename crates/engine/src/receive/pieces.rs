@@ -42,7 +42,8 @@ impl Pieces {
         other.iter().for_each(|piece| self.append(piece));
     }
 
-    /// Returns the same bytes in pieces of `piece_len`. Copies them if that length differs.
+    /// Returns the same bytes split into pieces of `piece_len`. Copies them unless the pieces already have
+    /// that length.
     pub(crate) fn recut(self, piece_len: usize) -> Self {
         if piece_len == self.piece_len {
             return self;

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Pieces;
 
-/// Unit in bytes in which the space of the file is allocated.
+/// Size in bytes of the blocks in which space in the spool file is allocated.
 pub(super) const BLOCK_LEN: usize = 64 * 1024;
 
 /// Maximum number of threads that use the file at a time.
@@ -27,10 +27,10 @@ const FREE_BYTES_MIN: u64 = 1 << 30;
 /// Minimum time between two warnings about failed writes.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Temporary storage for all uploads of an engine.
+/// Temporary file that all uploads of an engine share.
 ///
-/// It is one file without a name, which exists only while it holds bytes. So it needs one file descriptor,
-/// and a crash leaves nothing behind. It is never synced, because none of its bytes were acknowledged.
+/// The file has no name and exists only while it holds data. So the spool needs only one file descriptor, and
+/// a crash leaves nothing behind. The file is never synced, because none of its data has been acknowledged.
 pub(crate) struct Spool {
     directory: PathBuf,
     file: Mutex<Weak<SpoolFile>>,

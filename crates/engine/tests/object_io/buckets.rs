@@ -115,7 +115,7 @@ async fn interrupted_deletion_is_finished_or_reverted_by_the_next_reader() {
 async fn fence_of_an_active_bucket_is_lifted_by_the_next_writer() {
     let cluster = Cluster::start(Setup::default()).await;
     let entry = &cluster.bucket;
-    // A client that reverted a deletion died before it removed the fence.
+    // Simulates a client that reverted a bucket's deletion and died before it removed the fence.
     let (bucket, epoch) = (entry.bucket, entry.epoch);
     let begin = RootMutation::BeginDeleteBucket { bucket, epoch };
     let RootReply::Bucket(deleting) = mutate_root(&cluster, begin).await else {
@@ -176,7 +176,7 @@ async fn staged_body_is_copied_to_the_group_of_a_recreated_bucket() {
     })
     .await;
 
-    // A part of an upload in the new group, but staged for the old group.
+    // The upload is in the bucket's new group, but its part is staged for the old group.
     let upload = create_upload(&cluster, &newer, "parts").await;
     let target = cluster.target("parts");
     let bytes = pattern(200_000);

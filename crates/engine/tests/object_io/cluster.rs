@@ -1,4 +1,5 @@
-//! Cluster in memory with one metadata node, one storage node and an engine, and sources of bodies for it.
+//! In-memory test cluster with one metadata node, one storage node and an engine. Also provides test sources
+//! for bodies.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -38,7 +39,8 @@ pub(crate) struct Setup {
     pub(crate) profile: &'static str,
     pub(crate) cell_len: u32,
     pub(crate) config: Config,
-    /// Grace that the disks report. If it is set, the engine's client watches them.
+    /// Time for which the disks report that they keep removed data. If it is set, the engine's shard client
+    /// polls the disks' status.
     pub(crate) read_grace: Option<Duration>,
 }
 
@@ -227,7 +229,7 @@ impl Cluster {
     }
 }
 
-/// Failure of a write, by its step.
+/// Error from either the staging or the commit of a write.
 #[derive(Debug)]
 pub(crate) enum WriteError<E: std::error::Error + Send + Sync + 'static> {
     Stage(StageError<E>),
@@ -243,7 +245,8 @@ impl<E: std::error::Error + Send + Sync + 'static> WriteError<E> {
     }
 }
 
-/// Returns the disk of a shard: the topology has one placement group over all disks.
+/// Returns the disk that stores a shard. The mapping is fixed, because the topology has a single placement
+/// group.
 pub(crate) fn disk(shard: u8) -> DiskId {
     DiskId::new(u128::from(shard) + 1)
 }

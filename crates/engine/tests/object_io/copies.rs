@@ -15,7 +15,8 @@ use super::cluster::{Cluster, Pieces, Setup, pattern, read, until};
 
 const MIB: usize = 1024 * 1024;
 
-/// Completes an upload with parts of these lengths, which together have the bytes of the pattern.
+/// Creates and completes a multipart upload with parts of the given lengths. The resulting object contains
+/// the bytes of `pattern`.
 pub(crate) async fn upload(cluster: &Cluster, key: &str, lens: &[usize]) -> UploadId {
     let upload = create_upload(cluster, &cluster.bucket, key).await;
     let bytes = pattern(lens.iter().sum());

@@ -1,4 +1,4 @@
-//! Storage node in memory whose disks have simulated faults.
+//! In-memory storage node whose disks can simulate faults.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::pin::Pin;
@@ -76,7 +76,7 @@ impl Disks {
         self.state().faults.insert(disk, fault);
     }
 
-    /// Sets the grace that the node reports.
+    /// Sets the time for which the node reports that it keeps removed data.
     pub(crate) fn set_read_grace(&self, read_grace: Duration) {
         self.state().read_grace = Some(read_grace);
     }
@@ -86,7 +86,7 @@ impl Disks {
         self.state().requests
     }
 
-    /// Returns the disks with a complete shard of a blob that is not removed.
+    /// Returns the disks that hold a complete shard of `blob` and have not removed it.
     pub(crate) fn holders(&self, blob: BlobId) -> Vec<DiskId> {
         let state = self.state();
         let mut holders: Vec<_> = state
@@ -99,7 +99,7 @@ impl Disks {
         holders
     }
 
-    /// Returns the number of complete shards that are not removed, of all blobs.
+    /// Returns the total number of complete shards that have not been removed.
     pub(crate) fn live_count(&self) -> usize {
         let state = self.state();
         let shards = state.shards.keys();

@@ -10,7 +10,7 @@ use proptest::test_runner::TestRunner;
 use super::cluster::{Cluster, Setup, disk, pattern, read, until};
 use super::disks::DiskFault;
 
-/// Lengths around the borders of cells of 64 KiB and stripes of 4 data cells.
+/// Object lengths around the boundaries of cells (64 KiB) and stripes (4 data cells).
 const LENGTHS: [usize; 9] = [
     16_385, 65_535, 65_536, 65_537, 262_143, 262_144, 262_145, 262_208, 1_500_000,
 ];

@@ -1,4 +1,4 @@
-//! Memory and number of reads while clients or disks are slow.
+//! Tests of memory use and of the number of disk reads while clients or disks are slow.
 
 use std::sync::Arc;
 use std::time::Duration;

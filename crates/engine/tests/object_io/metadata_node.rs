@@ -43,7 +43,7 @@ impl InMemoryMetadata {
         }
     }
 
-    /// Sets whether mutations are applied without a reply.
+    /// Sets whether the node drops its replies to mutations after applying them.
     pub(crate) fn lose_replies(&self, loses_replies: bool) {
         let flag = &self.shared.loses_replies;
         flag.store(loses_replies, Ordering::SeqCst);

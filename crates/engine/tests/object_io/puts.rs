@@ -322,8 +322,8 @@ async fn without_a_write_quorum_blobs_go_to_one_fallback_group_over_the_live_dis
         };
         cluster.disks.set_fault(disk(shard), unavailable);
     }
-    // A blob of one stripe is still in memory when the failure of the disks shows, so the same request writes
-    // it again.
+    // A blob with a single stripe is still in memory when the disk failures are detected, so the same request
+    // retries it.
     let small = pattern(200_000);
     cluster.put("small", &small).await.unwrap();
     assert_eq!(profile_of(&cluster, "small").await, "2+2");
@@ -356,13 +356,14 @@ async fn writes_without_a_placement_fail_together_when_the_metadata_is_unavailab
         };
         cluster.disks.set_fault(disk(shard), unavailable);
     }
-    // From then on the missing quorum is known to the client.
+    // After this failed write, the shard client has marked the disks as unavailable.
     assert!(cluster.put("key", &pattern(500_000)).await.is_err());
     cluster.metadata.set_unavailable(true);
     let bytes = pattern(100_000);
     let keys: Vec<_> = (0..8).map(|at| format!("key-{at}")).collect();
     let puts = futures::future::join_all(keys.iter().map(|key| cluster.put(key, &bytes)));
-    // Two queries take four seconds, and eight would take sixteen.
+    // Each failing query takes two seconds. The writes should share at most two queries; one query for each
+    // of the eight would take sixteen seconds.
     let puts = tokio::time::timeout(Duration::from_secs(8), puts).await;
     for put in puts.expect("writes share their queries") {
         let is_unavailable = matches!(put, Err(WriteError::Stage(StageError::Unavailable { .. })));
@@ -550,7 +551,8 @@ async fn memory_for_a_stalled_disk_is_returned_while_the_write_waits_for_its_cli
         ..DiskFault::default()
     };
     cluster.disks.set_fault(disk(2), stalled);
-    // Four stripes: more than the connection to the disk accepts, but not enough to block the other disks.
+    // Four stripes are more than the connection to the stalled disk can buffer, but not enough to block the
+    // other disks.
     let bytes = pattern(4 * 4 * 1024 * 1024);
     let len = u64::try_from(bytes.len()).unwrap();
     let stalled = Pieces::ending(&bytes, End::Stalled);

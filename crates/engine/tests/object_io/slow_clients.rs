@@ -1,4 +1,5 @@
-//! Slow clients lose their memory while it is scarce, and their transfers are correct all the same.
+//! Tests that slow clients lose their memory while it is scarce, and that their transfers still complete
+//! correctly.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,7 +17,8 @@ async fn await_no_reservations(cluster: &Cluster) {
     until("all memory is returned", async || used.get() == 0).await;
 }
 
-/// Source that pauses until its write holds no memory: after its first piece, and before its end.
+/// Source that pauses after its first piece and again before its end, each time until the write has released
+/// its memory.
 struct PausingSource<'a> {
     cluster: &'a Cluster,
     pieces: VecDeque<Bytes>,
