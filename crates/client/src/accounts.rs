@@ -1,8 +1,8 @@
-//! Client of accounts and their access keys, and the gateway's cache of them.
+//! Client for accounts and their access keys, and the gateway's cache of them.
 //!
 //! A gateway refreshes its cache every second if there are accounts, and never accepts a cached access key
-//! that was last confirmed more than two seconds ago. So a removed key is useless after two seconds, whatever
-//! the state of the network. An unknown key causes an additional refresh, so a new key works on every gateway
+//! that was last confirmed more than two seconds ago. So a removed key stops working within two seconds, even
+//! if the network fails. An unknown key causes an additional refresh, so a new key works on every gateway
 //! immediately.
 
 use std::collections::HashMap;
@@ -23,8 +23,9 @@ use crate::meta::{MetaClient, MutateError, QueryError};
 /// Interval of background refreshes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Interval of background refreshes while there are no accounts. It may be long, because the first use of a
-/// new access key causes a refresh anyway. Only the name of a new account may appear late.
+/// Interval of background refreshes while there are no accounts. It can be long, because the first use of a
+/// new access key triggers a refresh anyway. The only effect of the delay is that a new account's display
+/// name may appear late.
 const EMPTY_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Age above which cached accounts must not be used to authenticate requests.
@@ -40,7 +41,8 @@ const NO_EPOCH: Epoch = Epoch::new(0);
 /// Maximum number of accounts that one query returns.
 const PAGE: u32 = 500;
 
-/// Maximum number of attempts to read all pages at the same epoch while accounts are being changed.
+/// Maximum number of attempts to read a consistent list of accounts. An attempt fails if the accounts change
+/// between two pages.
 const ATTEMPTS: usize = 8;
 
 /// Client that reads and changes the accounts of a cluster. Clones share everything.
@@ -56,7 +58,8 @@ pub struct Identities {
     entries: Vec<AccountEntry>,
     /// Index of each account in `entries`.
     by_id: HashMap<CanonicalId, usize>,
-    /// Index of each access key's account in `entries`, and of the key among the keys of that entry.
+    /// Location of each access key: the index of its account in `entries`, and its index among that account's
+    /// keys.
     by_key: HashMap<AccessKeyId, (usize, usize)>,
 }
 
@@ -83,7 +86,7 @@ impl Identities {
         self.epoch
     }
 
-    /// Returns all accounts with their keys, by id.
+    /// Returns all accounts with their keys, sorted by id.
     pub fn entries(&self) -> &[AccountEntry] {
         &self.entries
     }
@@ -102,12 +105,12 @@ impl Identities {
 }
 
 impl Accounts {
-    /// Creates a client over `meta`.
+    /// Creates a client that sends its requests through `meta`.
     pub fn new(meta: MetaClient) -> Self {
         Self { meta }
     }
 
-    /// Returns all accounts by linearizable queries.
+    /// Fetches all accounts, using linearizable queries.
     ///
     /// # Errors
     /// When no node replies, or the accounts keep changing.
@@ -137,7 +140,8 @@ struct SharedAccounts {
     current: ArcSwap<CachedIdentities>,
     /// Number of refreshes that were started.
     started: AtomicU64,
-    /// Held during a refresh, so that concurrent callers share one.
+    /// Most recent refresh. The lock is held while a refresh runs, so that concurrent callers share its
+    /// result.
     last_refresh: tokio::sync::Mutex<Option<Refresh>>,
 }
 
@@ -148,7 +152,7 @@ struct CachedIdentities {
     confirmed_at: Option<Duration>,
 }
 
-/// Finished refresh.
+/// Record of a completed refresh, with its result.
 struct Refresh {
     /// Sequence number, starting at 1.
     number: u64,
@@ -178,7 +182,8 @@ impl IdentityCache {
         let cache = self.clone();
         tasks.spawn_essential("watch identities", async move {
             loop {
-                // Requests that need fresh identities refresh the cache themselves, and report the error.
+                // A failure is only logged here. Requests that need fresh identities refresh the cache
+                // themselves and report the error.
                 if let Err(error) = cache.refresh().await {
                     tracing::debug!(%error, "failed to refresh identities");
                 }
@@ -206,10 +211,11 @@ impl IdentityCache {
         Arc::clone(&self.shared.current.load().identities)
     }
 
-    /// Returns the result of a refresh that started after this call.
+    /// Refreshes the cache and returns the accounts. The result always comes from a refresh that started
+    /// after this call.
     ///
-    /// Concurrent callers share a refresh, and at most five refreshes start in a second. So a caller waits no
-    /// longer than two refreshes and 200 ms. Cancel safe.
+    /// Concurrent callers share a refresh, and at most five refreshes start per second. So a caller waits at
+    /// most for two refreshes plus 200 ms. Cancel safe.
     ///
     /// # Errors
     /// When the root group does not reply.
@@ -244,8 +250,8 @@ impl IdentityCache {
         };
         shared.current.store(Arc::new(CachedIdentities {
             identities: Arc::clone(&identities),
-            // The start of the refresh, not its end: the accounts may have changed while the reply was in
-            // flight.
+            // Use the time at which the refresh started, because the accounts may have changed while the
+            // reply was in flight.
             confirmed_at: Some(started_at),
         }));
         Ok(identities)
@@ -262,7 +268,8 @@ impl std::fmt::Debug for IdentityCache {
     }
 }
 
-/// Reads all accounts, in pages of the same epoch. Returns `None` if `known` is the newest epoch.
+/// Reads all accounts page by page, and starts over if their epoch changes in between. Returns `None` if
+/// `known` is still the newest epoch.
 async fn fetch_newer(meta: &MetaClient, known: Epoch) -> Result<Option<Identities>, QueryError> {
     for _ in 0..ATTEMPTS {
         let Some(first) = query_page(meta, known, None).await? else {

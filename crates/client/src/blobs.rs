@@ -1,4 +1,5 @@
-//! Client of the blob rows in the data groups. These rows determine when the shards of a blob may be removed.
+//! Client for the blob rows in the data groups. These rows determine when the shards of a blob may be
+//! removed.
 
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::{FreedBlob, GroupStatus};
@@ -10,14 +11,14 @@ use crate::meta::{MetaClient, MutateError, QueryError};
 /// Maximum number of blobs per command or query. Longer lists are split.
 const BLOBS_PER_COMMAND: usize = 1000;
 
-/// Client of the blob rows in all data groups. Clones share everything.
+/// Client for the blob rows in all data groups. Clones share everything.
 #[derive(Debug, Clone)]
 pub struct Blobs {
     meta: MetaClient,
 }
 
 impl Blobs {
-    /// Creates a client over `meta`.
+    /// Creates a client that sends its requests through `meta`.
     pub fn new(meta: MetaClient) -> Self {
         Self { meta }
     }
@@ -44,7 +45,7 @@ impl Blobs {
         Ok(condemned)
     }
 
-    /// Removes the rows of freed or condemned blobs of `group`. The shards of these blobs must already be
+    /// Removes the rows of freed or condemned blobs from `group`. The shards of these blobs must already be
     /// removed from all disks. The row of a condemned blob is kept until the blob is older than the
     /// collection horizon.
     ///
@@ -93,8 +94,8 @@ impl Blobs {
         }
     }
 
-    /// Returns the blobs in `blobs` that no version or part refers to now. All of `blobs` must belong to
-    /// `group`. A later commit may still refer to them, until `condemn` forbids that.
+    /// Returns the blobs in `blobs` that no version or part currently refers to. All of `blobs` must belong
+    /// to `group`. A later commit may still add a reference to them, unless they are condemned first.
     ///
     /// # Errors
     /// When no node replies.
@@ -115,8 +116,9 @@ impl Blobs {
         Ok(unreferenced)
     }
 
-    /// Counts the referenced blobs of `group` in one page of a placement group, beginning at `from`. Returns
-    /// their number and the start of the next page.
+    /// Counts one page of the referenced blobs that the data group `group` has in a placement group. `from`
+    /// is the blob id at which the page starts, and also identifies the placement group. Returns the count
+    /// and the start of the next page.
     ///
     /// # Errors
     /// When no node replies, or the leader runs a release without this query.

@@ -1,10 +1,10 @@
-//! Client of buckets: the directory in the root group, and the steps between the directory and the data
-//! groups.
+//! Client for buckets: looks them up in the directory, which the root group stores, and coordinates their
+//! creation and deletion between the directory and the data groups.
 //!
 //! A bucket is created and deleted in several steps. Each step can be repeated, so any client can finish a
 //! creation or deletion that another client began. Each step contains the epoch of the bucket in the
 //! directory. If the state of the bucket has changed since, the step is refused, and the client reads the
-//! directory again. So a late step never affects a later attempt or a later bucket.
+//! directory again. So a delayed step cannot affect a newer attempt, or a new bucket with the same name.
 //!
 //! Creation:
 //!
@@ -53,24 +53,25 @@ use crate::meta::{Indexed, MetaClient, MutateError, QueryError};
 /// next used.
 const CACHE_LEN: usize = 10_000;
 
-/// Maximum number of attempts of an operation while other clients undo its steps.
+/// Maximum number of attempts to look up, create or delete a bucket while other clients keep changing its
+/// state.
 const ATTEMPTS: usize = 8;
 
-/// Client of the buckets of a cluster. Clones share the cache.
+/// Client for the buckets of a cluster. Clones share the cache.
 #[derive(Clone)]
 pub struct Buckets {
     meta: MetaClient,
-    /// Settings guard of requests for a bucket's content and settings. Steps that create or delete a bucket
-    /// are sent without a guard.
+    /// Settings guard that is sent with requests on a bucket's content and settings. Steps that create or
+    /// delete a bucket are sent without a guard.
     guard: Option<SettingsGuard>,
-    /// Active buckets only: a free name is never cached.
+    /// Cached directory entries of active buckets. The absence of a bucket is never cached.
     cache: Arc<Mutex<HashMap<BucketName, Arc<BucketEntry>>>>,
 }
 
 /// Page of a bucket listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BucketPage {
-    /// Directory entries, by name.
+    /// Directory entries, sorted by name.
     pub entries: Vec<BucketEntry>,
     /// Whether more buckets follow.
     pub truncated: bool,
@@ -86,12 +87,12 @@ impl Buckets {
         }
     }
 
-    /// Returns this client with a settings guard: the epoch of the settings by which the caller authorized
-    /// its request.
+    /// Returns a clone of this client that sends a settings guard with its requests. The guard holds the
+    /// epoch of the bucket settings that the caller used for authorization.
     ///
     /// If the settings have changed since, the bucket's data groups refuse the request with
     /// `SettingsChanged`, and it has no effect. The caller should then fetch the bucket, read its settings,
-    /// and authorize the request again. Cheap: shares everything.
+    /// and authorize the request again. The clone is cheap, because it shares all state.
     #[must_use]
     pub fn guarded(&self, guard: SettingsGuard) -> Self {
         Self {
@@ -122,7 +123,8 @@ impl Buckets {
         &self.meta
     }
 
-    /// Returns the metadata client for requests for a bucket's content and settings.
+    /// Returns the metadata client with this client's settings guard. Use it to access a bucket's content and
+    /// settings.
     pub(crate) fn guarded_meta(&self) -> MetaClient {
         self.meta.guarded(self.guard)
     }
@@ -142,7 +144,7 @@ impl Buckets {
         }
     }
 
-    /// Returns the current bucket of this name by a linearizable query, and caches it.
+    /// Fetches the bucket's current directory entry with a linearizable query, and caches it.
     ///
     /// # Errors
     /// `NoSuchBucket`, or no node replies.
@@ -169,7 +171,8 @@ impl Buckets {
         })
     }
 
-    /// Returns a page of buckets by name: active ones, and those whose deletion may still fail.
+    /// Returns a page of buckets, sorted by name. Includes active buckets and those whose deletion may still
+    /// be reverted.
     ///
     /// # Errors
     /// When no node replies.
@@ -218,7 +221,7 @@ impl Buckets {
             })
     }
 
-    /// Returns the constants of the cluster and its apply version; `None` before the cluster is created.
+    /// Returns the cluster's fixed properties and its apply version; `None` before the cluster is created.
     ///
     /// # Errors
     /// When no node replies.
@@ -266,12 +269,12 @@ impl Buckets {
             .await
     }
 
-    /// Creates a bucket for `owner` with these settings. They apply from the start, whichever client finishes
-    /// the creation.
+    /// Creates a bucket for `owner` with the settings `initial`. The settings apply from the start, even if
+    /// another client finishes the creation.
     ///
     /// # Errors
-    /// `BucketExists`, whoever owns the existing bucket; `fetch` returns its owner. `Unknown` if the creation
-    /// stopped between its steps: repeating the call continues it.
+    /// `BucketExists` if the name is taken, even by the same owner; use `fetch` to find the owner. `Unknown`
+    /// if the creation stopped between its steps: repeating the call continues it.
     pub async fn create_with(
         &self,
         name: &BucketName,
@@ -297,7 +300,8 @@ impl Buckets {
                 Ok(RootReply::Done | RootReply::PlacementGroups(_)) => {
                     return Err(MutateError::unexpected_reply(GroupId::ROOT));
                 }
-                // This call had no effect yet: finish the other operation, and try again.
+                // Another creation or deletion of this name is in progress, and this call has had no effect
+                // yet. Finish that operation, and try again.
                 Err(MutateError::Refused(Refusal::BucketInTransition { bucket })) => {
                     self.finish_transition(bucket).await?;
                 }
@@ -307,7 +311,7 @@ impl Buckets {
         Err(too_many_attempts(name))
     }
 
-    /// Deletes an empty bucket. Succeeds also if another client finishes the deletion that this call began.
+    /// Deletes an empty bucket. Also succeeds if another client finishes the deletion that this call began.
     ///
     /// # Errors
     /// `BucketNotEmpty`, `NoSuchBucket`. `Unknown` if the deletion stopped between its steps: repeating the
@@ -357,11 +361,11 @@ impl Buckets {
         self.cache().remove(name);
     }
 
-    /// Runs `request` on the bucket. If its data group returns `NoSuchBucket`, this looks up the name again,
-    /// and runs `request` once more on the bucket that has the name now.
+    /// Runs `request` on the bucket. If the data group returns `NoSuchBucket`, looks up the name again and
+    /// retries `request` once on the bucket that now has this name.
     ///
-    /// If that bucket has another owner, it is not used: the request was authorized for the first owner's
-    /// bucket.
+    /// If that bucket has a different owner, fails instead of retrying, because the request was authorized
+    /// for the original owner's bucket.
     pub(crate) async fn with_current<T, E, F, R>(
         &self,
         bucket: &Arc<BucketEntry>,
@@ -390,8 +394,8 @@ impl Buckets {
         request(current).await
     }
 
-    /// Removes the fences of a bucket that is active in the directory, although its data group has returned
-    /// `NoSuchBucket`.
+    /// Removes the fences that a reverted deletion left on a bucket. Call this if the bucket is active in the
+    /// directory but its data group has returned `NoSuchBucket`.
     ///
     /// # Errors
     /// `Unavailable` if no node replies or the bucket is being deleted now. Never `NoSuchBucket`, because the

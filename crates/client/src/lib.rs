@@ -1,7 +1,7 @@
-//! Clients of a cluster: `MetaClient` for the metadata groups, and `ShardClient` for the shards on disks.
+//! Clients for a cluster: `MetaClient` for the metadata groups, and `ShardClient` for the shards on disks.
 //!
-//! They find the leader of a group and the node of a disk, and decide what is retried and for how long. A
-//! mutation without a reply is never treated as failed: its error marks the outcome as unknown.
+//! They route each request to a group's leader or a disk's node, and decide what is retried and for how long.
+//! A mutation without a reply is never treated as failed: its error marks the outcome as unknown.
 
 pub mod accounts;
 pub mod blobs;

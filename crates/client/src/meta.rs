@@ -1,5 +1,5 @@
-//! Client of the metadata groups: sends a request to the leader, and retries it until it is answered or its
-//! time is up.
+//! Client for the metadata groups: sends each request to the group's leader, and retries until it is answered
+//! or times out.
 
 mod attempts;
 mod error;
@@ -36,7 +36,7 @@ type NodeStub = Stub<InterceptedService<Channel, CallerIdentity>>;
 #[derive(Clone)]
 struct Node {
     id: NodeId,
-    /// `None` if the node is in this process.
+    /// Address as `host:port`; `None` if the node is in this process.
     address: Option<String>,
     stub: NodeStub,
 }
@@ -44,12 +44,13 @@ struct Node {
 /// Default time limit of a request, for all its attempts together.
 pub const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Result of a request with the log index of its group.
+/// Result of a metadata request, together with the index in the Raft log that it corresponds to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Indexed<T> {
     /// The result.
     pub value: T,
-    /// Log index of the mutation. For a query: the result reflects the log up to this index.
+    /// Raft log index. For a mutation, this is the index of its entry. For a query, the result reflects the
+    /// log up to this index.
     pub index: u64,
 }
 
@@ -63,7 +64,7 @@ impl<T> Indexed<T> {
     }
 }
 
-/// Client of the metadata nodes of a cluster. Clones share the connections and the known leaders.
+/// Client for the metadata nodes of a cluster. Clones share the connections and the known leaders.
 #[derive(Clone)]
 pub struct MetaClient {
     shared: Arc<SharedMetaClient>,
@@ -74,9 +75,9 @@ pub struct MetaClient {
 
 struct SharedMetaClient {
     caller: CallerIdentity,
-    /// `None` if all nodes are in this process.
+    /// Opens TCP channels to the nodes; `None` if all nodes are in this process.
     dialer: Option<Dialer>,
-    /// Never empty.
+    /// Known metadata nodes. The list is never empty.
     nodes: ArcSwap<Vec<Node>>,
     clock: SharedClock,
     request_timeout: Duration,
@@ -87,8 +88,8 @@ struct SharedMetaClient {
 }
 
 impl MetaClient {
-    /// Creates a client of metadata nodes in this process. `caller` is the identity that it shows to them.
-    /// Each request ends after `request_timeout`.
+    /// Creates a client for metadata nodes that run in this process. `caller` is the identity that is sent
+    /// with each call. Each request times out after `request_timeout`.
     ///
     /// # Panics
     /// If `nodes` is empty.
@@ -103,8 +104,9 @@ impl MetaClient {
         Self::with_nodes(nodes.collect(), caller, None, clock, request_timeout)
     }
 
-    /// Creates a client of metadata nodes at these addresses (`host:port`). `caller` is the identity that it
-    /// shows to them. Does not wait for connections. Each request ends after `request_timeout`.
+    /// Creates a client for the metadata nodes at these addresses (`host:port`), without waiting for
+    /// connections. `caller` is the identity that is sent with each call. Each request times out after
+    /// `request_timeout`.
     ///
     /// # Errors
     /// If an address is invalid.
@@ -239,7 +241,7 @@ impl MetaClient {
         self.set_nodes(&nodes);
     }
 
-    /// Returns for how long no node has replied: the time since the first failed attempt after the last
+    /// Returns how long requests have gone unanswered, measured from the first failed attempt after the last
     /// reply. Returns zero if no attempt has failed since that reply.
     pub fn unanswered_for(&self) -> Duration {
         let since = *self.shared.unanswered_since();
@@ -255,8 +257,8 @@ impl MetaClient {
     /// Applies a mutation at most once, however many attempts it takes. All attempts carry the same request
     /// id, and the group remembers it for longer than any client retries.
     ///
-    /// The group refuses a request if its clock is far from the client's. If that request certainly had no
-    /// effect, the client sends a second one, with a new id and the group's time.
+    /// The group refuses a request whose timestamp is far from the group's own clock. If the refused request
+    /// certainly had no effect, the client sends it once more, with a new id and the group's time.
     ///
     /// # Errors
     /// `Refused` and `Unavailable` certainly had no effect. After `Unknown`, the mutation may already be
@@ -368,15 +370,15 @@ impl SharedMetaClient {
         since.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records that `node` replied for the group. It is then known as the leader, because only leaders reply.
+    /// Remembers `node` as the group's leader after a reply from it, because only leaders reply successfully.
     fn record_leader(&self, group: GroupId, node: NodeId) {
         *self.unanswered_since() = None;
         let mut leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
         leaders.insert(group, node);
     }
 
-    /// Records that `node` failed to reply for the group. `leader` is the leader that its error named, if
-    /// any; without one, the known leader is kept unless that is `node`.
+    /// Records a failed attempt at `node`. If the error named another node as `leader`, remembers that node.
+    /// Otherwise forgets the group's leader if it was `node`.
     fn record_failure(&self, group: GroupId, node: NodeId, leader: Option<NodeId>) {
         let now = self.clock.monotonic();
         self.unanswered_since().get_or_insert(now);
@@ -415,8 +417,8 @@ fn node(caller: &CallerIdentity, id: NodeId, address: Option<String>, channel: C
     Node { id, address, stub }
 }
 
-/// Decodes the reply to a mutation. `may_be_applied`: an earlier attempt of the same request was not
-/// answered, so the mutation may have been applied.
+/// Decodes the reply to a mutation. `may_be_applied` is true if an earlier attempt of the same request went
+/// unanswered, and so may have taken effect.
 fn mutation_result(
     response: Response<cairn_rpc::proto::meta::MutateResponse>,
     may_be_applied: bool,
@@ -432,8 +434,8 @@ fn mutation_result(
         Some(mutate_response::Result::Refusal(refusal)) => {
             let refusal = Refusal::try_from(refusal).map_err(|error| unknown(error.to_string()))?;
             match refusal {
-                // The group no longer remembers the request id, or does not accept it yet. Neither shows
-                // whether the earlier attempt was applied.
+                // The request id is too old for the group to remember, or too new for it to accept. Neither
+                // refusal reveals whether the earlier attempt was applied.
                 Refusal::RequestTooOld { .. } | Refusal::RequestTooNew { .. } if may_be_applied => {
                     Err(unknown(refusal.to_string()))
                 }

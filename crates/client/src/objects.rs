@@ -1,4 +1,4 @@
-//! Client of object records. Each request goes to the data groups that store its keys.
+//! Client for object records. Each request goes to the data groups that store its keys.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::buckets::Buckets;
 use crate::meta::{Indexed, MutateError, QueryError};
 use crate::paging::{Page, Position, list_ranges};
 
-/// Client of the objects in all buckets. Clones share everything.
+/// Client for the objects in all buckets. Clones share everything.
 ///
 /// Callers may pass an outdated bucket entry. If the data group returns `NoSuchBucket`, the client looks up
 /// the name again and repeats the request once.
@@ -30,16 +30,16 @@ pub struct Objects {
 /// Page of an object listing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObjectPage {
-    /// Objects, by key.
+    /// Objects, sorted by key.
     pub objects: Vec<ListedObject>,
     /// Common prefixes, ascending.
     pub common_prefixes: Vec<String>,
-    /// `after` of the next page, if there is one.
+    /// Value to pass as `after` to get the next page; `None` on the last page.
     pub next: Option<String>,
 }
 
 impl Objects {
-    /// Creates a client of the objects in `buckets`.
+    /// Creates a client that finds buckets through `buckets`.
     pub fn new(buckets: Buckets) -> Self {
         Self { buckets }
     }
@@ -135,11 +135,11 @@ impl Objects {
     }
 
     /// Deletes 1 to 1,000 keys and versions independently of each other, and returns the result of each in
-    /// order. The index is that of the last changed group.
+    /// order. The returned log index is from the group that was changed last.
     ///
     /// # Errors
-    /// See `MutateError`. If the keys are in several groups, some may be deleted already: then the error is
-    /// `Unknown`.
+    /// See `MutateError`. If the keys are in several groups and a later group fails, some keys may already be
+    /// deleted, so the error is `Unknown`.
     pub async fn delete(
         &self,
         bucket: &Arc<BucketEntry>,
@@ -201,8 +201,8 @@ impl Objects {
         self.buckets.with_current(bucket, list).await
     }
 
-    /// Deletes the targets at these positions, which are all in `group`, and stores their results. Returns
-    /// the log index.
+    /// Deletes the elements of `targets` at `positions`, which must all be in `group`. Stores each result at
+    /// the same position in `results`, and returns the log index.
     async fn delete_in(
         &self,
         group: GroupId,
@@ -257,9 +257,8 @@ impl Objects {
     }
 }
 
-/// Checks that all blobs were written for `group`: the id of a blob contains its group. The check fails if
-/// the bucket was deleted and created again in another group. The writer must then copy the bytes to new
-/// blobs.
+/// Checks that all blobs were written for `group`, which is encoded in each blob's id. The check fails if the
+/// bucket was deleted and created again in another group. The writer must then copy the bytes to new blobs.
 pub(crate) fn check_blob_group(group: GroupId, content: &Content) -> Result<(), MutateError> {
     let mut extents = extents(content).iter();
     if extents.all(|extent| extent.blob.group() == group) {
@@ -285,7 +284,8 @@ async fn query_version(
     })
 }
 
-/// Returns the positions of the targets in each group. Groups are in the order of their first target.
+/// Splits `targets` by data group, and returns the indexes into `targets` for each group. The groups are in
+/// the order in which they first occur.
 fn by_group(bucket: &BucketEntry, targets: &[DeleteTarget]) -> Vec<(GroupId, Vec<usize>)> {
     let mut groups: Vec<(GroupId, Vec<usize>)> = Vec::new();
     for (position, target) in targets.iter().enumerate() {

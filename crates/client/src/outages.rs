@@ -1,4 +1,4 @@
-//! Log lines about nodes that stop answering and come back.
+//! Logs when a node stops answering and when it comes back.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -16,11 +16,11 @@ const OUTAGE_FAILURES: u32 = 2;
 /// Pause between probes of the metadata nodes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Log of the outages of one role's nodes: one line at the start of an outage and one at its end.
+/// Outage tracker for the nodes of one role. Logs one line when an outage starts and one when it ends.
 pub(crate) struct OutageLog {
     role: &'static str,
-    /// Consecutive failed probes by node name, which stays the same if a node returns with empty disks and a
-    /// new id. Nodes that answer have no entry.
+    /// Number of consecutive failed probes for each node; nodes that answer have no entry. The key is the
+    /// node's name, because that stays the same if a node returns with empty disks and a new id.
     failures: Mutex<HashMap<String, u32>>,
 }
 

@@ -1,12 +1,12 @@
-//! Listings over all key ranges of a bucket.
+//! Paged listings that span all key ranges of a bucket.
 
 use cairn_types::id::GroupId;
 use cairn_types::namespace::root::BucketEntry;
 
 use crate::meta::{Indexed, QueryError};
 
-/// Position in a listing: a key or common prefix. If a key can have several rows, such as versions, also the
-/// last listed row of that key.
+/// Position in a listing. The string is a key or a common prefix. The id identifies the last listed row of
+/// that key, in listings where a key can have several rows, such as versions.
 pub(crate) type Position<Id> = (String, Option<Id>);
 
 /// Page of a listing.
@@ -19,10 +19,10 @@ pub(crate) struct Page<Row, Id> {
 }
 
 /// Lists the key ranges of a bucket in order, until `limit` rows and common prefixes are collected. The
-/// returned index is that of the last queried group.
+/// returned log index is from the group that was queried last.
 ///
-/// `position_of` returns the position of a row, after which the next page continues. `list_range` queries the
-/// group of one range, for at most the given number of rows after a position.
+/// `position_of` maps a row to its position in the listing. `list_range(group, after, limit)` queries one
+/// group for at most `limit` rows that follow `after`.
 pub(crate) async fn list_ranges<Row, Id: Clone, F>(
     bucket: &BucketEntry,
     mut after: Position<Id>,
@@ -55,8 +55,8 @@ where
         if page.next.is_some() || next_start.is_none() {
             break;
         }
-        // The next range is listed after the last row or prefix, so that a prefix that spans both ranges is
-        // listed once.
+        // Continue in the next range from the last listed row or prefix, so that a prefix that spans both
+        // ranges is listed only once.
         after = last_position(&page, position_of).unwrap_or(after);
         if limit == 0 {
             page.next = Some(after);
@@ -109,8 +109,8 @@ mod tests {
         }
     }
 
-    /// Returns a page of a bucket with the keys `a`, `b`, `n` and `o`, and the key after which the next page
-    /// begins.
+    /// Lists one page of a test bucket that has the keys `a`, `b`, `n` and `o`. Also returns the key after
+    /// which the next page begins.
     async fn list(after: &str, limit: u32) -> (Vec<&'static str>, Option<String>) {
         let list_range = async |group: GroupId, (after, _): Position<Infallible>, limit: u32| {
             let keys = ["a", "b", "n", "o"].into_iter();

@@ -28,19 +28,19 @@ struct SharedPeers {
     caller: CallerIdentity,
     dialer: Dialer,
     in_process: HashMap<NodeId, Vec<Channel>>,
-    /// One entry for each node; a node with a new address replaces its entry.
+    /// Channels to the remote nodes. A node's entry is replaced when its address changes.
     dialed: Mutex<HashMap<NodeId, DialedNode>>,
 }
 
 #[derive(Default)]
 struct DialedNode {
     address: String,
-    /// Channels by disk slot modulo `CONNECTIONS_MAX`.
+    /// Channels to the node, keyed by the disk's position on the node modulo `CONNECTIONS_MAX`.
     channels: HashMap<usize, Channel>,
 }
 
 impl Peers {
-    /// Creates the channels. `caller` is the identity that is shown to the nodes.
+    /// Creates the set of channels. `caller` is the identity that is sent with each call.
     ///
     /// `in_process` lists the nodes in this process, which should have one channel for each of their disks.
     /// All other nodes are dialled at their address in the topology.

@@ -17,8 +17,8 @@ use crate::buckets::{Buckets, groups};
 use crate::meta::{Indexed, MutateError, QueryError};
 use crate::objects::Objects;
 
-/// Maximum number of attempts to change the settings of a bucket while other clients begin and revert its
-/// deletion.
+/// Maximum number of attempts to change a bucket's settings. A retry is needed if another client has
+/// meanwhile begun to delete the bucket and then reverted the deletion.
 const ATTEMPTS: usize = 8;
 
 /// Settings of a bucket with its directory entry.
@@ -40,8 +40,8 @@ impl Buckets {
         bucket: &Arc<BucketEntry>,
     ) -> Result<Indexed<BucketWithSettings>, QueryError> {
         let read = |bucket: Arc<BucketEntry>| async move {
-            // Any of the bucket's groups can be queried: the settings in them differ only until a change is
-            // acknowledged.
+            // Any of the bucket's groups can be queried, because all of them have applied a settings change
+            // by the time it is acknowledged.
             let group = bucket.group_of("");
             let query = DataQuery::Settings {
                 bucket: bucket.bucket,
@@ -71,8 +71,8 @@ impl Buckets {
         self.change_settings(bucket, &change).await
     }
 
-    /// Changes a setting of a bucket, and returns the new epoch of its settings. The index is that of the
-    /// last changed group.
+    /// Changes a setting of a bucket, and returns the new epoch of its settings. The returned log index is
+    /// from the group that was changed last.
     ///
     /// # Errors
     /// `NoSuchBucket`, `InvalidBucketState`. `Unknown` if some of the bucket's groups may have applied the
@@ -87,7 +87,8 @@ impl Buckets {
         loop {
             let apply = |bucket| async move { self.change_in_groups(bucket, change).await };
             match self.with_current(&known, apply).await {
-                // The entry is outdated: a deletion was begun and reverted since.
+                // The bucket's entry is outdated, because a deletion was begun and reverted after it was
+                // read.
                 Err(error) if is_in_transition(&error) && attempts > 1 => {
                     attempts -= 1;
                     let current = self.fetch(&bucket.name).await?.value;
@@ -151,7 +152,7 @@ impl Objects {
         self.change_version(bucket, key, version, change).await
     }
 
-    /// Replaces the ACL of a version; works as `set_tags`. `None` grants access only to the owner.
+    /// Like `set_tags`, but replaces the version's ACL. An ACL of `None` grants access only to the owner.
     ///
     /// # Errors
     /// See `set_tags`.
@@ -169,8 +170,9 @@ impl Objects {
         self.change_version(bucket, key, version, change).await
     }
 
-    /// Replaces the retention of a version; works as `set_tags`. `bypass_governance`: whether to ignore
-    /// governance mode. The caller must have checked the permission for that.
+    /// Like `set_tags`, but replaces the version's retention. If `bypass_governance` is true, an existing
+    /// retention in governance mode does not block the change; the caller must have checked the permission
+    /// for that.
     ///
     /// # Errors
     /// See `set_tags`; also `NoObjectLock`, `ObjectLocked`.
@@ -189,7 +191,7 @@ impl Objects {
         self.change_version(bucket, key, version, change).await
     }
 
-    /// Sets or removes the legal hold of a version; works as `set_tags`.
+    /// Like `set_tags`, but sets or removes the version's legal hold.
     ///
     /// # Errors
     /// See `set_tags`; also `NoObjectLock`.

@@ -1,4 +1,4 @@
-//! Client of the shards on the disks of storage nodes.
+//! Client that reads and writes shards on the disks of storage nodes.
 //!
 //! A read returns bytes together with the hashes that the disk stores for them. The caller must verify the
 //! bytes: this client never inspects them, and does no erasure coding.
@@ -47,7 +47,7 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of blobs per request. Longer lists are split.
 const BLOBS_PER_REQUEST: usize = 1000;
 
-/// Description of a disk by its node.
+/// Status and space usage of a disk, as reported by its node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskSummary {
     /// Id from the disk's label.
@@ -85,7 +85,7 @@ pub struct ShardSummary {
     pub is_removed: bool,
 }
 
-/// Client of all disks of a cluster. Clones share the connections and the known state of disks.
+/// Client for all disks of a cluster. Clones share the connections and the known state of disks.
 #[derive(Clone)]
 pub struct ShardClient {
     peers: Peers,
@@ -94,12 +94,12 @@ pub struct ShardClient {
     read_graces: Arc<Mutex<HashMap<NodeId, Duration>>>,
 }
 
-/// Description of a node, as the node returns it.
+/// Reply of a storage node to a `Describe` request: its disks and their status.
 #[derive(Debug)]
 pub struct NodeDescription {
     /// Disks whose label the node has read, so that their ids are known.
     pub disks: Vec<DiskSummary>,
-    /// Path of each configured directory without a readable label, and the reason.
+    /// Configured directories that have no readable disk label, as pairs of path and reason.
     pub unlabelled: Vec<(String, String)>,
     all_in_service: bool,
     /// Time for which removed shards stay readable; `None` if the node's release does not report it.
@@ -107,7 +107,7 @@ pub struct NodeDescription {
 }
 
 impl ShardClient {
-    /// Creates a client of the disks in `topology`.
+    /// Creates a client for the disks in `topology`.
     pub fn new(peers: Peers, topology: TopologyCache, clock: SharedClock) -> Self {
         Self {
             peers,
@@ -147,8 +147,8 @@ impl ShardClient {
         self.health.available_bytes(disk)
     }
 
-    /// Returns the time for which removed shards stay readable on every disk that is not full: the shortest
-    /// that a node has reported, or `None` if none has.
+    /// Returns the time for which removed shards stay readable, unless their disk is full. This is the
+    /// shortest time that any node has reported, or `None` if no node has reported one.
     pub fn read_grace(&self) -> Option<Duration> {
         let graces = self.read_graces.lock();
         let graces = graces.unwrap_or_else(PoisonError::into_inner);
@@ -227,8 +227,8 @@ impl ShardClient {
         Ok(())
     }
 
-    /// Lists the shards on a disk in the order of blob ids, beginning after blob `after`. `placement_group`:
-    /// lists only the shards of this group.
+    /// Lists the shards on a disk in the order of blob ids, beginning after blob `after`. If
+    /// `placement_group` is given, lists only the shards of that group.
     ///
     /// # Errors
     /// When the disk did not reply.
@@ -315,12 +315,12 @@ impl ShardClient {
         })
     }
 
-    /// Returns the stub for a disk on its node.
+    /// Returns the gRPC stub through which a disk is reached.
     fn stub_of(&self, disk: DiskId) -> Result<NodeStub, ShardError> {
         let layout = self.topology.current();
         let stub = layout.node_of(disk).zip(layout.slot_of(disk));
         stub.and_then(|(node, slot)| self.stub(node, slot))
-            .ok_or_else(|| ShardError::unavailable(disk, "the topology has no address for it"))
+            .ok_or_else(|| ShardError::unavailable(disk, "the topology has no node address"))
     }
 
     fn stub(&self, node: &StorageNode, slot: usize) -> Option<NodeStub> {
@@ -333,7 +333,7 @@ impl ShardClient {
         )
     }
 
-    /// Converts the reply of a disk, and records a failure in the disk's state.
+    /// Unwraps a disk's reply. If it is an error, also records the failure in the disk's health state.
     fn record_reply<T>(
         &self,
         disk: DiskId,
@@ -434,7 +434,8 @@ impl std::fmt::Debug for ShardClient {
     }
 }
 
-/// Returns whether a node of the same name has started later, for example with empty disks.
+/// Returns whether `node` has been replaced by a newer node with the same name, for example after a restart
+/// with empty disks.
 fn is_replaced(layout: &Layout, node: &StorageNode) -> bool {
     let mut nodes = layout.topology().nodes.iter();
     nodes.any(|other| other.name == node.name && other.incarnation > node.incarnation)

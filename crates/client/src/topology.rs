@@ -22,7 +22,7 @@ pub struct Layout {
     topology: Topology,
     nodes: HashMap<NodeId, usize>,
     disks: HashMap<DiskId, usize>,
-    /// Position of each disk among those of its node.
+    /// Position of each disk among the disks of its node.
     slots: HashMap<DiskId, usize>,
     pools: HashMap<PoolId, usize>,
     placement_groups: HashMap<PlacementGroupId, usize>,
@@ -86,16 +86,17 @@ pub struct TopologyCache {
 }
 
 struct SharedTopology {
-    /// `None` for a fixed topology.
+    /// Client that fetches newer topologies; `None` if the topology is fixed.
     meta: Option<MetaClient>,
     current: ArcSwap<Layout>,
     /// Number of refreshes that were started.
     started: AtomicU64,
-    /// Held during a refresh, so that concurrent callers share one.
+    /// Most recent refresh. The lock is held while a refresh runs, so that concurrent callers share its
+    /// result.
     last_refresh: tokio::sync::Mutex<Option<Refresh>>,
 }
 
-/// Finished refresh.
+/// Record of a completed refresh, with its result.
 #[derive(Clone)]
 struct Refresh {
     /// Sequence number, starting at 1.
@@ -140,10 +141,11 @@ impl TopologyCache {
         self.shared.current.load_full()
     }
 
-    /// Returns the result of a refresh that started after this call.
+    /// Refreshes the cache and returns the topology. The result always comes from a refresh that started
+    /// after this call.
     ///
-    /// A caller during another refresh waits for that refresh to end, and shares the next one with all other
-    /// waiting callers. So no caller waits longer than two refreshes.
+    /// If a refresh is already running, the caller waits for it to end, and then shares the next one with all
+    /// other waiting callers. So no caller waits longer than two refreshes.
     ///
     /// # Errors
     /// When the root group does not reply.
@@ -180,10 +182,10 @@ impl TopologyCache {
         }
     }
 
-    /// Returns a topology that has this placement group, after a refresh if the known one lacks it.
+    /// Returns a topology that contains this placement group, refreshing the cache first if necessary.
     ///
     /// # Errors
-    /// When the root group does not reply; `Malformed` if the newest topology lacks the group, too.
+    /// When the root group does not reply; `Malformed` if even the newest topology lacks the group.
     pub async fn with_placement_group(
         &self,
         id: PlacementGroupId,

@@ -1,4 +1,4 @@
-//! Client of multipart uploads: each request goes to the data group of the upload's key.
+//! Client for multipart uploads. Each request goes to the data group that stores the upload's key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +22,8 @@ use crate::meta::{Indexed, MutateError, QueryError};
 use crate::objects::check_blob_group;
 use crate::paging::{Page, list_ranges};
 
-/// Client of the uploads in all buckets. Clones share everything. The caller's bucket entries may be
-/// outdated, as for `Objects`.
+/// Client for the multipart uploads in all buckets. Clones share everything. As with `Objects`, callers may
+/// pass an outdated bucket entry.
 #[derive(Debug, Clone)]
 pub struct Uploads {
     buckets: Buckets,
@@ -38,10 +38,10 @@ pub struct CreatedUpload {
     pub initiated: Timestamp,
 }
 
-/// Parameters of the completion of an upload.
+/// Parameters for completing a multipart upload.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Completion {
-    /// 1 to 10,000 parts, ascending.
+    /// Parts to combine: 1 to 10,000, in ascending order of part number.
     pub parts: Vec<CompletedPart>,
     /// Condition on the key's current version.
     pub condition: WriteCondition,
@@ -56,7 +56,7 @@ pub struct Completion {
 pub struct PartPage {
     /// Attributes of the upload.
     pub info: UploadInfo,
-    /// Parts, by number.
+    /// Parts, sorted by part number.
     pub parts: Vec<ListedPart>,
     /// Whether more parts follow.
     pub truncated: bool,
@@ -65,16 +65,16 @@ pub struct PartPage {
 /// Page of a listing of open uploads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UploadPage {
-    /// Uploads, by key, and oldest first within a key.
+    /// Uploads, sorted by key, and oldest first within a key.
     pub uploads: Vec<ListedUpload>,
     /// Common prefixes, ascending.
     pub common_prefixes: Vec<String>,
-    /// `after_key` and `after_upload` of the next page, if there is one.
+    /// Values to pass as `after_key` and `after_upload` to get the next page; `None` on the last page.
     pub next: Option<(String, Option<UploadId>)>,
 }
 
 impl Uploads {
-    /// Creates a client of the uploads in `buckets`.
+    /// Creates a client that finds buckets through `buckets`.
     pub fn new(buckets: Buckets) -> Self {
         Self { buckets }
     }
@@ -245,10 +245,10 @@ impl Uploads {
         })
     }
 
-    /// Returns the extents and inline bytes of a completed object's parts, from part `from` on. Returns none
-    /// if the version was removed, because its part rows are removed with it.
+    /// Returns the extents and inline bytes of a completed object's parts, starting at part `from`. Returns
+    /// an empty list if the version was removed, because its part rows are removed with it.
     ///
-    /// `bucket` may be outdated: the parts are then looked up in the bucket that has its name now.
+    /// If `bucket` is outdated, the parts are looked up in the bucket that now has the same name.
     ///
     /// # Errors
     /// When no node replies.

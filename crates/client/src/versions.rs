@@ -16,11 +16,11 @@ use crate::paging::{Page, list_ranges};
 /// Page of a version listing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct VersionPage {
-    /// Versions, by key, and newest first within a key.
+    /// Versions, sorted by key, and newest first within a key.
     pub versions: Vec<ListedVersion>,
     /// Common prefixes, ascending.
     pub common_prefixes: Vec<String>,
-    /// `after_key` and `after_version` of the next page, if there is one.
+    /// Values to pass as `after_key` and `after_version` to get the next page; `None` on the last page.
     pub next: Option<(String, Option<NamedVersion>)>,
 }
 
@@ -34,8 +34,8 @@ impl Buckets {
         bucket: &Arc<BucketEntry>,
     ) -> Result<Indexed<Option<Versioning>>, QueryError> {
         let read = |bucket: Arc<BucketEntry>| async move {
-            // Any of the bucket's groups can be queried: the states in them differ only until a change is
-            // acknowledged.
+            // Any of the bucket's groups can be queried, because all of them have applied a versioning change
+            // by the time it is acknowledged.
             let group = bucket.group_of("");
             let query = DataQuery::Versioning {
                 bucket: bucket.bucket,

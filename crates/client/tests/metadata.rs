@@ -60,7 +60,7 @@ enum Answer {
 #[derive(Clone, Default)]
 struct Node {
     script: Arc<Mutex<VecDeque<Answer>>>,
-    /// Answer after the end of the script; `None` for `Done`.
+    /// Answer to give once the script is used up; `None` means `Done`.
     default: Arc<Mutex<Option<Answer>>>,
     mutations: Arc<Mutex<Vec<MutationRequest>>>,
     queries: Arc<AtomicUsize>,
@@ -89,7 +89,7 @@ impl Node {
         self.queries.load(Ordering::SeqCst)
     }
 
-    /// Returns the next answer, or the status that it stands for.
+    /// Takes the next scripted answer. Answers that represent a failure are returned as a gRPC status.
     async fn next_answer(&self) -> Result<Answer, Status> {
         let next = self.script.lock().unwrap().pop_front();
         let answer = next.or_else(|| self.default.lock().unwrap().clone());
@@ -150,7 +150,7 @@ impl MetadataNode for Node {
     }
 }
 
-/// Starts nodes 1, 2, … in this process, and creates a client of them.
+/// Starts nodes 1, 2, … in this process, and creates a client for them.
 fn nodes<const N: usize>(tasks: &Tasks, request_timeout: Duration) -> ([Node; N], MetaClient) {
     let nodes: [Node; N] = std::array::from_fn(|_| Node::default());
     let channels = (1..).zip(&nodes).map(|(id, node)| {
@@ -235,7 +235,7 @@ fn directory_entry(bucket: u64, state: BucketState, epoch: u64) -> BucketEntry {
     }
 }
 
-/// Answer of the directory with an active bucket.
+/// Returns the directory's answer for an active bucket.
 fn active_bucket(bucket: u64, epoch: u64) -> Answer {
     let entry = directory_entry(bucket, BucketState::Active, epoch);
     Answer::View(View::Root(RootView::Bucket(entry)))
@@ -458,7 +458,8 @@ async fn deadline_leaves_a_definite_result_definite_and_an_unknown_one_unknown()
     node.answer_next([Answer::Refusal(Refusal::BucketNotEmpty)]);
     let refused = MutateError::Refused(Refusal::BucketNotEmpty);
     assert_eq!(mutate().await, refused);
-    // The first request id was certainly refused, and the second one reaches no leader before the deadline.
+    // The first attempt is refused as too old, and the retry with a new request id reaches no leader before
+    // the deadline.
     node.answer_next([Answer::Refusal(TOO_OLD)]);
     assert_eq!(mutate().await.outcome(), Outcome::Refused);
     // The group no longer remembers whether it applied the lost attempt.
@@ -557,8 +558,8 @@ async fn deletion_that_another_client_finishes_succeeds() {
     let empty = Answer::View(View::Data(DataView::Counters(Counters::default())));
     let deleting = directory_entry(1, BucketState::Deleting, 3);
     let begun = Answer::Reply(Reply::Root(RootReply::Bucket(deleting)));
-    // Another client has drained the bucket and freed its name; in the second case the name belongs to
-    // another bucket now.
+    // Another client has finished the deletion and freed the name. In the second case, a new bucket has
+    // already taken the name.
     for after in [NO_SUCH_BUCKET, active_bucket(2, 2)] {
         node.answer_next([active_bucket(1, 2), empty.clone(), begun.clone()]);
         node.answer_next([NO_SUCH_BUCKET, after]);

@@ -1,4 +1,5 @@
-//! Later steps of the creation and deletion of a bucket, which any client can continue.
+//! Steps that finish creating or deleting a bucket. Any client can run them, not only the one that began the
+//! operation.
 
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::root::{BucketEntry, BucketState};
@@ -12,11 +13,12 @@ const DRAIN_STEP: u32 = 500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DeletionResult {
-    /// The name is free.
+    /// The bucket is deleted, and its name is free again.
     Deleted,
-    /// A data group holds keys, and the bucket is active again.
+    /// A data group still holds keys, so the deletion was reverted and the bucket is active again.
     NotEmpty,
-    /// The state of the bucket has changed since the given entry: read the directory again.
+    /// The bucket's state has changed since its directory entry was read. The caller should read the entry
+    /// again.
     Outdated,
 }
 
@@ -140,8 +142,8 @@ impl Buckets {
         Ok(DeletionResult::Deleted)
     }
 
-    /// Moves a bucket from `Deleting` back to `Active`, and then removes the fences. In this order, a bucket
-    /// never accepts keys while it is being deleted.
+    /// Moves a bucket from `Deleting` back to `Active`, and then removes the fences. This order ensures that
+    /// a bucket never accepts keys while it is being deleted.
     async fn revert_delete(&self, entry: &BucketEntry) -> Result<DeletionResult, MutateError> {
         let revive = RootMutation::ReviveBucket {
             bucket: entry.bucket,
@@ -150,7 +152,8 @@ impl Buckets {
         let Some(active) = self.root_step(revive).await? else {
             return Ok(DeletionResult::Outdated);
         };
-        // The bucket was not empty, even if its state has changed since.
+        // It does not matter whether the entry is outdated by now: the bucket was not empty when the deletion
+        // was attempted.
         self.lift_fences(&active).await?;
         Ok(DeletionResult::NotEmpty)
     }
@@ -188,7 +191,7 @@ impl Buckets {
     }
 }
 
-/// Returns whether a step was refused because the bucket is deleted, or in another state than the step
+/// Returns whether a step was refused because the bucket is deleted or is not in the state that the step
 /// requires.
 fn is_outdated(error: &MutateError) -> bool {
     matches!(

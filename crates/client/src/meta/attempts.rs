@@ -1,4 +1,4 @@
-//! Attempts of one request: choice of the next node, pauses, timeouts and the deadline.
+//! Retry logic of a metadata request: choice of the next node, backoff, timeouts and the deadline.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) struct Attempts<'a> {
     pause: Duration,
     /// Number of attempts since `nodes` was set.
     count: usize,
-    /// Index in `nodes` of the node for the current attempt; between attempts, for the next one.
+    /// Index in `nodes` of the node that is being tried, or that will be tried next.
     node_index: usize,
     has_final_status: bool,
     last_status: Option<Status>,
@@ -69,8 +69,8 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// Returns the next attempt. Pauses after every `nodes.len()` attempts. Returns `None` when time is up or
-    /// no attempt can help.
+    /// Returns the next attempt, pausing after every `nodes.len()` attempts. Returns `None` when the deadline
+    /// has passed or the last error makes retrying pointless.
     pub(super) async fn next(&mut self) -> Option<Attempt> {
         if self.has_final_status {
             return None;
@@ -92,7 +92,7 @@ impl<'a> Attempts<'a> {
         })
     }
 
-    /// Switches to the nodes that are known now: the nodes that failed may have new addresses.
+    /// Switches to the client's current list of nodes, because the nodes that failed may have new addresses.
     fn reload_nodes(&mut self) {
         let nodes = self.shared.nodes.load_full();
         if !Arc::ptr_eq(&nodes, &self.nodes) {
@@ -107,8 +107,8 @@ impl<'a> Attempts<'a> {
         self.shared.record_leader(self.group, self.node().id);
     }
 
-    /// Records the failure of the last attempt, and chooses the next node: the leader that the status names,
-    /// or the next in turn.
+    /// Records the failure of the last attempt and chooses the next node. That is the leader named in
+    /// `status`, or else the next node in the list.
     pub(super) fn record_failure(&mut self, status: Status) {
         let leader = status::leader(&status);
         let failed = self.node().id;
@@ -120,7 +120,8 @@ impl<'a> Attempts<'a> {
         if matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled) {
             self.timeout *= 2;
         }
-        // If the request reached the wrong node, the status does not show how the right node would reply.
+        // An error from a node that was reached by mistake is never final, because the intended node may
+        // reply differently.
         self.has_final_status = is_final(status.code()) && !status::is_misdirected(&status);
         self.last_status = Some(status);
     }

@@ -1,4 +1,5 @@
-//! Errors of requests to the metadata. `outcome` returns whether a mutation certainly had no effect.
+//! Errors of metadata requests. `MutateError::outcome` reports whether a failed mutation certainly had no
+//! effect.
 
 use std::fmt::Display;
 
@@ -15,13 +16,13 @@ pub enum MutateError {
     /// The mutation was certainly never proposed, and never will be.
     #[error("{group:?} did not accept the mutation: {reason}")]
     Unavailable {
-        /// Group of the mutation.
+        /// Group that the mutation was sent to.
         group: GroupId,
-        /// Last failure of a node.
+        /// Error of the last attempt.
         reason: String,
     },
-    /// The mutation had no effect: its blobs were written for another group than the one that stores the key
-    /// now. This happens if the bucket was deleted and created again meanwhile.
+    /// The mutation had no effect, because its blobs were written for a group that no longer stores the key.
+    /// This happens if the bucket was deleted and created again meanwhile.
     #[error("the key is now stored in {group:?}, but its blobs were written for another group")]
     OtherGroup {
         /// Group that holds the key now.
@@ -31,9 +32,9 @@ pub enum MutateError {
     /// twice.
     #[error("{group:?} may or may not have applied the mutation: {reason}")]
     Unknown {
-        /// Group of the mutation.
+        /// Group that the mutation was sent to.
         group: GroupId,
-        /// Last failure of a node.
+        /// Error of the last attempt.
         reason: String,
     },
 }
@@ -57,8 +58,8 @@ impl MutateError {
         }
     }
 
-    /// Converts the error of a later step to that of the whole operation. Earlier steps were applied, so the
-    /// outcome is unknown.
+    /// Converts the error to `Unknown`. Use this when a step of a multi-step operation fails after earlier
+    /// steps were applied.
     pub(crate) fn after_effect(self, group: GroupId) -> Self {
         match self {
             Self::Unknown { .. } => self,
@@ -81,8 +82,8 @@ impl MutateError {
 }
 
 impl From<QueryError> for MutateError {
-    /// Converts the error of a query. Only for queries before an operation's first mutation, because the
-    /// result states that the operation had no effect.
+    /// Converts a query error to an error that reports no effect. Use this only for queries that run before
+    /// an operation's first mutation.
     fn from(error: QueryError) -> Self {
         match error {
             QueryError::Refused(refusal) => Self::Refused(refusal),
@@ -104,9 +105,9 @@ pub enum QueryError {
     /// No node replied in time, or concurrent changes prevented a consistent result.
     #[error("cannot read from {group:?}: {reason}")]
     Unavailable {
-        /// Group of the query.
+        /// Group that the query was sent to.
         group: GroupId,
-        /// Last failure of a node, or description of the changes.
+        /// Error of the last attempt, or a description of the concurrent changes.
         reason: String,
     },
     /// The reply violates the protocol.

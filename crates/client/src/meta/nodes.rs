@@ -1,5 +1,5 @@
-//! Requests to single metadata nodes: status of their replicas, and transfer of leadership. None of them is
-//! retried.
+//! Requests to one specific metadata node: querying the status of its replicas, and transferring leadership.
+//! These requests are not retried.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tonic::{Request, Response, Status};
 
 use super::{MetaClient, NodeStub};
 
-/// Timeout of a status request. It involves no other node.
+/// Timeout of a status request. It can be short, because the node answers without contacting other nodes.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Timeout of a leadership transfer. The leader itself waits two seconds for the transfer.
@@ -18,13 +18,13 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Status of a metadata node, as reported by the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaNodeStatus {
-    /// One replica for each group.
+    /// Status of the node's replicas, one for each group.
     pub replicas: Vec<ReplicaStatus>,
-    /// `None` if the node runs a release that does not report its disk.
+    /// Status of the node's disk; `None` if the node runs a release that does not report it.
     pub disk: Option<MetaDisk>,
 }
 
-/// File system that holds the metadata of a node.
+/// Status of the file system that holds a node's metadata.
 pub type MetaDisk = meta::DiskStatus;
 
 /// Status of one replica of a group, as reported by its node.
@@ -50,11 +50,11 @@ pub struct ReplicaStatus {
     pub voters: Vec<NodeId>,
     /// Replicas without a vote.
     pub learners: Vec<NodeId>,
-    /// Hash chained over all applied entries, at `applied_index`.
+    /// Running hash of all entries applied up to `applied_index`.
     pub state_hash: u128,
 }
 
-/// Failure of a request to a single node. After a failed transfer, the leadership may still change.
+/// Failure of a request to a single node. A leadership transfer that reports a failure may still take effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
     /// The node is not in the client's list.
@@ -96,11 +96,11 @@ impl MetaClient {
         })
     }
 
-    /// Requests that `from`, the leader of `group`, transfers its leadership to the voter `to`. Returns when
-    /// another node leads, usually `to`. Takes 4 seconds at most.
+    /// Requests that `from`, the leader of `group`, transfer its leadership to the voter `to`. Returns once
+    /// another node has become leader, usually `to`. Takes 4 seconds at most.
     ///
     /// # Errors
-    /// When `from` does not lead or does not reply, or when no other node took over in time.
+    /// When `from` is not the leader or does not reply, or when no other node took over in time.
     pub async fn transfer_leader(
         &self,
         group: GroupId,

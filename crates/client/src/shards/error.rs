@@ -26,16 +26,16 @@ pub enum ShardErrorKind {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{disk:?}: {kind:?}: {reason}")]
 pub struct ShardError {
-    /// Disk of the request; 0 if the request was to a node.
+    /// Disk that the request was for; 0 if it was addressed to a whole node.
     pub disk: DiskId,
     /// Category of the failure.
     pub kind: ShardErrorKind,
-    /// Message of the node, or the cause that this process found.
+    /// Error message from the node, or a description of the failure if it was detected locally.
     pub reason: String,
 }
 
 impl ShardError {
-    /// Creates the error of a request to which `disk` did not reply in time.
+    /// Creates the error for a request that `disk` did not answer in time.
     pub fn late(disk: DiskId) -> Self {
         Self {
             disk,
@@ -62,8 +62,9 @@ impl ShardError {
 
     pub(crate) fn from_status(disk: DiskId, status: &Status) -> Self {
         let kind = match status.code() {
-            // A status with a source was created on this side, without a reply, so it shows nothing about the
-            // disk. For example, HTTP/2's ENHANCE_YOUR_CALM has the same code as a full disk.
+            // A status with a source error was created locally, not sent by the node, so its code does not
+            // describe the disk. For example, HTTP/2's ENHANCE_YOUR_CALM maps to the same code as a full
+            // disk.
             code if std::error::Error::source(status).is_some() => match code {
                 Code::Unavailable => ShardErrorKind::Unavailable,
                 _ => ShardErrorKind::Unknown,
@@ -77,8 +78,8 @@ impl ShardError {
             Code::ResourceExhausted => ShardErrorKind::Full,
             Code::FailedPrecondition => ShardErrorKind::Stale,
             Code::Unavailable => ShardErrorKind::Unavailable,
-            // `AlreadyExists`: a shard is written once, so a second one with other content is the writer's
-            // mistake, not the disk's.
+            // `AlreadyExists` counts as an invalid request: shards are written only once, so sending
+            // different content for an existing shard is the writer's mistake.
             Code::InvalidArgument
             | Code::OutOfRange
             | Code::Unimplemented

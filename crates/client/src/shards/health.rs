@@ -12,24 +12,25 @@ use super::DiskSummary;
 /// Interval of status queries to the nodes.
 pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Interval while a node does not reply or a disk is out of service, so that a recovered disk is soon used
-/// again.
+/// Interval of status queries while a node does not reply or a disk is out of service. It is short, so that a
+/// recovered disk is soon used again.
 pub(super) const UNAVAILABLE_REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Time for which requests avoid a disk after a failure or delay.
+/// Length of a quarantine: the time for which requests avoid a disk after a failure or delay.
 ///
-/// If the disk's node was unreachable, this quarantine ends as soon as the node describes the disk. If a
-/// request to the disk failed or was late, it does not, because the node may still report such a disk in
-/// service.
+/// If the disk's node was unreachable, the quarantine ends as soon as the node reports the disk's status
+/// again. If a request to the disk failed or was late, the quarantine runs its full length, because the node
+/// may report such a disk as in service.
 const QUARANTINE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time after a late write during which the disk is suspect.
+/// Time for which a disk counts as suspect after a late write. Writes wait less long for suspect disks.
 const SUSPECT_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// Number of consecutive late reads after which further reads avoid the disk.
 const LATE_READS_MAX: u32 = 3;
 
-/// A disk with less free space counts as full for new blobs, because other writers use it at the same time.
+/// Free space below which a disk counts as full for new blobs. The margin allows for other writers that use
+/// the disk at the same time.
 const MIN_FREE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// State of all disks. A disk without any report counts as healthy.
@@ -38,7 +39,7 @@ pub(super) struct DiskHealth {
     disks: Mutex<HashMap<DiskId, DiskState>>,
 }
 
-/// All times are on the monotonic clock.
+/// Known health of one disk. All times are on the monotonic clock.
 #[derive(Debug, Default)]
 struct DiskState {
     /// End of the quarantine after a failed request.
@@ -52,7 +53,8 @@ struct DiskState {
     /// Number of consecutive late reads. It starts again from 0 when reads begin to avoid the disk.
     late_reads: u32,
     out_of_service: bool,
-    /// Whether the last description reported too little free space, or a later write found none.
+    /// Whether the node's last status report showed too little free space, or a write has since failed for
+    /// lack of space.
     is_full: bool,
     available_bytes: Option<u64>,
 }
@@ -111,7 +113,7 @@ impl DiskHealth {
         });
     }
 
-    /// Returns the current time for `record_description`.
+    /// Returns the current monotonic time, to be passed to `record_description` as `queried_at`.
     pub(super) fn now(&self) -> Duration {
         self.clock.monotonic()
     }

@@ -1,4 +1,4 @@
-//! Reads of cells and lists of shards from one disk.
+//! Read requests to one disk: reading cells, and listing shards.
 
 use std::time::Duration;
 
@@ -55,10 +55,11 @@ pub struct ShardList {
 }
 
 impl ShardClient {
-    /// Reads slices of one shard in the given order. `timeout` applies until the disk has found the shard.
+    /// Reads slices of one shard in the given order. `timeout` covers only the time until the disk has found
+    /// the shard, not the transfer.
     ///
     /// # Errors
-    /// When the disk has no such shard or does not reply. The stream may still report damage.
+    /// When the disk has no such shard or does not reply. Damage is reported later, by the returned stream.
     pub async fn read_shard(
         &self,
         disk: DiskId,
@@ -132,7 +133,7 @@ impl ShardList {
 }
 
 fn shard_summary(disk: DiskId, message: &ShardSummaryMessage) -> Result<ShardSummary, ShardError> {
-    let malformed = || ShardError::malformed(disk, "a row of the list of shards");
+    let malformed = || ShardError::malformed(disk, "invalid entry in the shard list");
     Ok(ShardSummary {
         blob: cairn_rpc::bytes::blob(&message.blob).map_err(|_| malformed())?,
         shard: u8::try_from(message.shard).map_err(|_| malformed())?,

@@ -38,7 +38,7 @@ pub struct Cell {
     pub stripe: u32,
     /// Bytes of the cell, at most 1 MiB.
     pub data: Bytes,
-    /// 16 bytes for each frame of 64 KiB.
+    /// Hashes of the cell's frames: 16 bytes for each frame of 64 KiB.
     pub frame_hashes: Bytes,
     /// Whether another cell follows. If so, the disk stores this cell without waiting for the next message.
     /// Never set for the last cell.
@@ -63,21 +63,22 @@ enum QueueItem {
 /// Value that the caller attached to a cell, dropped once the cell has left this process.
 type DropToken = Box<dyn Any + Send>;
 
-/// Maximum number of bytes of a cell in one message. It is small because each side of a stream keeps a buffer
-/// twice as large as the longest message. No budget counts these buffers, and they stay allocated while the
-/// upload waits for its client or for memory.
+/// Maximum number of cell bytes in one gRPC message. It is small because each side of a stream keeps a buffer
+/// twice as large as the longest message. No memory budget counts these buffers, and they stay allocated
+/// while the upload waits for its client or for memory.
 const MESSAGE_LEN: usize = 32 * 1024;
 
-/// Maximum number of bytes of a shard's last cell in one message. It can exceed `MESSAGE_LEN` because the
-/// stream ends after this cell, which frees its buffers.
+/// Message size limit for the last cell of a shard. It can exceed `MESSAGE_LEN` because the stream ends after
+/// this cell, which frees its buffers.
 const LAST_CELL_MESSAGE_LEN: usize = 128 * 1024;
 
-/// Once a connection has waited this long for another cell, the last one counts as sent. The connection
-/// requests the next message when it has less than 1 MiB left to send, and normally sends that almost at
-/// once.
+/// Time after which the previous cell is assumed to be sent, measured from when the connection starts waiting
+/// for the next one. This is a good estimate: the connection requests a new message when it has less than 1
+/// MiB left to send, and normally sends that almost at once.
 const SENT_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// Error of sending a cell to an upload that has ended. The future of `write_shard` returns the reason.
+/// Error returned when a cell is sent to an upload that has already ended. The future from `write_shard`
+/// returns the reason why it ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the disk accepts no more cells")]
 pub struct CellRefused;
@@ -122,9 +123,9 @@ impl CellSender {
 }
 
 impl ShardClient {
-    /// Creates the upload of a shard. The caller sends the cells through the sender, which queues at most
-    /// `queue_len` of them. Once all cells are on stable storage, the future returns the hash of all frame
-    /// hashes in order.
+    /// Creates the upload of a shard. Returns a sender, which queues at most `queue_len` cells, and a future.
+    /// The future resolves to the shard's root hash (the hash of all frame hashes in order) once all cells
+    /// are on stable storage.
     ///
     /// The first poll of the future starts the transfer, which then continues between polls. Dropping the
     /// future aborts the upload.
@@ -155,14 +156,14 @@ impl ShardClient {
 /// Messages of one upload: the header, the cells, the end. If the upload is aborted, the disk gets no end
 /// message, and discards the shard.
 struct ShardMessages {
-    /// Header, and a channel that signals when the first message is requested. Only an open connection
-    /// requests messages.
+    /// Header to send first, and a channel that is notified when the header is taken. Only an open connection
+    /// takes messages, so the notification shows that the node was reached.
     header: Option<(ShardHeader, oneshot::Sender<()>)>,
     cells: mpsc::Receiver<QueueItem>,
     has_ended: bool,
     /// Unsent rest of the current cell.
     rest: Option<Cell>,
-    /// Token of the newest cell.
+    /// `DropToken` of the newest cell, held until that cell has been sent.
     in_flight: Option<DropToken>,
     /// Timer that runs while the connection waits for the next cell.
     sent_timer: Option<Pin<Box<Sleep>>>,
@@ -176,7 +177,8 @@ impl Stream for ShardMessages {
         cx: &mut Context<'_>,
     ) -> Poll<Option<WriteShardRequest>> {
         if let Some((header, on_start)) = self.header.take() {
-            // Sending fails if the `CellSender` was dropped, so that nothing waits for the connection.
+            // Sending fails if the `CellSender` was dropped. Then nobody is waiting for the signal, so the
+            // failure is ignored.
             let _ = on_start.send(());
             let message = write_shard_request::Message::Header(HeaderMessage {
                 disk: id_bytes(header.disk),
@@ -264,7 +266,7 @@ impl ShardMessages {
         })
     }
 
-    /// Drops the token of the newest cell after the connection has waited for another cell for
+    /// Drops the newest cell's `DropToken` once the connection has been waiting for the next cell for
     /// `SENT_TIMEOUT`.
     fn drop_token_when_sent(&mut self, cx: &mut Context<'_>) {
         if self.in_flight.is_none() {
@@ -411,7 +413,7 @@ mod tests {
             (Arc::strong_count(&first), Arc::strong_count(&second)),
             (1, 2)
         );
-        // The second token is dropped without a third cell.
+        // The second token is dropped after a timeout, even though no third cell arrives.
         let waiting = async {
             let _ = messages.next().await;
         };
