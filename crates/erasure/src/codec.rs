@@ -1,4 +1,4 @@
-//! Computes parity cells from data cells, and restores lost cells from any `k`.
+//! Computes parity cells from data cells, and restores lost cells from any `k` cells of a stripe.
 
 use std::sync::LazyLock;
 
@@ -6,7 +6,8 @@ use bytes::{Bytes, BytesMut};
 use cairn_types::cluster::Profile;
 use reed_solomon_erasure::galois_8::ReedSolomon;
 
-/// Id of this code in stored extents: Reed–Solomon over GF(2⁸), systematic, Vandermonde-derived matrix.
+/// Id under which stored extents record this erasure code: systematic Reed–Solomon over GF(2⁸) with a
+/// Vandermonde-derived matrix.
 pub const REED_SOLOMON: u8 = 1;
 
 /// Invalid input for encoding or reconstruction.
@@ -34,16 +35,16 @@ pub enum CodecError {
     },
 }
 
-/// Selection of the missing cells that are restored.
+/// Choice of which missing cells to restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Restore {
-    /// Data cells only, as readers need them.
+    /// Restore only data cells, which is enough for reads.
     Data,
-    /// Data and parity cells, as repair needs them.
+    /// Restore both data and parity cells, as a repair requires.
     All,
 }
 
-/// Erasure code of one profile.
+/// Encoder and decoder for one erasure profile.
 ///
 /// Encoding and restoring are CPU-bound, at 1 to 6 GB/s per core. Use the CPU pool for large cells.
 pub trait ErasureCodec: Send + Sync + std::fmt::Debug {
@@ -92,7 +93,7 @@ pub fn codec(profile: Profile) -> &'static dyn ErasureCodec {
         .iter()
         .find(|codec| codec.profile() == profile)
         .map(AsRef::as_ref)
-        .expect("a profile is one of ALL, and each of ALL has a codec")
+        .expect("every profile is in ALL, so it has a codec")
 }
 
 /// The processor cannot run this binary.
@@ -178,7 +179,7 @@ impl ErasureCodec for Mirror {
     }
 }
 
-/// Reed–Solomon by `reed-solomon-erasure`, which caches decoding matrices.
+/// Reed–Solomon codec based on the crate `reed-solomon-erasure`, which caches decoding matrices.
 ///
 /// Source: Plank 1997, "A Tutorial on Reed-Solomon Coding"; matrix of Backblaze's `JavaReedSolomon`.
 struct ReedSolomonCodec {
@@ -219,7 +220,7 @@ impl ErasureCodec for ReedSolomonCodec {
         let mut parity = vec![BytesMut::zeroed(cell_len); self.profile.m()];
         self.code
             .encode_sep(data, &mut parity)
-            .expect("k cells and m places of one length, as checked above");
+            .expect("k data and m parity buffers of equal length, as checked above");
         Ok(parity.into_iter().map(BytesMut::freeze).collect())
     }
 
@@ -300,7 +301,7 @@ mod tests {
 
     const CELL_LEN_MAX: u32 = 1024;
 
-    /// Pseudo-random bytes in which neighbours differ.
+    /// Returns pseudo-random bytes in which adjacent bytes differ.
     fn blob(len: usize) -> Vec<u8> {
         (0_u32..)
             .map(|index| index.wrapping_mul(2_654_435_761).to_be_bytes()[0])

@@ -21,7 +21,7 @@ pub const HASH_LEN: usize = 16;
 /// Reason why frames do not match their hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The frame with this index in its cell has another hash.
+    /// The frame at this index in its cell does not match its hash.
     #[error("frame {0} is damaged or belongs to another position")]
     Mismatch(u32),
     /// The number of hashes does not match the number of frames.

@@ -44,7 +44,7 @@ pub enum GeometryError {
     CellLen(u32),
 }
 
-/// Frames of one data cell, and the requested bytes in them.
+/// Requested byte range within one data cell, together with the whole frames that must be read to get it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CellSlice {
     /// Index of the stripe in the blob.
@@ -57,7 +57,7 @@ pub struct CellSlice {
     pub frame_count: u32,
     /// Total length of these frames in bytes.
     pub frames_len: usize,
-    /// Number of bytes in these frames before the requested bytes.
+    /// Offset of the requested bytes from the start of the first frame.
     pub skip: usize,
     /// Number of requested bytes, at least 1.
     pub take: usize,
@@ -113,7 +113,7 @@ impl Geometry {
         self.cell_len_for(self.stripe_plain_len(stripe))
     }
 
-    /// Length in bytes of each cell of a stripe that holds `plain_len` bytes of the blob.
+    /// Returns the cell length in bytes for a stripe that holds `plain_len` bytes of the blob.
     pub fn cell_len_for(&self, plain_len: usize) -> usize {
         let even = plain_len.div_ceil(self.profile.k());
         even.next_multiple_of(length(u64::from(CELL_ALIGN)))

@@ -1,4 +1,4 @@
-//! Selection of the disks of placement groups.
+//! Chooses the disks that form each placement group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ pub struct Candidate {
     pub node: NodeId,
     /// Zone and host of that node.
     pub location: Location,
-    /// Capacity in bytes; disks get groups in proportion to it. Disks with 0 are ignored.
+    /// Capacity in bytes. Disks are assigned to groups in proportion to their capacity, and a disk with
+    /// capacity 0 is ignored.
     pub capacity_bytes: u64,
     /// Number of groups that the disk is already a member of.
     pub group_count: u32,
@@ -24,7 +25,7 @@ pub struct Candidate {
 /// Reason why no groups can be planned.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
-    /// The disks of a group must all be different, and there are not enough.
+    /// There are too few disks to give each member of a group a different one.
     #[error("profile {profile} needs {} disks, only {disks} are available", profile.width())]
     TooFewDisks {
         /// Requested profile.
@@ -37,10 +38,10 @@ pub enum PlacementError {
     Duplicate(DiskId),
 }
 
-/// Returns the profile of a new pool.
+/// Returns the default erasure profile for a new pool.
 ///
-/// The number of nodes decides, or the number of disks if there is only one node: 1 → 1+0, 2 → 1+1, 3 → 2+1,
-/// 4–5 → 2+2, 6–11 → 4+2, 12 and more → 8+4.
+/// The profile depends on the number of nodes, or on the number of disks if there is only one node: 1 → 1+0,
+/// 2 → 1+1, 3 → 2+1, 4–5 → 2+2, 6–11 → 4+2, 12 and more → 8+4.
 pub fn default_profile(disk_count: usize, node_count: usize) -> Profile {
     let domains = if node_count >= 2 {
         node_count.min(disk_count)
@@ -55,7 +56,7 @@ pub fn default_profile(disk_count: usize, node_count: usize) -> Profile {
         6..=11 => (4, 2),
         _ => (8, 4),
     };
-    Profile::new(k, m).expect("each of these is a profile")
+    Profile::new(k, m).expect("all listed profiles are valid")
 }
 
 /// Plans `count` new groups and returns their members in shard order.
@@ -103,7 +104,8 @@ pub fn plan(
         .collect())
 }
 
-/// Candidate with its failure domains, innermost first, and the number of its groups so far.
+/// Candidate disk during planning, with its failure domains (node, host, zone) and the number of groups it is
+/// in so far.
 struct Disk {
     id: DiskId,
     domains: [Domain; 3],
@@ -139,13 +141,14 @@ impl Disk {
     }
 }
 
-/// Maximum number of members of a group in one domain, for each level (node, host, zone).
+/// Maximum number of a group's members that may share one node, one host and one zone, in that order.
 struct Limits([usize; 3]);
 
 impl Limits {
-    /// Computes the limits. A group survives the loss of a domain that holds at most `m` of its members, so the
-    /// limit is `m` on each level with enough domains and disks for that. Other levels have no limit, because
-    /// an unattainable limit would only crowd the members into fewer hosts or nodes.
+    /// Computes the limits. A group survives the loss of a failure domain that holds at most `m` of its
+    /// members. So the limit is `m` on each level (node, host, zone) that has enough domains and disks to
+    /// meet it. Other levels have no limit, because an unattainable limit would only crowd the members into
+    /// fewer hosts or nodes.
     fn new(profile: Profile, disks: &[Disk]) -> Self {
         let mut sizes: [BTreeMap<&Domain, usize>; 3] = Default::default();
         for disk in disks {
@@ -179,13 +182,19 @@ fn choose_group(profile: Profile, limits: &Limits, disks: &mut [Disk], seed: u64
             *uses.entry(level.clone()).or_default() += 1;
         }
     }
-    // Mix the order too, so that every disk gets some data cells: parity cells are rarely read.
+    // Shuffle the members, so that every disk holds data cells in some groups. This spreads the read load,
+    // because parity cells are rarely read.
     members.sort_by_key(|disk| mix(*disk, !seed));
     members
 }
 
-/// Returns the rank of a disk. The disk with the smallest rank becomes the next member. Ranks compare broken
-/// limits (innermost level first), then members in the same domains, then groups per capacity, then a hash.
+/// Returns the sort key of a disk; the disk with the smallest key becomes the group's next member. The key
+/// compares, in this order:
+///
+/// - whether adding the disk would exceed the limit for its node, host or zone
+/// - how many members already share its node, host or zone
+/// - how many groups it is in, relative to its capacity
+/// - a hash, to break ties
 fn rank(
     disk: &Disk,
     limits: &Limits,

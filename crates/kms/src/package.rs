@@ -35,7 +35,8 @@ const HEAD_LEN: usize = 1 + 8 + NONCE_LEN;
 /// Number of bytes by which a package is longer than its plaintext.
 pub const OVERHEAD: usize = HEAD_LEN + 16;
 
-/// Purpose of sealed bytes. A package opens only for the purpose that it was sealed for.
+/// Intended use of a sealed secret. A package can be opened only with the same purpose that it was sealed
+/// with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose<'a> {
     /// Secret that requests are signed with.
@@ -51,7 +52,7 @@ pub enum Purpose<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// The package is too short to contain the format version, the key id and the nonce.
-    #[error("a sealed package cannot have only {len} bytes")]
+    #[error("the sealed package is too short: {len} bytes")]
     Short {
         /// Length of the package in bytes.
         len: usize,
@@ -82,7 +83,8 @@ pub fn sealed_under(package: &[u8]) -> Option<KeyId> {
 }
 
 impl MasterKey {
-    /// Seals bytes for a purpose. The package is `OVERHEAD` bytes longer. Cost: a microsecond for a secret.
+    /// Encrypts `plain` into a package that is bound to `purpose`. The package is `OVERHEAD` bytes longer
+    /// than `plain`. Sealing a typical secret takes about a microsecond.
     ///
     /// # Panics
     /// The system provides no randomness, or `plain` has 64 GiB or more.
@@ -102,8 +104,8 @@ impl MasterKey {
         package
     }
 
-    /// Opens a package for the purpose that it was sealed for. If this succeeds, the package was sealed by a
-    /// process that had the key.
+    /// Decrypts a package. `purpose` must be the one that it was sealed with. Success proves that the package
+    /// was sealed by a process that had the master key.
     ///
     /// # Errors
     /// See [`OpenError`].

@@ -15,8 +15,8 @@ pub use crate::socket::{AddressError, connect};
 /// Length in bytes of the buffer for each direction of an in-memory connection: enough for a cell of 1 MiB.
 const PIPE_LEN: usize = 2 * 1024 * 1024;
 
-/// HTTP/2 windows in bytes for responses. They can be large, because callers reserve memory before they send
-/// a request.
+/// HTTP/2 flow control windows for responses, in bytes. They can be large, because callers reserve memory
+/// before they send a request.
 const STREAM_WINDOW: u32 = 8 * 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 32 * 1024 * 1024;
 

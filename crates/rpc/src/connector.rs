@@ -1,4 +1,4 @@
-//! TCP connection attempts whose failure reaches all calls that waited for them.
+//! TCP connector that reports a failed connection attempt to all waiting calls, not just to the first.
 
 use std::io;
 use std::time::Duration;
@@ -8,16 +8,18 @@ use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// Timeout for resolving a host name and connecting. It is shorter than the first attempt of a metadata call.
-/// So if a host is down, connecting fails first, and the host certainly did not receive the call.
+/// Timeout for resolving a host name and connecting. It is shorter than the timeout of a metadata call's
+/// first attempt. So if a host is down, the call fails with a connect error, which proves that the host did
+/// not receive it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Source of the connections of one channel.
+/// Opens the TCP connections of one channel.
 ///
-/// A channel reports a failed attempt to only one waiting call, and starts a new attempt for the next call. If
-/// each attempt timed out, the later calls would reach their deadlines with an unknown outcome. So the
-/// connector caches a failure and returns it at once, for a fifth of the time that the attempt took. A refused
-/// connection fails instantly and is hardly cached at all, so a restarted process is reached without delay.
+/// A channel reports a failed attempt to only one waiting call, and starts a new attempt for the next call.
+/// If each attempt timed out, the later calls would reach their deadlines with an unknown outcome. So after a
+/// failure, the connector returns the same error immediately for a while: a fifth of the time that the failed
+/// attempt took. A refused connection fails instantly and is hardly cached at all, so a restarted process is
+/// reached without delay.
 pub(crate) struct Connector {
     address: String,
     last_failure: Mutex<Option<ConnectFailure>>,

@@ -1,6 +1,8 @@
-//! Identity of callers. Calls name the cluster, node and role of their caller. Calls for a particular node
-//! name that node too. Calls that do not match are rejected. Only the metadata service's `identify` and
-//! `invite` need no identity, because their caller or receiver may not belong to a cluster yet.
+//! Caller identity in gRPC calls. Each call carries its caller's cluster, node and role, and a call meant for
+//! a particular node also carries that node's id. The receiver rejects calls that are not meant for it.
+//!
+//! Only the metadata service's `identify` and `invite` need no identity, because their caller or receiver may
+//! not belong to a cluster yet.
 
 use std::sync::{Arc, OnceLock};
 
@@ -67,7 +69,8 @@ pub struct CallerIdentity {
 }
 
 impl CallerIdentity {
-    /// Creates the interceptor for calls by `node` in this role. Any node of the cluster may serve them.
+    /// Creates an interceptor that identifies the caller as `node` with `role`. The calls name no target, so
+    /// any node of the cluster may serve them.
     pub fn new(cluster: ClusterId, node: NodeId, role: Role) -> Self {
         let text = |text: String| {
             MetadataValue::try_from(text).expect("digits and letters are valid header text")
@@ -109,10 +112,11 @@ impl std::fmt::Debug for CallerIdentity {
     }
 }
 
-/// Interceptor that rejects calls from other clusters, for other nodes, or from roles that are not allowed.
+/// Interceptor that rejects a call if it comes from another cluster, is meant for another node, or has a role
+/// that is not allowed.
 ///
-/// These calls get `FAILED_PRECONDITION`, marked by `status::misdirected`. The mark means that the
-/// right node may have another address. Calls without an identity get `UNAUTHENTICATED`.
+/// Such calls get `FAILED_PRECONDITION`, marked by `status::misdirected` to show that the intended node may
+/// be at another address. Calls without an identity get `UNAUTHENTICATED`.
 #[derive(Debug, Clone)]
 pub struct CallerCheck {
     cluster: ClusterCell,
@@ -121,12 +125,14 @@ pub struct CallerCheck {
 }
 
 impl CallerCheck {
-    /// Creates the check for a service of `node` in `cluster` that `callers` may use.
+    /// Creates the check for a service that runs on `node` in `cluster`. `callers` lists the roles that may
+    /// use the service.
     pub fn new(cluster: ClusterId, node: NodeId, callers: &'static [Role]) -> Self {
         Self::for_joining_node(Arc::new(OnceLock::from(cluster)), node, callers)
     }
 
-    /// Like `new`, for a node that may not have joined a cluster yet. Until it has, it rejects all calls.
+    /// Like `new`, for a node that may not have joined a cluster yet. All calls are rejected until the node
+    /// has joined.
     pub fn for_joining_node(cluster: ClusterCell, node: NodeId, callers: &'static [Role]) -> Self {
         Self {
             cluster,

@@ -10,12 +10,12 @@ use cairn_runtime::metrics::Counter;
 use tonic::transport::Server;
 use tower::{Layer, Service};
 
-/// HTTP/2 windows in bytes for requests. They allow 400 MiB/s at a round-trip time of 10 ms. While a
-/// disk is busy, up to this many bytes wait in memory, and no memory budget counts them.
+/// HTTP/2 flow control windows for requests, in bytes. They allow 400 MiB/s at a round-trip time of 10 ms.
+/// While a disk is busy, up to this many bytes wait in memory, and no memory budget counts them.
 const STREAM_WINDOW: u32 = 2 * 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 
-/// Maximum length in bytes of an HTTP/2 frame of a request: enough for a message with part of a cell.
+/// Maximum size in bytes of an incoming HTTP/2 frame. It is large enough for one message of a shard upload.
 const MAX_FRAME_LEN: u32 = 256 * 1024;
 
 /// Maximum number of calls on a connection. An upload keeps a call open for as long as its client takes, so
@@ -41,8 +41,9 @@ pub fn builder(
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_frame_size(MAX_FRAME_LEN)
         .max_concurrent_streams(MAX_STREAMS)
-        // By default, many cancelled calls count as an attack and close the connection with all other calls on
-        // it. But callers are Cairn processes, which cancel calls whenever their clients disconnect.
+        // By default, the HTTP/2 library treats many cancelled calls as an attack and closes the connection,
+        // which aborts all other calls on it. That is disabled here, because callers are Cairn processes,
+        // which cancel calls whenever their clients disconnect.
         .http2_max_pending_accept_reset_streams(Some(usize::MAX))
         .http2_max_local_error_reset_streams(None)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
@@ -65,15 +66,16 @@ pub struct CountService<S> {
     counters: Counters,
 }
 
-/// Counters by path. Paths outside `/cairn.`, and all new paths after `MAX_PATHS`, share one counter, so that
-/// requests cannot create metrics without limit.
+/// Request counters by URL path. Paths that do not start with `/cairn.` share one counter, as do all new
+/// paths once `MAX_PATHS` is reached. This keeps requests from creating an unlimited number of metrics.
 #[derive(Clone)]
 struct Counters {
     metrics: Metrics,
     by_path: Arc<RwLock<HashMap<String, Counter>>>,
 }
 
-/// Maximum number of paths with a counter of their own. All services together have fewer methods.
+/// Maximum number of paths that get their own counter. It exceeds the total number of methods in all
+/// services.
 const MAX_PATHS: usize = 64;
 
 impl Counters {

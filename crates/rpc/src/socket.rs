@@ -25,8 +25,8 @@ use crate::connector::Connector;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// If sent data is not acknowledged within this time, the connection is replaced. After a network partition,
-/// a new connection works at once, but an old one may wait long before it sends the data again.
+/// Time after which a connection is replaced if sent data remains unacknowledged. After a network partition,
+/// a new connection works at once, but an old one may wait a long time before it retransmits.
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Pause after a failure to accept a connection, for example for lack of file descriptors.
@@ -54,7 +54,7 @@ pub struct Dialer {
 pub struct Incoming {
     listener: TcpListener,
     traffic: Traffic,
-    /// Set after a failure to accept.
+    /// Backoff timer that runs after `accept` has failed.
     pause: Option<Pin<Box<Sleep>>>,
 }
 
@@ -133,8 +133,8 @@ impl std::fmt::Debug for Dialer {
     }
 }
 
-/// Listens on `host:port` and returns the address. Port 0 selects a free port. Bytes are counted as by
-/// [`Dialer`].
+/// Listens on `host:port`, and returns the bound address and the stream of connections. Port 0 selects a free
+/// port. Traffic is counted in the same metrics as for a [`Dialer`].
 ///
 /// # Errors
 /// When the process cannot listen on the address, for example because it is in use.

@@ -1,4 +1,5 @@
-//! Metadata of gRPC statuses: the outcome of a mutation, and the node that the caller should use instead.
+//! Extra information attached to gRPC error statuses: whether a mutation may have taken effect, and which
+//! node the caller should try instead.
 //!
 //! If a status names no outcome, the outcome is `Unknown`. This happens after a timeout, a broken connection,
 //! or a crash of the server.
@@ -24,8 +25,8 @@ pub fn unknown(status: Status) -> Status {
     with_metadata(status, OUTCOME, "unknown")
 }
 
-/// Creates the status of a node that does not lead the group. It names the leader, if known. Nothing was
-/// proposed.
+/// Creates the error that a node returns when it is not the group's leader. The error names the leader, if
+/// known, and is marked as `Refused`.
 pub fn not_leader(leader: Option<NodeId>) -> Status {
     let status = refused(Status::unavailable("this node does not lead the group"));
     match leader {
@@ -34,8 +35,8 @@ pub fn not_leader(leader: Option<NodeId>) -> Status {
     }
 }
 
-/// Marks the status of a call that reached the wrong node. The right node may have another address. Nothing
-/// was proposed.
+/// Marks a status as the result of a call that reached the wrong node, so the intended node may be at another
+/// address. Also marks it as `Refused`.
 #[must_use]
 pub fn misdirected(status: Status) -> Status {
     with_metadata(refused(status), MISDIRECTED, "1")

@@ -1,4 +1,4 @@
-//! Calls that share a TCP connection: cancelled ones, and those that wait for a host that is gone.
+//! Tests of calls that share a TCP connection, when many are cancelled and when the host is unreachable.
 
 #![expect(clippy::unwrap_used, reason = "a test panics in its helpers too")]
 
@@ -19,7 +19,8 @@ use tokio::sync::Mutex;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-/// Server without services, behind a proxy that delays a direction while its mutex is locked.
+/// gRPC server without services, behind a proxy that holds back requests or replies while the corresponding
+/// mutex is locked.
 #[derive(Default)]
 struct DelayedServer {
     requests: Mutex<()>,
@@ -78,7 +79,7 @@ async fn assert_connection_survives_cancelled_calls(direction: fn(&DelayedServer
     for _ in 0..10 {
         let delay = direction(&server).lock().await;
         join_all((0..250).map(|_| call(&channel, SHORT_TIMEOUT))).await;
-        // During one more call, the cancellations of the others are sent.
+        // One more call gives the client time to send the cancellations of the others.
         call(&channel, SHORT_TIMEOUT).await;
         drop(delay);
         let status = call(&channel, Duration::from_mins(1)).await.unwrap();

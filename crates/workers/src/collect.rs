@@ -21,13 +21,13 @@ use crate::removal::ShardRemover;
 /// Maximum number of blobs per query.
 const PAGE: usize = 500;
 
-/// Reason why the orphans of a disk were not all removed.
+/// Reason why orphan collection on a disk stopped early.
 #[derive(Debug, thiserror::Error)]
 pub enum CollectError {
-    /// The disk did not return its blobs.
+    /// Listing the blobs on the disk failed.
     #[error("list the blobs of a disk")]
     List(#[from] ShardError),
-    /// The group did not return which blobs are unreferenced.
+    /// Querying the metadata group for unreferenced blobs failed.
     #[error("query unreferenced blobs")]
     Query(#[from] QueryError),
     /// The group did not confirm that it condemned the blobs.
@@ -97,8 +97,9 @@ async fn collect_disk(
     Ok(())
 }
 
-/// Condemns those of the `candidates` that are unreferenced, and removes their shards from all disks that
-/// reply. A query looks for such blobs first: it needs no commit, and usually there are none.
+/// Condemns the unreferenced blobs among `candidates`, and removes their shards from all disks that reply.
+/// First finds these blobs with a read-only query, which avoids a commit in the usual case that there are
+/// none.
 async fn remove_orphans(
     workers: &Workers,
     remover: &mut ShardRemover,

@@ -26,14 +26,15 @@ use cairn_types::id::GroupId;
 
 pub use planner::Planner;
 
-/// Intervals of the background work, and the age of orphans.
+/// Intervals of the background tasks, and the minimum age of an orphan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WorkersConfig {
     /// Interval of searches for freed blobs.
     pub reclaim_interval: Duration,
     /// Interval of searches for orphans.
     pub collect_interval: Duration,
-    /// Age below which a blob never counts as an orphan. Must be longer than writing an object or part takes.
+    /// Age below which a blob never counts as an orphan. Must exceed the longest time that writing an object
+    /// or part can take.
     pub collect_age: Duration,
 }
 
@@ -53,8 +54,8 @@ pub struct Workers {
 }
 
 impl Workers {
-    /// Creates workers for the groups for which `is_responsible` returns true. They do nothing before
-    /// `start`.
+    /// Creates workers that handle each group for which `is_responsible` returns true. They do nothing until
+    /// `start` is called.
     pub fn new(
         is_responsible: IsResponsible,
         blobs: Blobs,
@@ -85,7 +86,7 @@ impl Workers {
         });
     }
 
-    /// Returns the data groups that this process works for now.
+    /// Returns the data groups that this process is currently responsible for.
     fn responsibilities(&self) -> BTreeSet<GroupId> {
         let layout = self.topology.current();
         let groups = layout.topology().data_groups.iter().copied();

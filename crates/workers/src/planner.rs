@@ -19,11 +19,11 @@ const PLANNING_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval of rounds once there is nothing left to plan.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The planner selects a profile when the disks have not changed for this number of rounds. So storage nodes
-/// that are started together are counted together.
+/// Number of rounds for which the set of disks must stay unchanged before the planner selects a profile or
+/// adds groups. The delay lets storage nodes that are started together all register first.
 const STABLE_ROUNDS: u32 = 4;
 
-/// Number of failed rounds from one warning in the log to the next.
+/// While planning keeps failing, a warning is logged once per this many rounds.
 const ROUNDS_PER_WARNING: u32 = 60;
 
 /// Plans pools and placement groups for a cluster whose disks may be added at any time.
@@ -48,7 +48,7 @@ enum RoundResult {
     Finished,
 }
 
-/// Observations of earlier rounds.
+/// State that the planner carries over from one round to the next.
 #[derive(Default)]
 struct RoundHistory {
     disks: Vec<DiskId>,
@@ -60,7 +60,8 @@ struct RoundHistory {
 }
 
 impl Planner {
-    /// Plans until the future is dropped. Waits for more disks while there are too few for the profile.
+    /// Runs planning rounds until the future is dropped. If there are too few disks for the profile, keeps
+    /// trying until more are added.
     pub async fn run(self) {
         let mut history = RoundHistory::default();
         loop {
@@ -130,7 +131,7 @@ impl Planner {
         }
         if !extend_pool(&self.meta, layout, pool, present).await? {
             tracing::info!(
-                "some disks get no new objects: too few are available, or they are too small compared with the others"
+                "some disks will not store new objects: too few disks are available, or the unused ones are much smaller than the rest"
             );
             history.complete_pool = Some(pool);
         }

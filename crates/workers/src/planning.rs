@@ -17,13 +17,14 @@ const GROUPS_PER_DISK: usize = 8;
 /// Maximum number of placement groups per change of the topology.
 const MAX_GROUPS: usize = 512;
 
-/// Maximum length of a cell in bytes. With 1 MiB, a small range of a large object is on only a few disks.
+/// Maximum length of a cell in bytes. With 1 MiB cells, reading a small range of a large object touches only
+/// a few disks.
 const CELL_LEN: u32 = 1024 * 1024;
 
 /// Reason why a pool was not created, selected or extended.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanningError {
-    /// The root group did not return the topology.
+    /// Reading the topology from the root group failed.
     #[error("read the topology")]
     Read(#[from] QueryError),
     /// The root group did not confirm the change.
@@ -44,8 +45,8 @@ impl From<PlacementError> for PlanningError {
     }
 }
 
-/// Makes a pool with this profile the write pool, and returns it. Creates the pool if necessary. Adds
-/// placement groups if each existing group contains a disk that is not in `present`.
+/// Makes a pool with this profile the write pool, creating it if necessary, and returns its id. Adds
+/// placement groups if none of the existing ones consists entirely of `present` disks.
 ///
 /// If fewer disks are present than the profile needs, a pool that already has groups is used unchanged. New
 /// objects can be written if enough disks for a write quorum are present.
@@ -161,8 +162,7 @@ fn find_pool(layout: &Layout, profile: Profile) -> Option<&Pool> {
         .find(|pool| pool.profile == profile && !pool.is_fallback)
 }
 
-/// Returns the present disks as candidates. Each has the number of groups that contain it, counted over all
-/// pools.
+/// Converts the present disks to placement candidates. Each candidate's group count covers all pools.
 fn candidates(layout: &Layout, present: &[DiskId]) -> Vec<Candidate> {
     let mut group_counts: HashMap<DiskId, u32> = HashMap::new();
     for group in &layout.topology().placement_groups {
@@ -201,7 +201,8 @@ mod tests {
 
     use super::*;
 
-    /// Pool of profile 2+1 with one group over the first three of these disks.
+    /// Builds a layout with one disk per capacity, and a 2+1 pool whose only group uses the first three
+    /// disks.
     fn layout(capacities: &[u64]) -> Layout {
         let ids = || (1..).map(DiskId::new);
         Layout::new(Topology {
@@ -243,7 +244,7 @@ mod tests {
             (&[TIB, TIB, TIB, TIB / 4], true),
             (&[TIB, TIB, TIB, TIB / 100], true),
             (&[TIB, TIB, TIB], false),
-            // In proportion to its capacity, the last disk would get less than one of `MAX_GROUPS` groups.
+            // The last disk is so small that its share of `MAX_GROUPS` groups would be less than one.
             (&[TIB, TIB, TIB, TIB / 4096], false),
             (&[TIB, TIB, TIB, 0], false),
         ] {

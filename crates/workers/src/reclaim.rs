@@ -1,4 +1,4 @@
-//! Removal of freed blobs: their shards are removed from the disks, and then the metadata forgets the blobs.
+//! Removal of freed blobs: first their shards are removed from the disks, then their rows from the metadata.
 //!
 //! The metadata keeps the row of a blob until every disk has tombstoned its shard, or has been absent for ten
 //! minutes. So after a crash, the removal is repeated.
@@ -16,21 +16,21 @@ use crate::removal::ShardRemover;
 /// Maximum number of blobs per round. A round takes one request to each disk and one commit.
 const PAGE: u32 = 500;
 
-/// First and longest pause before a retry for blobs that a disk did not remove. The pause doubles each time.
+/// Initial and maximum backoff before retrying blobs that a disk did not remove. The pause doubles each time.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
 /// Failure of a round.
 #[derive(Debug, thiserror::Error)]
 pub enum ReclaimError {
-    /// The group did not return its freed blobs.
+    /// Querying the metadata group for its freed blobs failed.
     #[error("list freed blobs")]
     List(#[from] QueryError),
-    /// The shards were removed, but the group did not confirm that it forgot the blobs.
+    /// The shards were removed, but the metadata group did not confirm that it deleted the blobs' rows.
     #[error("forget removed blobs")]
     Forget(#[from] cairn_client::MutateError),
 }
 
-/// Position in a group's list of freed blobs. The list is read again and again.
+/// Position in a group's list of freed blobs, which is scanned repeatedly.
 ///
 /// Blobs that a disk did not remove are skipped until `retry_at`, so that they do not delay the blobs that
 /// were freed later.
@@ -43,7 +43,7 @@ struct FreedListCursor {
     retry_at: Duration,
 }
 
-/// Removes freed blobs every `interval`, forever. While there are more of them, it continues without a pause.
+/// Removes freed blobs every `interval`, forever. Skips the pause while there is a backlog.
 pub(crate) async fn run(workers: &Workers, interval: Duration) {
     let mut remover = ShardRemover::new(workers.clock.clone());
     let mut cursors: HashMap<GroupId, FreedListCursor> = HashMap::new();
@@ -112,7 +112,8 @@ impl FreedListCursor {
         if is_full || self.has_skipped {
             self.after = page.into_iter().next_back().or(self.after.take());
         } else {
-            // The end of the list, with no blob skipped.
+            // The scan reached the end of the list without skipping a blob, so the next one starts from the
+            // beginning.
             *self = Self::default();
         }
         is_full
@@ -153,7 +154,7 @@ mod tests {
         let mut now = Duration::from_secs(5);
         let mut restarts = 0;
         for second in 1..=600 {
-            // A full page that no disk removes, followed by a new blob.
+            // Simulates a full page of blobs that no disk removes, followed by one newly freed blob.
             while match cursor.position(now) {
                 None => {
                     restarts += 1;
@@ -165,7 +166,7 @@ mod tests {
             now += Duration::from_secs(1);
         }
         assert!((10..20).contains(&restarts), "{restarts}");
-        // After a complete removal, the next pause is the shortest again.
+        // Once all blobs have been removed, the backoff is reset to its minimum.
         now += Duration::from_mins(2);
         assert_eq!(cursor.position(now), None);
         assert!(!cursor.advance(page(2, 1), false, now));

@@ -8,11 +8,11 @@ use cairn_runtime::SharedClock;
 use cairn_types::id::{BlobId, DiskId};
 use futures::future::join_all;
 
-/// First and longest pause before a disk that did not reply is tried again. The pause doubles each time.
+/// Initial and maximum backoff before retrying a disk that did not reply. The pause doubles each time.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
-/// When a disk has not replied for this time, the removal no longer waits for it. When the disk is back, its
-/// remaining shards are orphans, and the collector removes them.
+/// Time after which a removal stops waiting for a disk that does not reply. If the disk comes back, its
+/// remaining shards are orphans, and the orphan collector removes them.
 const ABSENCE_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Removes shards, and remembers which disks do not reply.
@@ -25,7 +25,8 @@ pub(crate) struct ShardRemover {
 #[derive(Debug, Default)]
 struct Absences(HashMap<DiskId, Absence>);
 
-/// Time since which a disk has not replied, and time of the next attempt, both on the monotonic clock.
+/// Record of an unresponsive disk: when it first failed to reply, and when to retry it. Both times are on the
+/// monotonic clock.
 #[derive(Debug)]
 struct Absence {
     since: Duration,
@@ -41,8 +42,8 @@ impl ShardRemover {
         }
     }
 
-    /// Tombstones the shards of `blobs`, on all disks at once. Returns the blobs that the metadata may forget
-    /// (see `is_removed`). The caller has to retry the others.
+    /// Tombstones the shards of `blobs`, on all disks in parallel. Returns the blobs whose metadata rows may
+    /// now be deleted (see `is_removed`). The caller has to retry the others.
     pub(crate) async fn remove(
         &mut self,
         shards: &ShardClient,
@@ -140,9 +141,9 @@ async fn members(topology: &TopologyCache, blobs: &[BlobId]) -> BTreeMap<BlobId,
     members
 }
 
-/// Returns whether the metadata may forget a blob with shards on `members`. Every disk must have tombstoned
-/// its shard, or have been absent for `ABSENCE_TIMEOUT`. But if no disk replied at all, the blob is kept,
-/// because this process has probably lost its connection.
+/// Returns whether the metadata row of a blob may be deleted. Each of the blob's disks (`members`) must have
+/// tombstoned its shard, or have been absent for `ABSENCE_TIMEOUT`. But if no disk replied at all, the row is
+/// kept, because this process has probably lost its connection.
 fn is_removed(
     members: &[DiskId],
     done: &BTreeSet<DiskId>,
