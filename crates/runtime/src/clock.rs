@@ -25,7 +25,7 @@ pub struct SystemClock {
 }
 
 impl SystemClock {
-    /// Creates a shared clock of the machine.
+    /// Creates a `SharedClock` that reads the system's time.
     #[expect(clippy::disallowed_methods, reason = "reads the system clock")]
     pub fn shared() -> SharedClock {
         Arc::new(Self {
@@ -55,7 +55,7 @@ pub struct ManualClock {
 }
 
 impl ManualClock {
-    /// Creates a clock that stands at `now`.
+    /// Creates a clock that is set to `now`.
     pub fn new(now: Timestamp) -> Arc<Self> {
         Arc::new(Self {
             millis: AtomicU64::new(now.as_millis()),
@@ -79,8 +79,8 @@ impl Clock for ManualClock {
     }
 }
 
-/// Returns the time of tokio's timers, which tests can pause. Use it only to measure a wait that has a tokio
-/// timeout. For everything else, use a [`Clock`].
+/// Returns the current time on the clock that tokio's timers use, which tests can pause. Use it only to
+/// measure a wait that has a tokio timeout. For everything else, use a [`Clock`].
 #[expect(clippy::disallowed_methods, reason = "the only use of tokio's clock")]
 pub fn timer_now() -> tokio::time::Instant {
     tokio::time::Instant::now()

@@ -1,6 +1,7 @@
 //! Services that every Cairn process needs: time, randomness, threads, tasks, metrics, logs and text input.
 //!
-//! Other crates use them only from here, so tests can stop the clock and wait for the end of all tasks.
+//! Other crates access these services only through this crate, so that tests can stop the clock and wait for
+//! all tasks to end.
 
 pub mod clock;
 pub mod cpu;

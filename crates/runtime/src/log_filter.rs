@@ -1,7 +1,7 @@
-//! Log filters as people type them.
+//! Validation and normalization of the log filters that users enter.
 //!
-//! `EnvFilter` takes every unknown word for the name of a module, and then logs only that module. So a
-//! mistyped level would switch all logs off.
+//! `EnvFilter` treats every unknown word as the name of a module, and then logs only that module. So without
+//! validation, a mistyped level would switch all logs off.
 
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
@@ -11,7 +11,8 @@ use crate::text;
 /// Description of the valid filters, for error messages.
 pub const EXPECTED: &str = "a level (error, warn, info, debug, trace or off), or levels by module such as \"info,cairn_gateway=debug\"";
 
-/// Directives put before a filter that has no general level. The filter's own directives override them.
+/// Default directives that are prepended to a filter without a global level. The filter's own directives
+/// override them.
 const FALLBACK: &str = "warn,openraft=off";
 
 /// Prefixes of the crates that write logs.
@@ -19,10 +20,11 @@ const CRATES: [&str; 7] = [
     "cairn", "h2", "hyper", "openraft", "tokio", "tonic", "tower",
 ];
 
-/// Converts a filter to the syntax of `EnvFilter`: removes spaces, translates the level names of other
-/// programs, and keeps warnings on if there is no general level.
+/// Converts a filter to the syntax of `EnvFilter`. Removes spaces, translates level names from other programs
+/// (such as `warning`), and keeps warnings enabled if the filter sets no global level.
 ///
-/// Returns `None` if the syntax is invalid, or if there is an unknown word but no general level.
+/// Returns `None` if the syntax is invalid, or if the filter has an unknown word and no global level, which
+/// suggests a mistyped level.
 pub fn normalize(filter: &str) -> Option<String> {
     let mut directives = Vec::new();
     let (mut has_level, mut has_unknown_word) = (false, false);

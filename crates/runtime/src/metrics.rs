@@ -99,7 +99,8 @@ impl Metrics {
         }
     }
 
-    /// Removes the gauge with this name and labels, whose subject no longer exists.
+    /// Removes the gauge with this name and labels. Call this when the thing that it measures no longer
+    /// exists.
     ///
     /// Panics: when the table has no such gauge.
     pub fn remove_gauge(&self, name: &str, labels: &[(&str, &str)]) {
@@ -134,7 +135,7 @@ impl Metrics {
         text
     }
 
-    /// Adds the metrics of the process. CPU seconds count from the creation of these metrics.
+    /// Appends the `process_…` metrics. CPU time is counted from when this `Metrics` was created.
     fn render_process(&self, text: &mut String) {
         use std::fmt::Write;
         let usage = ProcessUsage::read();

@@ -39,8 +39,8 @@ pub fn memory_limit_bytes() -> Option<u64> {
     limit_files(&groups)
         .iter()
         .filter_map(|path| fs::read_to_string(path).ok()?.trim().parse().ok())
-        // Without a limit, the file contains a number close to 2⁶³ in cgroup version 1, and `max`, which is
-        // not parsed, in version 2.
+        // If there is no limit, cgroup version 1 reports a number close to 2⁶³, which is filtered out here.
+        // Version 2 reports `max`, which has already failed to parse.
         .filter(|limit: &u64| *limit < 1 << 60)
         .min()
 }
@@ -48,8 +48,8 @@ pub fn memory_limit_bytes() -> Option<u64> {
 /// Returns the files that contain the memory limits of a process. `groups` is the content of its
 /// `/proc/self/cgroup`, in version 1 or 2 of the format: see cgroups(7).
 ///
-/// The files of all ancestor cgroups are included. This also covers containers in which `groups` has the path
-/// on the host, while the container's own cgroup is mounted at the root.
+/// The files of all ancestor cgroups are included, up to the root. This also handles containers that mount
+/// their own cgroup at the root while `groups` still shows its path on the host.
 fn limit_files(groups: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for line in groups.lines() {

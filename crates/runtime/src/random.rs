@@ -1,4 +1,4 @@
-//! Random numbers from the operating system. Cairn uses randomness only for identifiers, keys, nonces and
+//! Random numbers from the operating system. Cairn needs them only for identifiers, keys, nonces and random
 //! choices, so there is no seeded generator.
 
 /// Returns 128 random bits.

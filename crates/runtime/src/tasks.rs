@@ -52,9 +52,9 @@ impl Tasks {
         }
     }
 
-    /// Creates a child set. It stops together with this set, but can also be stopped alone. `failed` of
-    /// either set reports the failures of both. `stop_and_join` of this set does not wait for the child's
-    /// tasks.
+    /// Creates a child set, which stops together with this set but can also be stopped alone. A panic in
+    /// either set is reported by `failed` on both. Calling `stop_and_join` on this set does not wait for the
+    /// child's tasks.
     #[must_use]
     pub fn child(&self) -> Self {
         Self {
@@ -181,8 +181,8 @@ impl Default for Tasks {
 async fn catch_panic(task: impl Future<Output = ()>) -> Result<(), String> {
     let mut task = pin!(task);
     poll_fn(|cx| {
-        // Unwind safe: the task is not polled again after a panic. Only other code that shares its state can
-        // see a partial change, as with any panic.
+        // `AssertUnwindSafe` is justified because the task is never polled again after a panic. As with any
+        // panic, other code that shares state with the task may see a partial change.
         match catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(cx))) {
             Ok(polled) => polled.map(Ok),
             Err(panic) => Poll::Ready(Err(message(panic.as_ref()))),

@@ -1,6 +1,7 @@
-//! Text that people type: files as editors save them, and values as shells and `.env` files pass them.
+//! Decoding and cleanup of text that users provide: files saved by editors, and values passed by shells and
+//! `.env` files.
 //!
-//! No error or hint of this module quotes the text, because the text may be a secret.
+//! Errors and hints from this module never quote the text, because it may be a secret.
 
 use std::fmt;
 use std::fs::File;
@@ -38,8 +39,8 @@ impl fmt::Display for Position {
     }
 }
 
-/// Bytes that are neither UTF-8 nor UTF-16. Older encodings such as Windows-1252 are not guessed, because
-/// the same byte is a different letter in each of them.
+/// Error for input that is neither UTF-8 nor UTF-16. Older encodings such as Windows-1252 are not guessed,
+/// because the same byte is a different letter in each of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{position}: the text is not UTF-8: save it as UTF-8")]
 pub struct DecodeError {
@@ -151,7 +152,7 @@ fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Decode
     let mut text = String::new();
     for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
         match decoded {
-            // Zeros indicate UTF-32 or binary data.
+            // A NUL character indicates UTF-32 or binary data.
             Ok('\0') | Err(_) => return Err(DecodeError::after(&text)),
             Ok(c) => text.push(c),
         }

@@ -42,7 +42,8 @@ pub fn start(format: LogFormat, filter: &str) -> Result<(), TraceError> {
     })?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(env_filter)
-        // A failed log write would itself be reported on stderr, which panics if stderr is a closed pipe.
+        // By default, a failed log write is itself reported on stderr, which panics if stderr is a closed
+        // pipe.
         .log_internal_errors(false)
         .with_timer(SystemTime)
         .with_writer(std::io::stderr);

@@ -68,7 +68,7 @@ pub const TABLE: &[MetricRow] = &[
     row(
         "cairn_tls_certificate_expiry_time_seconds",
         MetricKind::Gauge,
-        "End of the validity of the S3 certificate in use, in seconds since 1970",
+        "Expiry time of the S3 endpoint's TLS certificate, in seconds since 1970",
     ),
     row(
         "cairn_bucket_objects",
@@ -193,17 +193,17 @@ pub const TABLE: &[MetricRow] = &[
     row(
         "cairn_meta_gets_total",
         MetricKind::Counter,
-        "Point reads of the metadata tables by queries",
+        "Point reads that queries made in the metadata tables",
     ),
     row(
         "cairn_meta_seeks_total",
         MetricKind::Counter,
-        "Iterator seeks in the metadata tables by queries",
+        "Iterator seeks that queries made in the metadata tables",
     ),
     row(
         "cairn_meta_nexts_total",
         MetricKind::Counter,
-        "Iterator steps to the next row of the metadata tables by queries",
+        "Iterator steps to the next row that queries made in the metadata tables",
     ),
     row(
         "cairn_rpc_requests_total",
@@ -268,7 +268,7 @@ pub const TABLE: &[MetricRow] = &[
     row(
         "cairn_engine_withheld_hedges_total",
         MetricKind::Counter,
-        "Stripe reads that did not replace late cells: only one additional cell per ten reads is allowed",
+        "Stripe reads that waited for late cells because hedging was at its limit of one extra cell per ten reads",
     ),
     row(
         "cairn_engine_left_out_shards_total",
