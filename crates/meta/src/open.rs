@@ -365,7 +365,8 @@ fn labelled(dir: &Path, proposed: Option<NodeId>) -> Result<Label, OpenError> {
     Ok(label)
 }
 
-/// Returns the name of a file that does not belong in a directory without a label, if there is such a file.
+/// Returns the name of an unexpected file in a directory that has no label yet. Such a directory may contain
+/// only the `HARMLESS` names and damaged files that were moved aside.
 fn foreign_entry(dir: &Path) -> Result<Option<String>, OpenError> {
     let unusable = |source| OpenError::Directory {
         dir: dir.to_owned(),

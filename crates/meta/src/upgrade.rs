@@ -1,7 +1,7 @@
 //! Activates newer apply rules once every metadata node supports them.
 //!
-//! A node stops at a command with an apply version that it does not implement. So during a rolling upgrade,
-//! leaders propose commands under the old version until the last member of any group has been upgraded.
+//! A node stops if it receives a command with an apply version that it does not implement. During a rolling
+//! upgrade, leaders therefore keep using the old version until all members of all groups have been upgraded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

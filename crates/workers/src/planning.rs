@@ -162,7 +162,8 @@ fn find_pool(layout: &Layout, profile: Profile) -> Option<&Pool> {
         .find(|pool| pool.profile == profile && !pool.is_fallback)
 }
 
-/// Converts the present disks to placement candidates. Each candidate's group count covers all pools.
+/// Returns a placement candidate for each disk in `present`. A candidate records how many placement groups,
+/// in any pool, already use its disk.
 fn candidates(layout: &Layout, present: &[DiskId]) -> Vec<Candidate> {
     let mut group_counts: HashMap<DiskId, u32> = HashMap::new();
     for group in &layout.topology().placement_groups {

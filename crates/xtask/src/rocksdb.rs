@@ -43,7 +43,7 @@ pub enum BuildError {
     Compile {
         /// Program name as called.
         program: String,
-        /// Source file, archive or `--version`.
+        /// Argument that the program was run on: a source file, the archive, or `--version`.
         subject: String,
         /// Last lines of the program's output.
         output: String,

@@ -4,8 +4,10 @@ use cairn_client::shards::DiskSummary;
 
 use crate::status::{Finding, FindingKind, MetaDiskStatus, Size};
 
-/// Free space below which a disk is reported as full. Writers avoid a disk only below 16 MiB, but the disk
-/// may never get that low: large writes fail before that point and release their space again.
+/// Free space below which a disk is reported as full.
+///
+/// This is higher than the 16 MiB at which writers skip a disk. Large writes fail earlier and then release
+/// their space, so a disk can be unusable with more than 16 MiB free.
 const FULL_BYTES: u64 = 32 << 20;
 
 /// Percentage of free space below which a disk is reported as nearly full.

@@ -101,14 +101,14 @@ pub(super) fn request_conditions(
     context
 }
 
-/// Returns the condition keys for the document of `PutObjectTagging`.
+/// Returns the policy condition keys for the tags in a `PutObjectTagging` request.
 pub(crate) fn tag_conditions(tags: &Tags) -> Context {
     let mut context = Context::new();
     add_tags(&mut context, tags.iter());
     context
 }
 
-/// Returns the condition keys for the document of `PutObjectRetention`.
+/// Returns the policy condition keys for the retention in a `PutObjectRetention` request.
 pub(crate) fn retention_conditions(retention: Option<Retention>, now: Timestamp) -> Context {
     let mut context = Context::new();
     if let Some(Retention { mode, until }) = retention {

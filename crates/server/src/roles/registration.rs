@@ -94,7 +94,7 @@ pub(super) fn next_incarnation(known: impl Iterator<Item = u64>, started: u64) -
 /// Registers a storage node and its disks. Waits indefinitely for the root group.
 ///
 /// # Errors
-/// When the cluster rejects the node, for example because it was removed.
+/// When the cluster rejects the node, for example because a newer process of the same node has registered.
 pub(super) async fn register_storage(
     client: &MetaClient,
     node: StorageNode,
