@@ -3,18 +3,24 @@
 
 # Data directory of `make run`.
 DATA ?= .cairn
-# Additional arguments of `make run`, `make bench`, `make conformance`, `make model` and `make clients`.
+# Additional arguments of `make run`, `make bench`, `make conformance`, `make model`, `make clients` and
+# `make testcontainers`.
 ARGS ?=
 # `make install` writes $(DESTDIR)$(PREFIX)/bin/cairn.
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # Number of calls of `make model`, and its random seed; a new seed by default.
 STEPS ?= 100000
 SEED ?=
+# Server binary for the image, the packages and `make testcontainers`. If it is set, they compile nothing.
+CAIRN_BIN ?=
 
 CARGO := . .ci/environment && cargo
+BUILD_UNLESS_GIVEN := $(if $(CAIRN_BIN),,build)
+AS_ROOT := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races fuzz conformance model clients fmt lint deny
+.PHONY: testcontainers image image-test package package-test
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 20
@@ -68,6 +74,27 @@ model: build ## compare random calls through two gateways of a cluster with a mo
 
 clients: build ## test common S3 clients, installed from their registries (ARGS=client names)
 	. .ci/environment; tests/clients/run $(ARGS)
+
+testcontainers: $(BUILD_UNLESS_GIVEN) ## test the testcontainers libraries against a server process (ARGS=--help)
+	. .ci/environment; tests/testcontainers/run $(ARGS)
+
+image: $(BUILD_UNLESS_GIVEN) ## build the container image, without a registry: target/image/cairn.tar.gz
+	@.ci/setup image
+	deploy/container/build
+
+image-test: image ## test the image, alone and with the testcontainers libraries
+	@.ci/setup release-test
+	$(AS_ROOT) tests/container/image.py
+	. .ci/environment; $(AS_ROOT) tests/testcontainers/run --image $(ARGS)
+
+package: $(BUILD_UNLESS_GIVEN) ## build a Debian package and a tar archive in target/package
+	@.ci/setup release
+	deploy/package/build
+
+package-test: package ## test both in a container; with CARGO_INSTALL=1 also `cargo install --git`, which compiles everything
+	@.ci/setup release-test
+	$(AS_ROOT) tests/container/package.py
+	. .ci/environment; tests/container/cargo_install.py MissingTools $(if $(CARGO_INSTALL),FullBuild)
 
 fmt: setup-test ## format the code
 	$(CARGO) fmt --all
