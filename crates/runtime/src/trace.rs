@@ -1,7 +1,8 @@
-//! Log output to stderr.
+//! Log output to stderr or stdout.
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::time::SystemTime;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 /// Format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -11,6 +12,15 @@ pub enum LogFormat {
     Text,
     /// One JSON object per line.
     Json,
+}
+
+/// Stream to which log lines are written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogOutput {
+    /// Standard error.
+    Stderr,
+    /// Standard output.
+    Stdout,
 }
 
 /// Logging could not be started.
@@ -30,23 +40,27 @@ pub enum TraceError {
     Started,
 }
 
-/// Starts logging to stderr for the whole process. `filter` has the syntax of `tracing`'s `EnvFilter`, such
+/// Starts logging for the whole process. `filter` has the syntax of `tracing`'s `EnvFilter`, such
 /// as `info` or `info,cairn_meta=debug`.
 ///
 /// # Errors
 /// See `TraceError`.
-pub fn start(format: LogFormat, filter: &str) -> Result<(), TraceError> {
+pub fn start(format: LogFormat, output: LogOutput, filter: &str) -> Result<(), TraceError> {
     let env_filter = EnvFilter::try_new(filter).map_err(|source| TraceError::Filter {
         filter: filter.to_owned(),
         source,
     })?;
+    let writer = match output {
+        LogOutput::Stderr => BoxMakeWriter::new(std::io::stderr),
+        LogOutput::Stdout => BoxMakeWriter::new(std::io::stdout),
+    };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(env_filter)
         // By default, a failed log write is itself reported on stderr, which panics if stderr is a closed
         // pipe.
         .log_internal_errors(false)
         .with_timer(SystemTime)
-        .with_writer(std::io::stderr);
+        .with_writer(writer);
     match format {
         LogFormat::Text => builder.with_ansi(false).try_init(),
         LogFormat::Json => builder.json().try_init(),

@@ -1,5 +1,8 @@
 //! Command-line arguments. The doc comments are the help texts.
 
+mod foreign;
+
+use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -7,7 +10,9 @@ use cairn_runtime::text;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Args, Parser, Subcommand};
 
-use crate::config::values;
+use crate::config::{Environment, ForeignCommand, values};
+
+pub(crate) use foreign::is_program_name;
 
 /// Cairn, an S3-compatible distributed object store.
 ///
@@ -23,7 +28,10 @@ pub(crate) struct Arguments {
 impl Arguments {
     /// Parses the arguments of the process. Exits after printing an error, the help or the version.
     pub(crate) fn of_process() -> Self {
-        Self::try_parse().unwrap_or_else(|mut error| {
+        // An invalid environment is reported later, by the command that reads it.
+        let is_container =
+            Environment::of_process().is_ok_and(|environment| environment.is_container());
+        Self::of_words(std::env::args_os().collect(), is_container).unwrap_or_else(|mut error| {
             if error.kind() == ErrorKind::UnknownArgument {
                 // Removes clap's tip to write `-- --flag`. A user who followed it would create a directory or
                 // a user named `--flag`.
@@ -31,6 +39,17 @@ impl Arguments {
             }
             error.exit()
         })
+    }
+
+    /// Parses a command line that begins with the name of the program. The command lines of other S3 servers
+    /// are accepted as forms of `cairn dev`.
+    pub(crate) fn of_words(words: Vec<OsString>, is_container: bool) -> Result<Self, clap::Error> {
+        let (words, foreign) = foreign::translate(words, is_container);
+        let mut arguments = Self::try_parse_from(words)?;
+        if let Command::Dev(dev) = &mut arguments.command {
+            dev.foreign = foreign;
+        }
+        Ok(arguments)
     }
 }
 
@@ -53,14 +72,26 @@ pub(crate) enum Command {
     /// Stop the server first. The original files are kept. If changes would be lost, the command reports how
     /// many and changes nothing.
     Salvage(crate::salvage::SalvageArguments),
+    /// Print a script that completes the commands and options of `cairn` in a shell.
+    Completions {
+        /// Shell for which the script is written.
+        shell: clap_complete::Shell,
+    },
+    /// Write the manual pages of all commands.
+    #[command(hide = true)]
+    Manpage {
+        /// Directory for the pages, created if missing.
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+    },
 }
 
 /// Arguments of `cairn dev`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct DevArguments {
     /// Data directories, one per disk, created if missing [default: cairn-data]. Their number selects the
     /// erasure profile (data+parity): 1 directory → 1+0, 2 → 1+1, 3 → 2+1, 4-5 → 2+2, 6-11 → 4+2, 12 and more
-    /// → 8+4.
+    /// → 8+4. A range such as `/mnt/disk{1...4}` stands for several directories.
     #[arg(value_name = "DIR")]
     pub(crate) directories: Vec<PathBuf>,
     /// Address of the S3 API, as HOST:PORT or :PORT [default: 127.0.0.1:9000]. Port 0 selects a free port.
@@ -83,9 +114,19 @@ pub(crate) struct DevArguments {
     /// Erasure profile (data+parity): 1+0, 1+1, 2+1, 2+2, 4+2 or 8+4 [default: by the number of directories].
     #[arg(long, value_name = "K+M")]
     pub(crate) profile: Option<String>,
-    /// TOML file of users to create or update at startup; see `cairn admin provision --help`.
+    /// TOML or YAML file of users and buckets to create or update at startup and on SIGHUP; see `cairn admin
+    /// provision --help`.
     #[arg(long, value_name = "FILE")]
     pub(crate) provision: Option<PathBuf>,
+    /// Keep all data in memory, for tests. The data is lost when the server stops, and no DIR is used.
+    #[arg(long)]
+    pub(crate) in_memory: bool,
+    /// TOML, YAML or JSON file with rules that make selected requests fail on purpose, for tests.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) faults: Option<PathBuf>,
+    /// Set if the command line had the form of another S3 server.
+    #[arg(skip)]
+    pub(crate) foreign: Option<ForeignCommand>,
 }
 
 /// Arguments of `cairn gateway`, `cairn meta` and `cairn storage`.
@@ -161,14 +202,25 @@ pub(crate) enum AdminCommand {
     /// Manage users and their access keys.
     #[command(subcommand)]
     User(UserCommand),
-    /// Create or update the users of a TOML file. Users that are not in the file are not changed.
+    /// Show the buckets, and show or set their quotas.
+    #[command(subcommand)]
+    Bucket(crate::operator::BucketCommand),
+    /// Create or update the users and buckets of a TOML or YAML file. Everything that the file does not mention
+    /// stays as it is.
     ///
-    /// Each user is a `[[user]]` table with `id`, `access_key` and `secret_key`, and optionally
-    /// `display_name`, `email` and `tenant`. Applying the same file again changes nothing.
+    /// Each user (`[[user]]` in TOML, an item of `users:` in YAML) has `id`, `access_key` and `secret_key`, and
+    /// optionally `display_name`, `email` and `tenant`. Each bucket (`[[bucket]]`, or an item of `buckets:`) has
+    /// `name`, and optionally `owner`, `versioning`, `lock`, `policy`, `cors`, `tags` and `quota`. An entry with
+    /// `absent = true` is deleted. Applying the same file again changes nothing.
     Provision {
-        /// TOML file with the users.
+        /// TOML or YAML file with the users and buckets.
         file: PathBuf,
     },
+    /// Delete all buckets and objects of a `cairn dev` test server, and restore its initial buckets and fault
+    /// rules.
+    Reset,
+    /// Show, replace or remove the fault rules of a `cairn dev` test server.
+    Faults(crate::operator::FaultsArguments),
     /// Transfer the leadership of a metadata group to another node, and wait until that node is the leader.
     TransferLeader {
         /// Number of the group; 0 is the root group.

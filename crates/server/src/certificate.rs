@@ -8,10 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_gateway::Tls;
-use cairn_gateway::listen::Listener;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks, text};
-use tokio::net::TcpListener;
 
 use crate::config::S3Section;
 
@@ -46,21 +44,20 @@ impl std::fmt::Debug for Contents {
     }
 }
 
-/// Creates an HTTPS listener if a certificate is configured, or else an HTTP listener. `tasks` reload the
+/// Loads the certificate for HTTPS listeners; `None` if none is configured. A task in `tasks` reloads the
 /// certificate when its files change.
-pub(crate) async fn listener(
+pub(crate) async fn load(
     section: &S3Section,
-    socket: TcpListener,
     metrics: &Metrics,
     tasks: &Tasks,
-) -> Result<Listener> {
+) -> Result<Option<Arc<Tls>>> {
     let certificate = Certificate::load(section, metrics).await?;
     let tls = certificate.as_ref().map(Certificate::tls);
     if let Some(certificate) = certificate {
         certificate.export_expiry();
         certificate.watch(tasks);
     }
-    Ok(Listener::new(socket, tls))
+    Ok(tls)
 }
 
 impl Certificate {

@@ -1,5 +1,6 @@
 //! Clients of the metadata and storage roles, and the engine, gateway, workers and admin API built on them.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use cairn_admin::buckets::{BucketAdmin, BucketOptions};
 use cairn_admin::manage::ClusterManager;
 use cairn_admin::users::Users;
 use cairn_admin::{Admin, Monitor};
@@ -14,7 +16,7 @@ use cairn_client::{
     Accounts, Blobs, Buckets, IdentityCache, MetaClient, Peers, ShardClient, TopologyCache,
 };
 use cairn_engine::{Dependencies, Engine};
-use cairn_gateway::{Gateway, GatewayConfig, Identities};
+use cairn_gateway::{DevOptions, Gateway, GatewayConfig, Identities};
 use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, process};
 use cairn_s3::auth::{Authenticator, Caller};
@@ -149,18 +151,30 @@ impl Clients {
     ) -> Admin {
         let authenticator =
             Authenticator::new(config.s3.region.clone(), true).of_service(cairn_admin::SERVICE);
-        let credential = root_credential(&secrets.root, cluster);
-        let access_key = secrets.root.access_key.clone();
+        let root_keys = secrets.root.all();
+        let credentials: BTreeMap<String, Credential> = root_keys
+            .map(|pair| (pair.access_key.clone(), root_credential(pair, cluster)))
+            .collect();
+        let bucket_options = BucketOptions {
+            root_id: root_id(cluster),
+            dialect: config.s3.dialect.into(),
+            blocks_public_access: config.s3.block_public_access,
+            is_reserved_name: if config.is_drop_in {
+                cairn_gateway::is_reserved_bucket_name
+            } else {
+                |_| false
+            },
+        };
         let users = Users::new(
             Accounts::new(self.meta.clone()),
             secrets.master_key.clone(),
-            access_key.clone(),
+            secrets.root.primary.access_key.clone(),
         )
         .replacing_lost_key(config.cluster.replace_lost_master_key);
         Admin {
             authenticate: Arc::new(move |parts| {
                 let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
-                let look_up = |key: &str| (key == access_key).then(|| credential.clone());
+                let look_up = |key: &str| credentials.get(key).cloned();
                 let verified = authenticator
                     .verify(parts, &query, clock.now(), look_up)
                     .map_err(|error| error.to_string())?;
@@ -176,25 +190,30 @@ impl Clients {
             monitor,
             manager: ClusterManager::new(self.meta.clone(), self.topology.clone()),
             users,
+            buckets: BucketAdmin::new(Buckets::new(self.meta.clone()), bucket_options),
+        }
+    }
+
+    /// Returns the root keys and the users with which a gateway authenticates requests.
+    pub(crate) fn gateway_identities(&self, secrets: &Secrets, cluster: ClusterId) -> Identities {
+        Identities {
+            root_key: secrets.root.primary.access_key.clone(),
+            root: root_credential(&secrets.root.primary, cluster),
+            further_root_keys: secrets.root.further.iter().map(key_pair).collect(),
+            users: self.identities.clone(),
+            master_key: secrets.master_key.clone(),
         }
     }
 }
 
-/// Creates the S3 gateway on top of `engine`.
+/// Creates the S3 gateway on top of `engine`. `dev` is `None` in a cluster.
 pub(crate) fn gateway(
     config: &Config,
-    secrets: &Secrets,
-    cluster: ClusterId,
-    users: IdentityCache,
+    identities: Identities,
     engine: Engine,
+    dev: Option<DevOptions>,
     context: &ProcessContext,
 ) -> Arc<Gateway> {
-    let identities = Identities {
-        root_key: secrets.root.access_key.clone(),
-        root: root_credential(&secrets.root, cluster),
-        users,
-        master_key: secrets.master_key.clone(),
-    };
     let gateway_config = GatewayConfig {
         region: config.s3.region.clone(),
         dialect: config.s3.dialect.into(),
@@ -203,6 +222,7 @@ pub(crate) fn gateway(
         signatures: config.s3.signatures(),
         idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),
         drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
+        dev,
     };
     Arc::new(Gateway::new(
         engine,
@@ -213,10 +233,20 @@ pub(crate) fn gateway(
     ))
 }
 
-fn root_credential(credentials: &RootCredentials, cluster: ClusterId) -> Credential {
+/// Returns an access key together with its secret key, in the form that verifies signatures.
+pub(crate) fn key_pair(credentials: &RootCredentials) -> (String, SecretKey) {
+    let secret_key = SecretKey::new(credentials.secret_key.expose());
+    (credentials.access_key.clone(), secret_key)
+}
+
+fn root_id(cluster: ClusterId) -> CanonicalId {
     let id = format!("{cluster}{cluster}");
+    CanonicalId::parse(&id).expect("a cluster id has 32 hexadecimal digits")
+}
+
+fn root_credential(credentials: &RootCredentials, cluster: ClusterId) -> Credential {
     let identity = Arc::new(Identity {
-        id: CanonicalId::parse(&id).expect("a cluster id has 32 hexadecimal digits"),
+        id: root_id(cluster),
         tenant: String::new(),
         display_name: "root".to_owned(),
         is_root: true,
@@ -262,12 +292,18 @@ pub(crate) async fn stop(tasks: &Tasks) {
     }
 }
 
+/// Returns the memory for object data in flight if `engine.budget_bytes` is 0. `limit_bytes` is the memory
+/// limit of the process, if it has one.
+pub(crate) fn default_budget_bytes(limit_bytes: Option<u64>) -> u64 {
+    const BUDGET_BYTES_MAX: u64 = 512 * 1024 * 1024;
+    limit_bytes.map_or(BUDGET_BYTES_MAX, |limit| {
+        (limit / 4).clamp(BUDGET_BYTES_MIN, BUDGET_BYTES_MAX)
+    })
+}
+
 fn engine_config(config: &Config) -> cairn_engine::Config {
-    const MIB: u64 = 1024 * 1024;
     let budget_bytes = match config.engine.budget_bytes {
-        0 => process::memory_limit_bytes().map_or(512 * MIB, |limit| {
-            (limit / 4).clamp(BUDGET_BYTES_MIN, 512 * MIB)
-        }),
+        0 => default_budget_bytes(process::memory_limit_bytes()),
         bytes => bytes,
     };
     cairn_engine::Config {

@@ -71,7 +71,6 @@ impl Roles {
         };
 
         let clients = Clients::new(meta, topology, peers, context, &client_tasks);
-        clients.identities.watch(&client_tasks);
         let engine = clients.engine(config, context, &client_tasks)?;
         clients.start_workers(config, Arc::new(|_| true), context, &client_tasks);
         Ok(Self {
@@ -85,7 +84,7 @@ impl Roles {
         })
     }
 
-    /// Checks and stores the master key, starts the monitor, and creates the admin API.
+    /// Checks and stores the master key, and creates the admin API.
     pub(crate) async fn open_admin(
         &self,
         config: &Config,
@@ -100,9 +99,25 @@ impl Roles {
         // encrypts anything.
         secrets.check_master_key(&identities, config.cluster.replace_lost_master_key)?;
         secrets.store_master_key()?;
-        let monitor = DEV.start_monitor(clients, config, secrets, context, &self.client_tasks);
+        let monitor = DEV.monitor(clients, config, secrets, context);
         let clock = Arc::clone(&context.clock);
         Ok(clients.admin(config, secrets, self.cluster, clock, monitor))
+    }
+
+    /// Loads the access keys, and starts the tasks that keep them up to date and that monitor the cluster.
+    pub(crate) async fn start_watching(
+        &self,
+        admin: &Admin,
+        context: &ProcessContext,
+    ) -> Result<()> {
+        let (clients, tasks) = (&self.clients, &self.client_tasks);
+        // Only the first refresh is immediate; later ones are rate-limited. Both tasks refresh the access keys,
+        // so starting them earlier would delay this refresh, and with it the start, by up to 200 ms.
+        let refreshed = clients.identities.refresh().await;
+        refreshed.context("read the access keys")?;
+        clients.identities.watch(tasks);
+        DEV.start_monitor(admin.monitor.clone(), clients, &context.metrics, tasks);
+        Ok(())
     }
 
     /// Stops all roles in reverse order of their start, so that clients stop before the services they call.
@@ -125,6 +140,7 @@ async fn open_storage(
     DEV.name.clone_into(&mut storage_config.node_name);
     storage_config.read_grace = Duration::from_millis(config.storage.read_grace_ms);
     storage_config.leave_free = directories.space_for_metadata();
+    storage_config.memory.clone_from(&directories.memory);
     let clock = Arc::clone(&context.clock);
     let (tasks, metrics) = (tasks.clone(), context.metrics.clone());
     // Opening the storage blocks on disk I/O, and spawns background tasks on this runtime.

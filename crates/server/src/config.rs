@@ -1,31 +1,39 @@
-//! Configuration: a TOML file, overridden by the environment, overridden by the command line.
+//! Configuration: a TOML file, overridden by the environment, overridden by the command line. `cairn dev` also
+//! reads the variables of other S3 servers (see the module `aliases`).
 //!
 //! `CAIRN_<SECTION>_<KEY>` overrides `key` of `[section]`: `CAIRN_STORAGE_READ_GRACE_MS=500`. Unknown
 //! settings are errors, in the file and in the environment: a failed start is better than a setting that is
 //! silently ignored. The module `settings` describes how to add a setting.
 
+mod aliases;
 mod cluster;
+mod dev;
 mod environment;
 mod file;
+mod frontend;
+mod keys;
+mod limits;
 mod load;
+mod log;
 mod settings;
+mod store;
 pub(crate) mod values;
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
-
-use cairn_gateway::Signatures;
-use cairn_runtime::Secret;
-use cairn_runtime::trace::LogFormat;
-use cairn_s3::dialect::Dialect;
-use cairn_types::cluster::Profile;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use aliases::{Aliases, FlagValue, ForeignCommand, foreign_flag};
 pub(crate) use cluster::Member;
-use cluster::{ClusterSection, NodeSection, PoolSection, parse_profile};
+use cluster::{ClusterSection, NodeSection, PoolSection};
+use dev::DevSection;
 pub(crate) use environment::Environment;
+use frontend::ConsoleSection;
+pub(crate) use frontend::S3Section;
+pub(crate) use keys::{RootCredentials, RootKeys};
 pub(crate) use load::ConfigError;
 use load::Origins;
+use log::LogSection;
+pub(crate) use log::{LogFormatName, LogOutputName};
+use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
 
 /// Minimum of `engine.budget_bytes`, enough for the bodies of a few requests with the widest erasure profile.
 pub(crate) const BUDGET_BYTES_MIN: u64 = 32 * 1024 * 1024;
@@ -58,366 +66,28 @@ pub(crate) struct Config {
     pub(crate) pool: PoolSection,
     #[serde(skip)]
     origins: Origins,
+    /// Problems that were found before logging started, and that do not stop the start.
+    #[serde(skip)]
+    warnings: Vec<String>,
+    /// Whether `cairn dev` runs in place of another S3 server and follows that server's conventions. See
+    /// `docs/drop-in.md`.
+    #[serde(skip)]
+    pub(crate) is_drop_in: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct LogSection {
-    /// Format of log lines: `text` or `json`.
-    pub(crate) format: LogFormatName,
-    /// Log filter in the syntax of the `tracing` crate, such as `info` or `warn,cairn_engine=debug`.
-    pub(crate) filter: String,
-}
-
+/// Value of a setting that can be forced on or off, or be left to the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum LogFormatName {
-    Text,
-    Json,
-}
-
-impl From<LogFormatName> for LogFormat {
-    fn from(name: LogFormatName) -> Self {
-        match name {
-            LogFormatName::Text => Self::Text,
-            LogFormatName::Json => Self::Json,
-        }
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum DialectName {
-    Aws,
-    Ceph,
-}
-
-impl From<DialectName> for Dialect {
-    fn from(name: DialectName) -> Self {
-        match name {
-            DialectName::Aws => Self::Aws,
-            DialectName::Ceph => Self::Ceph,
-        }
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct S3Section {
-    /// Address on which the S3 API listens.
-    pub(crate) address: SocketAddr,
-    /// Region reported for all buckets. Fixed when the cluster is created.
-    pub(crate) region: String,
-    /// S3 implementation to imitate where implementations differ: `aws` or `ceph`. Must be the same for all
-    /// gateways of a cluster.
-    pub(crate) dialect: DialectName,
-    /// Domains for virtual-hosted-style requests, in which `bucket.domain` addresses a bucket.
-    pub(crate) domains: Vec<String>,
-    /// Whether requests with AWS Signature Version 2 are accepted: `on`, `off`, or `auto`, which is the same
-    /// as `on`.
-    pub(crate) signature_v2: SignatureV2,
-    /// Whether new buckets block public access, as on AWS. If so, a bucket policy or an ACL can grant access to
-    /// everybody only after `DeletePublicAccessBlock`.
-    pub(crate) block_public_access: bool,
-    /// PEM file with the certificate of the server, followed by its intermediate certificates. Together with
-    /// `s3.tls_key_file`, it enables HTTPS instead of HTTP. Changed files are reloaded.
-    pub(crate) tls_certificate_file: PathBuf,
-    /// PEM file with the private key of `s3.tls_certificate_file`.
-    pub(crate) tls_key_file: PathBuf,
-    /// Maximum number of open client connections, 1 or more. A low limit of open files may reduce it.
-    pub(crate) max_connections: usize,
-    /// Idle timeout for request bodies in milliseconds, 100 or more. A request is aborted if less than 4 KiB
-    /// of its body arrive in this time.
-    pub(crate) idle_timeout_ms: u64,
-    /// Time in milliseconds for which new connections are still accepted after SIGTERM. Meanwhile `/-/ready`
-    /// returns 503, so that load balancers stop sending requests to this process.
-    pub(crate) drain_delay_ms: u64,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum SignatureV2 {
-    /// Same as `On`, because boto3 and the AWS CLI presign with Version 2 in `us-east-1`.
+pub(crate) enum Switch {
     Auto,
     On,
     Off,
 }
 
-impl S3Section {
-    fn check_tls(&self) -> Result<(), ConfigError> {
-        let has_certificate = !self.tls_certificate_file.as_os_str().is_empty();
-        let has_key = !self.tls_key_file.as_os_str().is_empty();
-        let (setting, missing) = match (has_certificate, has_key) {
-            (true, false) => ("s3.tls_certificate_file", "s3.tls_key_file"),
-            (false, true) => ("s3.tls_key_file", "s3.tls_certificate_file"),
-            _ => return Ok(()),
-        };
-        Err(ConfigError::Value {
-            setting,
-            reason: format!("is set, but {missing} is missing: HTTPS needs both"),
-        })
-    }
-
-    /// Returns the URL of the S3 API.
-    pub(crate) fn url(&self, address: SocketAddr) -> String {
-        let is_plain = self.tls_certificate_file.as_os_str().is_empty();
-        let scheme = if is_plain { "http" } else { "https" };
-        format!("{scheme}://{address}")
-    }
-
-    /// Returns the accepted signature versions.
-    pub(crate) fn signatures(&self) -> Signatures {
-        let dialect = Dialect::from(self.dialect);
-        Signatures {
-            accepts_version_two: self.signature_v2 != SignatureV2::Off,
-            expires_code: dialect.presigned_expiry_out_of_range(),
-        }
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct ConsoleSection {
-    /// Address on which health checks, metrics and the admin API listen.
-    pub(crate) address: SocketAddr,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct MetaSection {
-    /// Data directory of `cairn meta`.
-    pub(crate) directory: PathBuf,
-    /// Number of data groups over which buckets are spread, 1 to 1,000. Fixed when the cluster is created.
-    pub(crate) data_groups: u16,
-    /// Number of log entries after which a group takes a snapshot, 10 or more.
-    pub(crate) snapshot_entries: u64,
-    /// Bytes of log that a metadata node keeps for nodes that have fallen behind. Nodes that need older
-    /// entries receive snapshots instead.
-    pub(crate) log_bytes: u64,
-    /// Election timeout in milliseconds, 600 to 4,000. A node that has no leader starts an election after
-    /// this time at the latest.
-    pub(crate) election_timeout_ms: u64,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct StorageSection {
-    /// Data directories of `cairn storage`, one per disk.
-    pub(crate) directories: Vec<PathBuf>,
-    /// Whether an empty directory becomes a new disk even if a disk of this node is missing. Set it to
-    /// replace a lost disk.
-    pub(crate) replace_lost: bool,
-    /// Time in milliseconds for which removed data stays readable, so that reads in progress can finish.
-    pub(crate) read_grace_ms: u64,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct EngineSection {
-    /// Maximum size in bytes of objects that are stored inside their metadata record, 0 to 65,536.
-    pub(crate) inline_limit_bytes: u32,
-    /// Memory in bytes for object data in flight, 33,554,432 (32 MiB) or more. 0 means a quarter of the
-    /// process's memory limit, but at least 32 MiB and at most 512 MiB.
-    pub(crate) budget_bytes: u64,
-    /// Directory of the spool: a temporary file that buffers slow uploads when the memory for object data
-    /// runs low.
-    pub(crate) spool_directory: PathBuf,
-}
-
-#[expect(clippy::struct_field_names, reason = "units stand last")]
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct WorkersSection {
-    /// Interval in milliseconds at which data of deleted objects is removed, 10 or more.
-    pub(crate) reclaim_interval_ms: u64,
-    /// Interval in milliseconds at which disks are searched for orphaned data, 10 or more.
-    pub(crate) collect_interval_ms: u64,
-    /// Minimum age in milliseconds of orphaned data before removal. Must exceed the duration of any upload.
-    pub(crate) collect_age_ms: u64,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct DevSection {
-    /// Data directories of `cairn dev`, one per disk. Depending on their number, one, three or five of them
-    /// also hold a metadata replica.
-    pub(crate) directories: Vec<PathBuf>,
-    /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of directories. A
-    /// changed profile applies to new objects only.
-    pub(crate) profile: String,
-}
-
-impl Default for LogSection {
-    fn default() -> Self {
-        Self {
-            format: LogFormatName::Text,
-            // `cairn_meta` logs failures of Raft groups itself; openraft's own messages only help to debug
-            // Raft.
-            filter: "info,openraft=off".to_owned(),
-        }
-    }
-}
-
-impl Default for S3Section {
-    fn default() -> Self {
-        Self {
-            address: SocketAddr::from(([127, 0, 0, 1], 9000)),
-            region: "us-east-1".to_owned(),
-            dialect: DialectName::Aws,
-            domains: vec!["localhost".to_owned(), "s3.localhost".to_owned()],
-            signature_v2: SignatureV2::Auto,
-            block_public_access: false,
-            tls_certificate_file: PathBuf::new(),
-            tls_key_file: PathBuf::new(),
-            max_connections: 10_000,
-            idle_timeout_ms: 30_000,
-            drain_delay_ms: 0,
-        }
-    }
-}
-
-impl Default for ConsoleSection {
-    fn default() -> Self {
-        Self {
-            address: SocketAddr::from(([127, 0, 0, 1], 9001)),
-        }
-    }
-}
-
-impl Default for MetaSection {
-    fn default() -> Self {
-        Self {
-            directory: PathBuf::new(),
-            data_groups: 8,
-            snapshot_entries: 10_000,
-            log_bytes: 256 * 1024 * 1024,
-            election_timeout_ms: 600,
-        }
-    }
-}
-
-impl Default for StorageSection {
-    fn default() -> Self {
-        Self {
-            directories: Vec::new(),
-            replace_lost: false,
-            read_grace_ms: 30_000,
-        }
-    }
-}
-
-impl Default for EngineSection {
-    fn default() -> Self {
-        Self {
-            inline_limit_bytes: 16 * 1024,
-            budget_bytes: 0,
-            spool_directory: cairn_engine::Config::default().spool_directory,
-        }
-    }
-}
-
-impl Default for WorkersSection {
-    fn default() -> Self {
-        Self {
-            reclaim_interval_ms: 5_000,
-            collect_interval_ms: 3_600_000,
-            collect_age_ms: 24 * 3_600_000,
-        }
-    }
-}
-
-/// Access key of the root user.
-#[derive(Debug, Clone)]
-pub(crate) struct RootCredentials {
-    pub(crate) access_key: String,
-    pub(crate) secret_key: Secret<String>,
-    /// Whether these are the well-known default keys of `cairn dev`.
-    pub(crate) are_default: bool,
-}
-
 impl Config {
-    /// Returns the configured erasure profile of `cairn dev`.
-    pub(crate) fn profile(&self) -> Result<Option<Profile>, ConfigError> {
-        parse_profile("dev.profile", &self.dev.profile)
-    }
-
-    /// Returns one tuple for each setting that has a limited range: whether the current value is in range,
-    /// the setting's name, and a description of the range.
-    fn ranges(&self) -> impl IntoIterator<Item = (bool, &'static str, &'static str)> + use<> {
-        [
-            (
-                self.node.worker_threads <= 1_024,
-                "node.worker_threads",
-                "0 to 1024",
-            ),
-            (
-                self.engine.inline_limit_bytes <= 65_536,
-                "engine.inline_limit_bytes",
-                "0 to 65536",
-            ),
-            (
-                self.engine.budget_bytes == 0 || self.engine.budget_bytes >= BUDGET_BYTES_MIN,
-                "engine.budget_bytes",
-                "0, or 33554432 (32 MiB) or more",
-            ),
-            (
-                self.meta.snapshot_entries >= 10,
-                "meta.snapshot_entries",
-                "10 or more",
-            ),
-            (
-                (1..=1_000).contains(&self.meta.data_groups),
-                "meta.data_groups",
-                "1 to 1000",
-            ),
-            (
-                (600..=4_000).contains(&self.meta.election_timeout_ms),
-                "meta.election_timeout_ms",
-                "600 to 4000",
-            ),
-            (
-                self.s3.max_connections >= 1,
-                "s3.max_connections",
-                "1 or more",
-            ),
-            (
-                self.s3.idle_timeout_ms >= 100,
-                "s3.idle_timeout_ms",
-                "100 or more",
-            ),
-            (
-                self.workers.reclaim_interval_ms >= 10,
-                "workers.reclaim_interval_ms",
-                "10 or more",
-            ),
-            (
-                self.workers.collect_interval_ms >= 10,
-                "workers.collect_interval_ms",
-                "10 or more",
-            ),
-        ]
-    }
-
-    /// Describes the range of a setting, given as `section.key`.
-    fn allowed_range(setting: &str) -> Option<&'static str> {
-        let mut ranges = Self::default().ranges().into_iter();
-        ranges.find_map(|(_, name, allowed)| (name == setting).then_some(allowed))
-    }
-
-    fn check(&self) -> Result<(), ConfigError> {
-        self.profile()?;
-        self.s3.check_tls()?;
-        match self.ranges().into_iter().find(|(holds, _, _)| !holds) {
-            None => Ok(()),
-            Some((_, setting, allowed)) => {
-                let value = self.value(setting);
-                let value = value.map_or_else(String::new, |value| format!(", not {value}"));
-                Err(ConfigError::Value {
-                    setting,
-                    reason: format!("must be {allowed}{value}"),
-                })
-            }
-        }
+    /// Whether the file or a variable sets a setting, given as `section.key`.
+    pub(crate) fn is_set(&self, setting: &str) -> bool {
+        self.origins.contains_key(setting)
     }
 
     /// Returns the value of a setting, given as `section.key`.
@@ -430,6 +100,7 @@ impl Config {
 
 #[cfg(test)]
 mod tests {
+    use super::frontend::DialectName;
     use super::*;
 
     fn load(file: &str, variables: &[(&str, &str)]) -> Result<Config, ConfigError> {

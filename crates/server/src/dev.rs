@@ -1,277 +1,101 @@
 //! `cairn dev`: a complete cluster in one process.
 
-use std::io::{self, Write};
-use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+mod banner;
+mod configure;
+mod ellipsis;
+mod init_directory;
+mod local_server;
+mod ports;
+mod reaper;
+mod serve;
+mod setup;
+
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_admin::users::UserSpec;
-use cairn_admin::{Admin, Console, Readiness};
-use cairn_gateway::listen::{self, ConnectionSlots};
-use cairn_runtime::{SystemClock, Tasks};
+use cairn_storage::memory::{Memory, MemoryDirectory};
+use rustix::fs::Access;
 
 use crate::arguments::DevArguments;
-use crate::certificate;
-use crate::clients::{self, ProcessContext};
-use crate::composition::Roles;
-use crate::config::{Config, Environment, RootCredentials};
-use crate::directories::Directories;
+use crate::clients;
+use crate::config::{Aliases, Config, Environment, RootKeys};
 use crate::master_key::Secrets;
-use crate::monitoring;
-use crate::open_files::{self, ReservedFiles};
-use crate::provisioning::{self, Provisioning};
-use crate::replicas::Replicas;
-use crate::signals::Signals;
+use setup::Setup;
 
-/// Data directory if none is configured.
-const DEFAULT_DIRECTORY: &str = "cairn-data";
-
-/// Timeout for requests in flight to finish after a stop signal.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) use local_server::LocalServer;
 
 /// Timeout for ending the remaining tasks, whose results are no longer needed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Checked inputs of a server. They are all read before the server opens a port or a data directory.
+struct Plan {
+    config: Config,
+    secrets: Secrets,
+    setup: Setup,
+    /// Memory that holds the object data, if the server runs with `--in-memory`.
+    memory: Option<Memory>,
+    /// Whether the banner needs the line that callers of `RustFS` wait for.
+    expects_rustfs: bool,
+}
+
 /// Runs the server until SIGTERM or SIGINT.
 pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
     let environment = Environment::of_process()?;
-    let config = configure(arguments, &environment)?;
-    let secrets = Secrets::configured(environment.root_credentials()?, &config, &environment)?;
-    let provisioning = arguments.provision.as_deref().map(provisioning::read);
-    let Provisioning { users, warnings } = provisioning.transpose()?.unwrap_or_default();
+    let aliases = Aliases::of_process(arguments.foreign.as_ref())?;
+    let mut config = configure::load(arguments, &environment, &aliases)?;
+    let root = RootKeys::of_dev(&config, &environment, &aliases)?;
+    let secrets = Secrets::configured(root, &config, &environment)?;
+    let setup = Setup::read(&config)?;
     config.start_logging(&environment)?;
-    for warning in warnings {
-        tracing::warn!(%warning, "the provisioning file has a suspicious value");
-    }
+    aliases.log_unknown();
+    secrets.root.log_warnings();
     cairn_erasure::cpu_check()?;
+    // Dropping this value removes the directory, so it must outlive the runtime.
+    let memory_directory = config
+        .dev
+        .in_memory
+        .then(MemoryDirectory::create)
+        .transpose()?;
+    let memory = memory_directory
+        .as_ref()
+        .map(|directory| use_memory(&mut config, directory.path()));
+    select_spool_directory(&mut config);
     let runtime = config.node.runtime().context("start the runtime")?;
-    let served = runtime.block_on(serve(&config, secrets, &users));
+    let served = runtime.block_on(serve::run(Plan {
+        config,
+        secrets,
+        setup,
+        memory,
+        expects_rustfs: aliases.expects_rustfs,
+    }));
     runtime.shutdown_timeout(EXIT_TIMEOUT);
     served
 }
 
-/// Loads the configuration: the file, overridden by the environment, overridden by the command line.
-fn configure(arguments: &DevArguments, environment: &Environment) -> Result<Config> {
-    let mut config = Config::load(arguments.config.as_deref(), environment)?;
-    if !arguments.directories.is_empty() {
-        config.dev.directories.clone_from(&arguments.directories);
+/// Changes the configuration so that the server writes nothing to a disk, and returns the memory for object
+/// data. `directory` is on a file system in memory, and takes the few files that the server still needs.
+fn use_memory(config: &mut Config, directory: &Path) -> Memory {
+    let memory = Memory::new(Some(config.dev.memory_limit_bytes).filter(|limit| *limit > 0));
+    config.dev.directories = vec![directory.to_owned()];
+    if !config.is_set("engine.spool_directory") {
+        directory.clone_into(&mut config.engine.spool_directory);
     }
-    if config.dev.directories.is_empty() {
-        config
-            .dev
-            .directories
-            .push(PathBuf::from(DEFAULT_DIRECTORY));
+    if config.engine.budget_bytes == 0 {
+        config.engine.budget_bytes = clients::default_budget_bytes(Some(memory.limit_bytes()));
     }
-    if let Some(address) = arguments.address {
-        config.s3.address = address;
-    }
-    if let Some(address) = arguments.console_address {
-        config.console.address = address;
-    }
-    if let Some(port) = arguments.port {
-        config.s3.address.set_port(port);
-    }
-    if let Some(port) = arguments.console_port {
-        config.console.address.set_port(port);
-    }
-    if let Some(profile) = &arguments.profile {
-        config.dev.profile.clone_from(profile);
-    }
-    config.profile()?;
-    Ok(config)
+    tracing::info!("all data is kept in memory, and is lost when the server stops");
+    memory
 }
 
-/// Runs the server, and stops all tasks afterwards, even if startup failed or was interrupted.
-async fn serve(config: &Config, secrets: Secrets, users: &[UserSpec]) -> Result<()> {
-    let tasks = Tasks::new();
-    let served = Box::pin(serve_until_stopped(config, secrets, users, tasks.clone())).await;
-    clients::stop(&tasks).await;
-    served
-}
-
-async fn serve_until_stopped(
-    config: &Config,
-    secrets: Secrets,
-    users: &[UserSpec],
-    tasks: Tasks,
-) -> Result<()> {
-    let mut signals = Signals::handle(&tasks).context("install the signal handlers")?;
-    // The ports are bound before any file is created, so that no files are left behind if a port is already
-    // in use. Clients that connect early wait until they are accepted.
-    let s3_listener = clients::bind(config.s3.address, "--address, --port or s3.address").await?;
-    let console_options = "--console-address, --console-port or console.address";
-    let console_listener = clients::bind(config.console.address, console_options).await?;
-    let s3_address = s3_listener.local_addr()?;
-    let console_address = console_listener.local_addr()?;
-    let (frontend, console_tasks) = (tasks.child(), tasks.child());
-    let metrics = monitoring::DEV.metrics();
-    let s3_listener = certificate::listener(&config.s3, s3_listener, &metrics, &frontend).await?;
-    let directories = prepare_directories(config)?;
-    let secrets = secrets.with_stored_key(&directories)?;
-    let places = connection_limit(config, &directories)?;
-    let context = ProcessContext {
-        clock: SystemClock::shared(),
-        metrics,
-        tasks,
-    };
-    let ready = Arc::new(OnceLock::new());
-    let probe = readiness_probe(Arc::clone(&ready), frontend.clone());
-    let console = Console::new(context.metrics.clone(), probe);
-    let serving = Arc::clone(&console).serve(console_listener, console_tasks.clone());
-    console_tasks.spawn_essential("console listener", serving);
-
-    let mut starting = Box::pin(start(config, &secrets, &directories, users, &context));
-    let (roles, admin) = tokio::select! {
-        started = &mut starting => started?,
-        stop = signals.stop_requested() => {
-            if let Ok(signal) = &stop {
-                tracing::info!(signal, "stopping during startup");
-            }
-            // Stopping the tasks closes all open replicas, so that startup fails quickly instead of waiting
-            // for them.
-            context.tasks.stop();
-            if let Ok(Ok((roles, _))) = tokio::time::timeout(DRAIN_TIMEOUT, starting).await {
-                roles.stop().await;
-            }
-            return stop.map(drop).map_err(Into::into);
-        }
-    };
-    let engine = roles.engine.clone();
-    let identities = roles.clients.identities.clone();
-    let gateway = clients::gateway(
-        config,
-        &secrets,
-        roles.cluster,
-        identities,
-        engine,
-        &context,
-    );
-    let serving = listen::serve(s3_listener, gateway, places, frontend.clone());
-    frontend.spawn_essential_until_done("s3 listener", serving);
-    console.open(admin);
-    // Cannot fail, because `ready` is set only here.
-    let _ = ready.set(roles.replicas.clone());
-    announce(&config.s3.url(s3_address), console_address, &secrets.root);
-
-    let reason = tokio::select! {
-        stop = signals.stop_requested() => stop.map_err(Into::into),
-        failure = roles.replicas.failed() => Err(failure),
-    };
-    if let Ok(signal) = &reason {
-        tracing::info!(signal, "stopping");
-        let drain_delay = Duration::from_millis(config.s3.drain_delay_ms);
-        if !frontend.stop_and_join(DRAIN_TIMEOUT + drain_delay).await {
-            tracing::warn!("some requests did not finish in time");
-        }
-    }
-    console_tasks.stop_and_join(Duration::from_secs(1)).await;
-    roles.stop().await;
-    reason.map(drop)
-}
-
-/// Prepares the directories, and checks the region if they contain no cluster yet.
-fn prepare_directories(config: &Config) -> Result<Directories> {
-    let directories = Directories::prepare(&config.dev.directories)?;
-    if directories.cluster.is_none() && !directories.has_disks {
-        config.check_new_region()?;
-    }
-    Ok(directories)
-}
-
-/// Returns the limit on client connections. It may be lower than the configured one, because file descriptors
-/// are reserved for disks and replicas first.
-fn connection_limit(config: &Config, directories: &Directories) -> Result<ConnectionSlots> {
-    let reserved = ReservedFiles {
-        disks: directories.disks.len(),
-        replicas: directories.replica_count,
-        ..ReservedFiles::default()
-    };
-    let limit = open_files::raise();
-    let count = open_files::connections(limit, reserved, config.s3.max_connections)?;
-    Ok(ConnectionSlots::new(count))
-}
-
-/// Starts all roles except the gateway, and provisions the users.
-async fn start(
-    config: &Config,
-    secrets: &Secrets,
-    directories: &Directories,
-    users: &[UserSpec],
-    context: &ProcessContext,
-) -> Result<(Roles, Admin)> {
-    let roles = Roles::start(config, directories, context).await?;
-    let opening = async {
-        let admin = roles.open_admin(config, secrets, context).await?;
-        provisioning::apply(&admin.users, users).await?;
-        anyhow::Ok(admin)
-    };
-    match opening.await {
-        Ok(admin) => Ok((roles, admin)),
-        Err(error) => {
-            roles.stop().await;
-            Err(error)
-        }
-    }
-}
-
-/// Creates the readiness probe. The process is ready when `ready` has been set, the frontend is not shutting
-/// down, and the metadata groups have leaders.
-fn readiness_probe(ready: Arc<OnceLock<Replicas>>, frontend: Tasks) -> cairn_admin::console::Probe {
-    Arc::new(move || {
-        if frontend.is_stopping() {
-            return Readiness::NotReady("stopping");
-        }
-        match ready.get() {
-            None => Readiness::NotReady("starting"),
-            Some(replicas) if replicas.is_ready() => Readiness::Ready,
-            Some(_) => Readiness::NotReady("no-metadata-leader"),
-        }
-    })
-}
-
-/// Prints the addresses to stdout, and warns about the default keys.
-fn announce(s3: &str, console: SocketAddr, credentials: &RootCredentials) {
-    if credentials.are_default {
-        tracing::warn!(
-            "using the default keys cairnadmin/cairnadmin: everyone who can reach this server has full access; \
-             set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY"
-        );
-    }
-    tracing::info!(address = %console, "the console serves health checks (/-/ready), metrics (/metrics) and `cairn admin`; it has no web interface");
-    // Programs parse these three lines. The server runs even if stdout is closed.
-    let _ = writeln!(io::stdout(), "API: {s3}\nConsole: http://{console}\nReady.");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    async fn start_and_stop(config: &Config, directories: &Directories) {
-        let context = ProcessContext {
-            clock: SystemClock::shared(),
-            metrics: monitoring::DEV.metrics(),
-            tasks: Tasks::new(),
-        };
-        let roles = Box::pin(Roles::start(config, directories, &context)).await;
-        roles.unwrap().stop().await;
-        clients::stop(&context.tasks).await;
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn store_that_recorded_its_region_as_typed_starts_with_the_same_variable() {
-        for typed in ["\"eu-west-1\"", " US-East-1 ", "my region", "\"\""] {
-            let root = tempfile::tempdir().unwrap();
-            let environment = Environment::from_pairs(&[("CAIRN_S3_REGION", typed)]);
-            let mut config = Config::load(None, &environment).unwrap();
-            config.dev.directories.push(root.path().to_owned());
-            let mut unchecked = config.clone();
-            unchecked.s3.region = typed.to_owned();
-            let empty = Directories::prepare(&config.dev.directories).unwrap();
-            start_and_stop(&unchecked, &empty).await;
-
-            start_and_stop(&config, &prepare_directories(&config).unwrap()).await;
-        }
+/// Moves the spool to the first data directory if its default directory is not writable, as in a container
+/// with a read-only root file system.
+fn select_spool_directory(config: &mut Config) {
+    let is_writable = rustix::fs::access(&config.engine.spool_directory, Access::WRITE_OK).is_ok();
+    if !is_writable
+        && !config.is_set("engine.spool_directory")
+        && let Some(first) = config.dev.directories.first()
+    {
+        config.engine.spool_directory.clone_from(first);
     }
 }

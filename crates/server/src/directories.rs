@@ -17,6 +17,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use cairn_meta::{LabelError, identify};
+use cairn_storage::memory::Memory;
 use cairn_types::id::{ClusterId, NodeId};
 
 pub(crate) use inventory::Inventory;
@@ -25,7 +26,7 @@ pub(crate) use inventory::Inventory;
 const EXPECTED_NAMES: [&str; 4] = ["lost+found", "master.key", "meta.damaged-", inventory::FILE];
 
 /// Disks and metadata replicas in the directories.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct Directories {
     /// Id of the cluster that the existing replicas belong to; `None` if there are no replicas.
     pub(crate) cluster: Option<ClusterId>,
@@ -43,6 +44,8 @@ pub(crate) struct Directories {
     pub(crate) paths: Vec<PathBuf>,
     /// Paths of the disks, in the order of the arguments.
     pub(crate) disks: Vec<PathBuf>,
+    /// Memory that holds the object data instead of the disks, if the server runs with `--in-memory`.
+    pub(crate) memory: Option<Memory>,
 }
 
 /// Reason why the directories cannot be used. Except for I/O errors, each message explains how to fix the
@@ -105,6 +108,7 @@ impl Directories {
             replica_count: replica_count(paths.len()),
             paths: paths.clone(),
             disks: paths.iter().map(|path| path.join("disk")).collect(),
+            memory: None,
         };
         for path in &paths {
             warn_of_foreign_files(path);
@@ -213,18 +217,32 @@ fn device(path: &Path) -> Option<u64> {
     existing.map(|metadata| metadata.dev())
 }
 
-/// Warns if a directory is used for the first time and contains other files.
+/// Warns if a directory is used for the first time and contains other files. Empty directories do not count.
 fn warn_of_foreign_files(path: &Path) {
     if path.join("disk").exists() || path.join("meta").exists() {
         return;
     }
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let entries = entries.filter(|entry| !is_empty_directory(&entry.path()));
     let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
     if let Some(example) =
         names.find(|name| !EXPECTED_NAMES.iter().any(|start| name.starts_with(start)))
     {
         tracing::warn!(dir = %path.display(), example, "the data directory contains other files: Cairn stores its own beside them, and neither changes nor serves them");
     }
+}
+
+/// Returns the names of the empty directories in a data directory, except for those that Cairn created. Blocks.
+pub(crate) fn foreign_empty_directories(path: &Path) -> Vec<String> {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let empty = entries.filter(|entry| is_empty_directory(&entry.path()));
+    let names = empty.filter_map(|entry| entry.file_name().into_string().ok());
+    let is_own = |name: &str| matches!(name, "disk" | "meta") || name.starts_with("meta.");
+    names.filter(|name| !is_own(name)).collect()
+}
+
+fn is_empty_directory(path: &Path) -> bool {
+    fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
 }
 
 /// Whether a path is a directory with at least one entry.

@@ -7,6 +7,8 @@ mod composition;
 mod config;
 mod dev;
 mod directories;
+mod document;
+mod manual;
 mod master_key;
 mod monitoring;
 mod open_files;
@@ -16,6 +18,7 @@ mod replicas;
 mod roles;
 mod salvage;
 mod signals;
+mod testing;
 mod toml_file;
 
 use std::io::Write;
@@ -36,6 +39,8 @@ fn main() -> ExitCode {
         Command::Salvage(salvage) => exit(salvage::run(salvage)),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin),
+        Command::Completions { shell } => manual::print_completions(*shell),
+        Command::Manpage { directory } => manual::write_pages(directory),
     };
     done.unwrap_or_else(|error| ExitCode::from(print_error(&error)))
 }

@@ -14,7 +14,7 @@ use cairn_client::Identities;
 use cairn_kms::{MasterKey, MasterKeyError};
 use cairn_runtime::text;
 
-use crate::config::{Config, Environment, RootCredentials};
+use crate::config::{Config, Environment, RootKeys};
 use crate::directories::Directories;
 
 /// File name of the key in a directory of `cairn dev`.
@@ -32,7 +32,7 @@ const LEN_MAX: u64 = 4096;
 /// Secret keys of a process.
 #[derive(Debug, Clone)]
 pub(crate) struct Secrets {
-    pub(crate) root: RootCredentials,
+    pub(crate) root: RootKeys,
     /// Key that encrypts users' secret keys. Without it, users with access keys can be neither stored nor
     /// authenticated.
     pub(crate) master_key: Option<MasterKey>,
@@ -82,7 +82,7 @@ impl Secrets {
     /// # Errors
     /// When the configured key is invalid or cannot be read.
     pub(crate) fn configured(
-        root: RootCredentials,
+        root: RootKeys,
         config: &Config,
         environment: &Environment,
     ) -> Result<Self, MasterKeySourceError> {
@@ -227,13 +227,14 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+    use crate::config::Aliases;
 
     fn secrets(
         config: &Config,
         variables: &[(&str, &str)],
     ) -> Result<Secrets, MasterKeySourceError> {
         let environment = Environment::from_pairs(variables);
-        let root = environment.root_credentials().unwrap();
+        let root = RootKeys::of_dev(config, &environment, &Aliases::default()).unwrap();
         Secrets::configured(root, config, &environment)
     }
 

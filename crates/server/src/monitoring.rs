@@ -57,14 +57,13 @@ impl<'a> MonitoredProcess<'a> {
         metrics
     }
 
-    /// Starts the periodic check of the cluster. A process that serves S3 also exports metrics of buckets.
-    pub(crate) fn start_monitor(
+    /// Creates the monitor, which checks the cluster. Its periodic checks begin with `start_monitor`.
+    pub(crate) fn monitor(
         self,
         clients: &Clients,
         config: &Config,
         secrets: &Secrets,
         context: &ProcessContext,
-        tasks: &Tasks,
     ) -> Monitor {
         let keys = KeyChecks {
             process: self.name.to_owned(),
@@ -72,24 +71,37 @@ impl<'a> MonitoredProcess<'a> {
             master_key: secrets.master_key.clone(),
             identities: clients.identities.clone(),
             root: Keys {
-                access_key: secrets.root.access_key.clone(),
-                secret_key: SecretKey::new(secrets.root.secret_key.expose()),
+                access_key: secrets.root.primary.access_key.clone(),
+                secret_key: SecretKey::new(secrets.root.primary.secret_key.expose()),
             },
             region: config.s3.region.clone(),
         };
-        let (meta, metrics) = (&clients.meta, &context.metrics);
         let collector = Collector::new(
-            meta.clone(),
+            clients.meta.clone(),
             clients.topology.clone(),
             clients.shards.clone(),
             keys,
         );
-        let monitor = Monitor::new(collector, Arc::clone(&context.clock), metrics.clone());
-        tasks.spawn_essential("monitor", monitor.clone().run());
+        Monitor::new(
+            collector,
+            Arc::clone(&context.clock),
+            context.metrics.clone(),
+        )
+    }
+
+    /// Starts the periodic check of the cluster. A process that serves S3 also exports metrics of buckets.
+    pub(crate) fn start_monitor(
+        self,
+        monitor: Monitor,
+        clients: &Clients,
+        metrics: &Metrics,
+        tasks: &Tasks,
+    ) {
+        tasks.spawn_essential("monitor", monitor.run());
         if self.serves_s3 {
-            let exporting = bucket_metrics::run(Buckets::new(meta.clone()), metrics.clone());
+            let exporting =
+                bucket_metrics::run(Buckets::new(clients.meta.clone()), metrics.clone());
             tasks.spawn_essential("bucket metrics", exporting);
         }
-        monitor
     }
 }

@@ -26,7 +26,7 @@ use futures::future::join_all;
 use tonic::transport::Channel;
 
 use crate::clients::ProcessContext;
-use crate::config::Config;
+use crate::config::{Config, values};
 use crate::directories::{Directories, Inventory};
 use opener::{Connectors, Opener};
 use unusable::Unusable;
@@ -142,10 +142,15 @@ impl Replicas {
         missing: Option<&str>,
     ) -> Result<Option<Unusable>> {
         let electing = async {
-            let region = opener.config.s3.region.clone();
-            let elected = self
-                .elect_leaders(region, opener.directories.has_disks, missing)
-                .await;
+            let (config, has_disks) = (opener.config, opener.directories.has_disks);
+            let region = self.region(config);
+            let mut elected = self.elect_leaders(region.clone(), has_disks, missing).await;
+            // After a crash, the recorded region may become readable only once a leader has applied the log.
+            if elected.is_err() && self.region(config) != region {
+                elected = self
+                    .elect_leaders(self.region(config), has_disks, missing)
+                    .await;
+            }
             if elected.is_err() {
                 tokio::time::sleep(FAILURE_GRACE).await;
             }
@@ -161,6 +166,17 @@ impl Replicas {
 
     pub(crate) fn cluster(&self) -> ClusterId {
         self.cluster
+    }
+
+    /// Returns the region of the store. This is `s3.region`, with one exception: in drop-in mode, an existing
+    /// store keeps the region that it was created with, unless `s3.region` is set explicitly.
+    pub(crate) fn region(&self, config: &Config) -> String {
+        let keeps_region = config.is_drop_in && !config.is_set("s3.region");
+        let replicas = self.running.iter().filter(|_| keeps_region);
+        let mut recorded = replicas.filter_map(|replica| replica.meta.region());
+        recorded
+            .find(|region| values::is_plain_name(region))
+            .unwrap_or_else(|| config.s3.region.clone())
     }
 
     /// Returns a channel to each replica.

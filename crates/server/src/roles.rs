@@ -26,7 +26,7 @@ use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::id::{ClusterId, NodeId};
 
 use crate::clients::{self, Clients, ProcessContext};
-use crate::config::{Config, Environment};
+use crate::config::{Config, Environment, RootKeys};
 use crate::master_key::Secrets;
 use crate::monitoring::MonitoredProcess;
 use crate::signals::Signals;
@@ -64,8 +64,10 @@ pub(crate) fn run(role: Role, file: &Path) -> Result<()> {
     let environment = Environment::of_process()?;
     let config = Config::load(Some(file), &environment)?;
     config.check_role(role)?;
-    let secrets = Secrets::configured(environment.cluster_credentials()?, &config, &environment)?;
+    let root = RootKeys::of_cluster(&config, &environment)?;
+    let secrets = Secrets::configured(root, &config, &environment)?;
     config.start_logging(&environment)?;
+    secrets.root.log_warnings();
     cairn_erasure::cpu_check()?;
     let runtime = config.node.runtime().context("start the runtime")?;
     let served = runtime.block_on(serve(role, config, secrets));
@@ -160,7 +162,8 @@ impl Process {
     fn open_admin(&self, role: Role, cluster: ClusterId, clients: &Clients, tasks: &Tasks) {
         let (config, secrets) = (&self.config, &self.secrets);
         let process = MonitoredProcess::new(role, config);
-        let monitor = process.start_monitor(clients, config, secrets, &self.context, tasks);
+        let monitor = process.monitor(clients, config, secrets, &self.context);
+        process.start_monitor(monitor.clone(), clients, &self.context.metrics, tasks);
         let clock = Arc::clone(&self.context.clock);
         let admin = clients.admin(config, secrets, cluster, clock, monitor);
         self.console.open(admin);

@@ -1,4 +1,4 @@
-//! Stop signals.
+//! Signals that stop the process.
 
 use cairn_runtime::{TaskFailure, Tasks};
 use tokio::signal::unix::{Signal, SignalKind, signal};

@@ -35,8 +35,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Options {
     /// Directories, one disk each.
     pub disks: Vec<PathBuf>,
-    /// Environment variables in addition to the credentials. Other `CAIRN_…` variables of this process are
-    /// not passed on.
+    /// Environment variables in addition to the credentials. Variables of this process that would configure
+    /// the server are not passed on.
     pub environment: Vec<(String, String)>,
     /// Arguments after the directories and addresses.
     pub arguments: Vec<String>,
@@ -48,6 +48,11 @@ pub struct Options {
     pub home: PathBuf,
     /// Wrapper command that execs the server, such as `prlimit --as=…`; may be empty.
     pub prefix: Vec<String>,
+    /// Whether the server gets [`ACCESS_KEY`] and [`SECRET_KEY`] as its root keys.
+    pub has_root_keys: bool,
+    /// Whether `arguments` is the whole command line. If so, `dev`, the directories and the addresses are not
+    /// passed, and the test must make the server listen on `s3` and `console` in another way.
+    pub is_whole_command: bool,
 }
 
 /// Running server. Dropping it kills the process.
@@ -110,6 +115,8 @@ impl Options {
             console: ports::free(),
             home,
             prefix: Vec::new(),
+            has_root_keys: true,
+            is_whole_command: false,
         }
     }
 
@@ -128,6 +135,21 @@ impl Options {
         self
     }
 
+    /// Starts the server without `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`.
+    #[must_use]
+    pub fn without_root_keys(mut self) -> Self {
+        self.has_root_keys = false;
+        self
+    }
+
+    /// Replaces the whole command line. See [`Options::is_whole_command`].
+    #[must_use]
+    pub fn whole_command(mut self, arguments: &[&str]) -> Self {
+        self.is_whole_command = true;
+        self.arguments.clear();
+        self.args(arguments)
+    }
+
     fn command(&self, binary: &Path) -> io::Result<Command> {
         // `setpriv` makes the kernel kill the server when the parent dies. It then execs the server, so the
         // process id stays the same.
@@ -135,25 +157,27 @@ impl Options {
         command
             .args(["--pdeathsig", "KILL", "--"])
             .args(&self.prefix)
-            .arg(binary)
-            .arg("dev")
-            .args(&self.disks)
-            .args(["--address", &self.s3.to_string()])
-            .args(["--console-address", &self.console.to_string()])
+            .arg(binary);
+        if !self.is_whole_command {
+            command
+                .arg("dev")
+                .args(&self.disks)
+                .args(["--address", &self.s3.to_string()])
+                .args(["--console-address", &self.console.to_string()]);
+        }
+        command
             .args(&self.arguments)
             .current_dir(&self.home)
             .stdin(Stdio::null())
             .stdout(append(&self.home.join("stdout.log"))?)
             .stderr(append(&self.home.join("stderr.log"))?);
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("CAIRN_") {
-                command.env_remove(name);
-            }
+        remove_server_variables(&mut command);
+        if self.has_root_keys {
+            command
+                .env("CAIRN_ROOT_ACCESS_KEY", ACCESS_KEY)
+                .env("CAIRN_ROOT_SECRET_KEY", SECRET_KEY);
         }
-        command
-            .env("CAIRN_ROOT_ACCESS_KEY", ACCESS_KEY)
-            .env("CAIRN_ROOT_SECRET_KEY", SECRET_KEY)
-            .envs(self.environment.iter().cloned());
+        command.envs(self.environment.iter().cloned());
         Ok(command)
     }
 }
@@ -270,6 +294,15 @@ impl Server {
     pub fn send_sigterm(&self) {
         let pid = Pid::from_child(&self.child);
         kill_process(pid, Signal::TERM).expect("signal the server");
+    }
+
+    /// Sends `SIGHUP`.
+    ///
+    /// # Panics
+    /// If the process does not exist.
+    pub fn send_sighup(&self) {
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, Signal::HUP).expect("signal the server");
     }
 
     /// Sends `SIGTERM` and waits until the process has exited.
@@ -393,6 +426,31 @@ pub fn run_until_exit(options: &Options, timeout: Duration) -> Result<ServerExit
         status,
         stderr: String::from_utf8_lossy(&stdout).into_owned(),
     })
+}
+
+/// Keeps a command from inheriting the variables that configure a server: Cairn's own, and their aliases.
+pub fn remove_server_variables(command: &mut Command) {
+    const PREFIXES: [&str; 11] = [
+        "CAIRN_",
+        "MINIO_",
+        "RUSTFS_",
+        "LOCALSTACK_",
+        "AWS_",
+        "ROOT_",
+        "S3_BUCKET",
+        "DEFAULT_BUCKETS",
+        "initialBuckets",
+        "SERVICES",
+        "EAGER_SERVICE_LOADING",
+    ];
+    for (name, _) in std::env::vars_os() {
+        if PREFIXES
+            .iter()
+            .any(|prefix| name.to_string_lossy().starts_with(prefix))
+        {
+            command.env_remove(name);
+        }
+    }
 }
 
 /// Whether a log line reports a panic or an error.

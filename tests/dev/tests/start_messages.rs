@@ -81,7 +81,7 @@ fn foreign_files_and_the_console_are_explained_without_changing_stdout() {
     assert_eq!(log.matches("photo.jpg").count(), 1, "{log}");
     assert!(log.contains("no web interface"), "{log}");
     let lines = format!(
-        "API: http://{}\nConsole: http://{}\nReady.\n",
+        "API: http://{}\nConsole: http://{}\nStatus:         1 Online, 0 Offline.\nReady.\n",
         options.s3, options.console
     );
     assert_eq!(read("stdout.log"), lines.repeat(2));

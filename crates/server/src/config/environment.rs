@@ -1,22 +1,23 @@
-//! Reads settings and secret keys from environment variables.
+//! Reads the environment variables whose names begin with `CAIRN_`.
 
-use cairn_iam::AccessKey;
-use cairn_runtime::{Secret, text};
+use cairn_runtime::text;
 
 use super::load::{Assignment, Origin};
 use super::settings::{RawValue, SETTINGS, Setting};
-use super::{ConfigError, RootCredentials};
+use super::{ConfigError, values};
 use crate::toml_file;
 
 /// Environment variables whose names begin with `CAIRN_`, in any case.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Environment(Vec<(String, String)>);
 
-/// Default value of both the root access key and the root secret key in `cairn dev`.
-const DEV_KEY: &str = "cairnadmin";
-
-/// Variables with the root keys, without the prefix `CAIRN_`.
-const ROOT_KEYS: [&str; 2] = ["ROOT_ACCESS_KEY", "ROOT_SECRET_KEY"];
+/// Variables that contain the root keys or name files with them, without the prefix `CAIRN_`.
+const ROOT_KEYS: [&str; 4] = [
+    "ROOT_ACCESS_KEY",
+    "ROOT_SECRET_KEY",
+    "ROOT_ACCESS_KEY_FILE",
+    "ROOT_SECRET_KEY_FILE",
+];
 
 /// Variable with the master key, without the prefix `CAIRN_`.
 const MASTER_KEY: &str = "MASTER_KEY";
@@ -64,7 +65,7 @@ impl Environment {
             // Such a variable is collected so that it causes a warning.
             if text::trim(&name).to_ascii_uppercase().starts_with("CAIRN_") {
                 if name.starts_with("CAIRN_") && value.to_str().is_none() {
-                    return Err(problem(&name, "must be UTF-8"));
+                    return Err(ConfigError::named(&name, "must be UTF-8"));
                 }
                 variables.push((name.into_owned(), value.to_string_lossy().into_owned()));
             }
@@ -85,14 +86,21 @@ impl Environment {
     /// Returns the value of `CAIRN_<name>`, unless it is empty: Docker Compose passes unset variables as
     /// empty ones.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
-        self.raw(name)
+        self.raw(&format!("CAIRN_{name}"))
             .filter(|value| !text::unquote(value).is_empty())
     }
 
-    fn raw(&self, name: &str) -> Option<&str> {
+    /// Whether `CAIRN_DEV_CONTAINER` is true, as it is in the container image.
+    pub(crate) fn is_container(&self) -> bool {
+        let value = self.get("DEV_CONTAINER").map(text::unquote);
+        value.is_some_and(|value| values::boolean(value) == Ok(true))
+    }
+
+    /// Returns the value of the variable with this full name, even if the value is empty.
+    pub(super) fn raw(&self, name: &str) -> Option<&str> {
         self.0
             .iter()
-            .find(|(full, _)| full.strip_prefix("CAIRN_") == Some(name))
+            .find(|(full, _)| full == name)
             .map(|(_, value)| value.as_str())
     }
 
@@ -107,22 +115,22 @@ impl Environment {
                 Meaning::Setting(setting) => setting,
                 Meaning::Known | Meaning::Foreign => continue,
                 Meaning::Mistyped(advice) => {
-                    return Err(problem(
+                    return Err(ConfigError::named(
                         name,
-                        &format!("there is no such setting: {advice}"),
+                        format!("there is no such setting: {advice}"),
                     ));
                 }
             };
             // Misplaced quotes can put a secret variable inside the value of another one. Such a value is
             // rejected here, before it can appear in an error or in the log.
             if typed.contains("CAIRN_ROOT_SECRET_KEY=") || typed.contains("CAIRN_MASTER_KEY=") {
-                return Err(problem(
+                return Err(ConfigError::named(
                     name,
                     "contains another variable: set each one separately",
                 ));
             }
             let value = setting.read(&RawValue::Text(typed.clone()), &format!("{typed:?}"));
-            if let Some(value) = value.map_err(|reason| problem(name, &reason))? {
+            if let Some(value) = value.map_err(|reason| ConfigError::named(name, reason))? {
                 let origin = Origin::Variable(name.clone());
                 assignments.push(Assignment {
                     setting,
@@ -134,7 +142,7 @@ impl Environment {
         Ok(assignments)
     }
 
-    /// Warns about ignored variables, and about spaces or quotes around the root secret key.
+    /// Warns about ignored variables.
     pub(super) fn log_warnings(&self) {
         for (name, value) in &self.0 {
             if matches!(Meaning::of(name, value), Meaning::Foreign) {
@@ -142,75 +150,6 @@ impl Environment {
                     name,
                     "ignored an environment variable: settings are named CAIRN_<SECTION>_<KEY>, in capitals"
                 );
-            }
-        }
-        if let Ok(root) = self.root_credentials()
-            && text::unquote(root.secret_key.expose()) != root.secret_key.expose()
-        {
-            tracing::warn!(
-                "CAIRN_ROOT_SECRET_KEY has spaces or quotes around it: they count as part of it"
-            );
-        }
-    }
-
-    /// Returns the root keys of a cluster, which must not be the default keys.
-    ///
-    /// # Errors
-    /// When the keys are not set or malformed, or one of them is the default key of `cairn dev`.
-    pub(crate) fn cluster_credentials(&self) -> Result<RootCredentials, ConfigError> {
-        let credentials = self.root_credentials()?;
-        let is_known = credentials.are_default
-            || credentials.access_key == DEV_KEY
-            || credentials.secret_key.expose() == DEV_KEY;
-        if is_known {
-            return Err(problem(
-                "CAIRN_ROOT_ACCESS_KEY",
-                "set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY to your own keys, the same for all processes of the cluster",
-            ));
-        }
-        Ok(credentials)
-    }
-
-    /// Returns the root keys from `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`, or the default keys if
-    /// neither is set. Empty keys are an error. Otherwise, a secret that failed to load would make the server
-    /// accept the well-known default keys.
-    pub(crate) fn root_credentials(&self) -> Result<RootCredentials, ConfigError> {
-        let [access_key, secret_key] = ROOT_KEYS.map(|name| self.raw(name));
-        match (access_key, secret_key) {
-            (None, None) => Ok(RootCredentials {
-                access_key: DEV_KEY.to_owned(),
-                secret_key: Secret::new(DEV_KEY.to_owned()),
-                are_default: true,
-            }),
-            (Some(_), None) => Err(problem(
-                "CAIRN_ROOT_SECRET_KEY",
-                "must be set together with CAIRN_ROOT_ACCESS_KEY",
-            )),
-            (None, Some(_)) => Err(problem(
-                "CAIRN_ROOT_ACCESS_KEY",
-                "must be set together with CAIRN_ROOT_SECRET_KEY",
-            )),
-            (Some(access_key), Some(secret_key)) => {
-                // Spaces or quotes may be a real part of a secret key. They are removed only if the access key
-                // is invalid as typed, which suggests that a `.env` file added them to both values.
-                let (access_key, secret_key) = match AccessKey::parse(access_key) {
-                    Ok(_) => (access_key, secret_key),
-                    Err(_) => (text::unquote(access_key), text::unquote(secret_key)),
-                };
-                if let Err(error) = AccessKey::parse(access_key) {
-                    return Err(problem("CAIRN_ROOT_ACCESS_KEY", &error.to_string()));
-                }
-                if !(8..=256).contains(&secret_key.len()) {
-                    return Err(problem(
-                        "CAIRN_ROOT_SECRET_KEY",
-                        "must have 8 to 256 characters",
-                    ));
-                }
-                Ok(RootCredentials {
-                    access_key: access_key.to_owned(),
-                    secret_key: Secret::new(secret_key.to_owned()),
-                    are_default: false,
-                })
             }
         }
     }
@@ -260,13 +199,6 @@ fn advice(short: &str) -> Option<String> {
             let variables: Vec<String> = settings.map(Setting::variable).collect();
             (!variables.is_empty()).then(|| format!("related variables: {}", variables.join(", ")))
         }
-    }
-}
-
-fn problem(name: &str, reason: &str) -> ConfigError {
-    ConfigError::Variable {
-        name: name.to_owned(),
-        reason: reason.to_owned(),
     }
 }
 

@@ -102,7 +102,12 @@ fn section_table<'a>(entry: &Entry<'a>) -> Result<&'a DeTable<'a>, String> {
     Err(match entry.value.get_ref() {
         DeValue::Table(table) if is_known => return Ok(table),
         _ if is_known => format!("{name} is a section: write [{name}] on a line of its own"),
-        _ if entry.key == "user" => "users belong in a provisioning file (--provision)".to_owned(),
+        _ if matches!(entry.key, "user" | "bucket") => {
+            format!("{name}s belong in a provisioning file (--provision)")
+        }
+        _ if entry.key == "fault" => {
+            "fault rules belong in a file of their own (--faults)".to_owned()
+        }
         DeValue::Table(_) => format!(
             "there is no section [{name}]: the sections are {}",
             sections.join(", ")

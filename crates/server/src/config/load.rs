@@ -1,5 +1,5 @@
-//! Merges the settings from the configuration file and the environment. The origin of each value is recorded
-//! for error messages and for the log.
+//! Merges the settings from the configuration file, the aliases and the environment. The origin of each value
+//! is recorded for error messages and for the log.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use cairn_runtime::trace::{self, TraceError};
 use toml::{Table, Value};
 
 use super::settings::Setting;
-use super::{Config, Environment, file, values};
+use super::{Aliases, Config, Environment, file, values};
 use crate::toml_file::Mistake;
 
 /// Reason why a configuration is rejected. Each message is one line that names the file, variable or setting.
@@ -26,6 +26,9 @@ pub(crate) enum ConfigError {
     /// A variable names no setting, or has an invalid value.
     #[error("invalid environment variable {name}: {reason}")]
     Variable { name: String, reason: String },
+    /// A command-line option of another S3 server has an invalid value.
+    #[error("invalid option {name}: {reason}")]
+    Flag { name: String, reason: String },
     /// A setting is missing or invalid. `Config::locate` adds the origin of its value.
     #[error("invalid configuration: {setting} {reason}")]
     Value {
@@ -34,6 +37,18 @@ pub(crate) enum ConfigError {
         /// Description of the problem, worded to follow the setting's name in the message.
         reason: String,
     },
+}
+
+impl ConfigError {
+    /// Creates the error for an environment variable, or for a command-line option if `name` begins with `--`.
+    pub(super) fn named(name: &str, reason: impl Into<String>) -> Self {
+        let (name, reason) = (name.to_owned(), reason.into());
+        if name.starts_with("--") {
+            Self::Flag { name, reason }
+        } else {
+            Self::Variable { name, reason }
+        }
+    }
 }
 
 /// Value for a setting, already converted to the setting's type.
@@ -48,29 +63,93 @@ pub(super) struct Assignment {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Origin {
     File(PathBuf, Position),
+    /// Name of an environment variable, or of a command-line option of another S3 server.
     Variable(String),
 }
 
 /// Origin of each setting that was set explicitly, keyed by `section.key`.
 pub(super) type Origins = BTreeMap<String, Origin>;
 
+/// Values of all settings while their sources are applied, from the lowest precedence to the highest.
+pub(super) struct Draft {
+    sections: Table,
+    origins: Origins,
+    /// Problems that do not stop the start.
+    pub(super) warnings: Vec<String>,
+}
+
+impl Draft {
+    fn new(defaults: &Config) -> Self {
+        Self {
+            sections: Table::try_from(defaults).expect("the defaults are valid TOML values"),
+            origins: Origins::new(),
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Returns the current value of a setting.
+    pub(super) fn value(&self, setting: &Setting) -> Option<&Value> {
+        self.sections.get(&setting.section)?.get(&setting.key)
+    }
+
+    /// Replaces the value of a setting.
+    pub(super) fn assign(&mut self, assignment: Assignment) {
+        let Assignment {
+            setting,
+            value,
+            origin,
+        } = assignment;
+        setting.insert(&mut self.sections, value);
+        self.origins.insert(setting.name.clone(), origin);
+    }
+
+    fn assign_all(&mut self, assignments: Vec<Assignment>) {
+        for assignment in assignments {
+            self.assign(assignment);
+        }
+    }
+}
+
 impl Config {
-    /// Reads the file, if one is given, and applies the environment on top. Blocks.
+    /// Reads the file, if one is given, and applies the `CAIRN_` variables on top. Blocks.
     pub(crate) fn load(
         file: Option<&Path>,
         environment: &Environment,
     ) -> Result<Self, ConfigError> {
-        let mut assignments = file.map(file::read).transpose()?.unwrap_or_default();
-        assignments.extend(environment.assignments()?);
-        let (mut sections, mut origins) = (Table::new(), Origins::new());
-        for assignment in assignments {
-            assignment.setting.insert(&mut sections, assignment.value);
-            origins.insert(assignment.setting.name.clone(), assignment.origin);
-        }
-        let values = sections
-            .try_into()
-            .expect("each value was checked against its field");
-        let config = Self { origins, ..values };
+        Self::load_with_aliases(file, environment, &Aliases::default())
+    }
+
+    /// Like `load`, but also applies the variables and command-line options of other S3 servers. Blocks.
+    pub(crate) fn load_with_aliases(
+        file: Option<&Path>,
+        environment: &Environment,
+        aliases: &Aliases,
+    ) -> Result<Self, ConfigError> {
+        let from_file = file.map(file::read).transpose()?.unwrap_or_default();
+        let from_environment = environment.assignments()?;
+        // `dev.container` selects the defaults, so it is needed before all other settings.
+        let mut assignments = from_file.iter().chain(&from_environment);
+        let container = assignments.rfind(|assignment| assignment.setting.name == "dev.container");
+        let is_container = container.is_some_and(|last| last.value.as_bool() == Some(true));
+        let defaults = if is_container {
+            Self::container_defaults()
+        } else {
+            Self::default()
+        };
+        let is_drop_in = is_container || aliases.select_drop_in_mode();
+
+        let mut draft = Draft::new(&defaults);
+        draft.assign_all(from_file);
+        aliases.apply_variables(&mut draft, is_drop_in)?;
+        draft.assign_all(from_environment);
+        aliases.apply_flags(&mut draft)?;
+        let values = draft.sections.try_into();
+        let config = Self {
+            origins: draft.origins,
+            warnings: draft.warnings,
+            is_drop_in,
+            ..values.expect("each value was checked against its field")
+        };
         config.check().map_err(|error| config.locate(error))?;
         Ok(config)
     }
@@ -78,13 +157,20 @@ impl Config {
     /// Starts logging. Then logs the parsed value of each setting from the file and the environment, and
     /// warns about values that are valid but probably not intended.
     pub(crate) fn start_logging(&self, environment: &Environment) -> Result<(), TraceError> {
-        trace::start(self.log.format.into(), &self.log.filter)?;
+        trace::start(
+            self.log.format.into(),
+            self.log.output.into(),
+            &self.log.filter,
+        )?;
         let describe = |name: &String| Some(format!("{name}={}", self.value(name)?));
         let settings: Vec<String> = self.origins.keys().filter_map(describe).collect();
         if !settings.is_empty() {
             tracing::info!(settings = %settings.join("; "), "read the configuration");
         }
         environment.log_warnings();
+        for warning in &self.warnings {
+            tracing::warn!(%warning, "ignored a setting of another S3 server");
+        }
         let region = &self.s3.region;
         if region.contains(char::is_uppercase) {
             tracing::warn!(
@@ -121,7 +207,7 @@ impl Config {
                 path,
                 mistake: Mistake { position, reason },
             },
-            Some(Origin::Variable(name)) => ConfigError::Variable { name, reason },
+            Some(Origin::Variable(name)) => ConfigError::named(&name, reason),
             None => error,
         }
     }

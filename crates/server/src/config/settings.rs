@@ -65,6 +65,8 @@ enum Kind {
     Text,
     Paths,
     Domains,
+    Ports,
+    Buckets,
     Texts,
 }
 
@@ -77,6 +79,8 @@ impl Kind {
             Value::Integer(_) => Self::Count,
             Value::Array(_) if key.ends_with("directories") => Self::Paths,
             Value::Array(_) if key == "domains" => Self::Domains,
+            Value::Array(_) if key.ends_with("_ports") => Self::Ports,
+            Value::Array(_) if key.ends_with("_buckets") => Self::Buckets,
             Value::Array(_) => Self::Texts,
             Value::String(text) if text.parse::<SocketAddr>().is_ok() => Self::Address,
             _ if key.ends_with("_file") || key.ends_with("directory") => Self::Path,
@@ -99,7 +103,9 @@ impl Kind {
             Self::Path => values::path(typed).into(),
             Self::Text => plain.into(),
             Self::Paths => values::paths(typed).into(),
-            Self::Domains | Self::Texts => self.read_list(&[typed.to_owned()])?,
+            Self::Domains | Self::Ports | Self::Buckets | Self::Texts => {
+                self.read_list(&[typed.to_owned()])?
+            }
         })
     }
 
@@ -112,12 +118,34 @@ impl Kind {
                 let domains = typed.flat_map(values::list).map(values::domain);
                 Ok(domains.collect::<Parsed<Vec<_>>>()?.into())
             }
+            Self::Ports => {
+                let ports = typed.flat_map(values::words).map(values::port);
+                let ports = ports
+                    .map(|port| port.map(i64::from).ok())
+                    .collect::<Option<Vec<_>>>();
+                Ok(ports
+                    .ok_or("a list of ports from 1 to 65535, such as [4566, 8333]")?
+                    .into())
+            }
+            Self::Buckets => {
+                let buckets = typed.flat_map(values::words);
+                let buckets = buckets.map(|bucket| values::default_bucket(bucket).map(|_| bucket));
+                Ok(buckets.collect::<Parsed<Vec<_>>>()?.into())
+            }
             _ => Err("a single value"),
         }
     }
 }
 
 impl Setting {
+    /// Returns the setting with a name that is written in the code, as `section.key`.
+    ///
+    /// Panics: if there is no such setting.
+    pub(super) fn named(name: &str) -> &'static Self {
+        let found = SETTINGS.iter().find(|setting| setting.name == name);
+        found.expect("the code names only settings that exist")
+    }
+
     /// Returns the setting that the user probably meant by a mistyped name. The name may also be that of a
     /// variable, without `CAIRN_`.
     pub(super) fn closest(typed: &str) -> Option<&'static Self> {

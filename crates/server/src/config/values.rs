@@ -3,8 +3,12 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
 
+use cairn_admin::buckets::CannedPolicy;
 use cairn_runtime::text;
+use cairn_types::name::BucketName;
 use jiff::{Span, SpanRelativeTo};
+
+use crate::provisioning::DefaultBucket;
 
 /// Result of a parser: the parsed value, or a description of the valid values.
 pub(crate) type Parsed<T> = Result<T, &'static str>;
@@ -20,14 +24,14 @@ pub(crate) fn boolean(typed: &str) -> Parsed<bool> {
 
 /// Parses `10000` or `10_000`. `10,000` and `10.000` are rejected, because their meaning depends on the
 /// locale.
-pub(super) fn count(typed: &str) -> Parsed<i64> {
+pub(crate) fn count(typed: &str) -> Parsed<i64> {
     let number = typed.replace('_', "").parse().ok();
     let number = number.filter(|number| *number >= 0);
     number.ok_or("a whole number without a sign, commas or dots")
 }
 
 /// Parses a size into bytes. `64M` is refused: it means 64 MiB to Docker, and 64 MB to Kubernetes.
-pub(super) fn size(typed: &str) -> Parsed<i64> {
+pub(crate) fn size(typed: &str) -> Parsed<i64> {
     let bytes = count(typed).ok().or_else(|| size_with_unit(typed));
     bytes.ok_or(
         "a number of bytes such as 67108864, or a size such as \"64MiB\" (KiB, MiB, GiB, TiB, kB, MB, GB, TB)",
@@ -35,7 +39,7 @@ pub(super) fn size(typed: &str) -> Parsed<i64> {
 }
 
 /// Parses a duration into milliseconds.
-pub(super) fn duration(typed: &str) -> Parsed<i64> {
+pub(crate) fn duration(typed: &str) -> Parsed<i64> {
     let millis = count(typed).ok().or_else(|| duration_with_unit(typed));
     millis.ok_or(
         "a number of milliseconds such as 30000, or a duration such as \"30s\" (ms, s, m, h, d)",
@@ -64,6 +68,24 @@ pub(crate) fn address(typed: &str) -> Parsed<SocketAddr> {
     found.ok_or("HOST:PORT with an IP address or a host name that resolves")
 }
 
+/// Parses the number of a port. Port 0 is rejected.
+pub(super) fn port(typed: &str) -> Parsed<u16> {
+    let port = typed.parse().ok().filter(|port| *port != 0);
+    port.ok_or("a port from 1 to 65535")
+}
+
+/// Parses `name` or `name:policy`.
+pub(crate) fn default_bucket(typed: &str) -> Parsed<DefaultBucket> {
+    const FORM: &str = "a list of bucket names (3 to 63 characters of a-z, 0-9, - and .), each optionally \
+                        followed by :none, :download, :upload or :public";
+    let (name, policy) = typed.split_once(':').unwrap_or((typed, "none"));
+    let name = BucketName::parse(name).map_err(|_| FORM)?;
+    name.check_unreserved()
+        .map_err(|_| "a list of bucket names without a prefix or suffix that S3 reserves")?;
+    let policy = CannedPolicy::parse(policy).ok_or(FORM)?;
+    Ok(DefaultBucket { name, policy })
+}
+
 /// Parses a domain, ignoring any scheme, port or wildcard. For example, both `http://s3.example.com:9000/`
 /// and `*.s3.example.com` give `s3.example.com`.
 pub(super) fn domain(typed: &str) -> Parsed<String> {
@@ -82,13 +104,13 @@ pub(super) fn domain(typed: &str) -> Parsed<String> {
 }
 
 /// Whether a text consists of ASCII letters, digits, `-`, `_` and `.`.
-pub(super) fn is_plain_name(typed: &str) -> bool {
+pub(crate) fn is_plain_name(typed: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     !typed.is_empty() && typed.chars().all(is_allowed)
 }
 
 /// Splits `a, b`, `"a,b"` or `["a", "b"]` into its items.
-pub(super) fn list(typed: &str) -> Vec<&str> {
+pub(crate) fn list(typed: &str) -> Vec<&str> {
     let typed = text::unquote(typed);
     let inside = typed
         .strip_prefix('[')
@@ -98,6 +120,15 @@ pub(super) fn list(typed: &str) -> Vec<&str> {
         .split([',', '\n'])
         .map(text::unquote);
     items.filter(|item| !item.is_empty()).collect()
+}
+
+/// Splits a list like [`list`], but also at spaces and semicolons.
+pub(super) fn words(typed: &str) -> Vec<&str> {
+    let is_separator = |c: char| c.is_whitespace() || c == ';';
+    let words = list(typed)
+        .into_iter()
+        .flat_map(|item| item.split(is_separator));
+    words.filter(|word| !word.is_empty()).collect()
 }
 
 /// Removes spaces and quotes around a path. A path that exists exactly as typed is kept, because data may

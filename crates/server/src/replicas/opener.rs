@@ -58,6 +58,13 @@ impl Opener<'_> {
         meta_config.nodes_on_disk = self.directories.replicas_beside(dir);
         meta_config
             .set_election_timeout(Duration::from_millis(self.config.meta.election_timeout_ms));
+        meta_config.allows_purge = true;
+        if let Some(memory) = self.directories.memory.clone() {
+            meta_config.memory = Some(Arc::new(move || {
+                let space = memory.space();
+                (space.capacity_bytes, space.available_bytes)
+            }));
+        }
         meta_config.dial = dial(&self.connectors);
         let clock = Arc::clone(&self.context.clock);
         let metrics = &self.context.metrics;

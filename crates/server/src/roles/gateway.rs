@@ -7,7 +7,7 @@ use anyhow::Result;
 use cairn_admin::Readiness;
 use cairn_client::{Identities, IdentityCache};
 use cairn_gateway::Gateway;
-use cairn_gateway::listen::{self, ConnectionSlots};
+use cairn_gateway::listen::{self, ConnectionSlots, Listener};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Tasks, random};
@@ -44,7 +44,8 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let socket = clients::bind(config.s3.address, "s3.address").await?;
     tracing::info!(address = %config.s3.address, "the gateway is listening");
     let (frontend, clients) = (context.tasks.child(), context.tasks.child());
-    let listener = certificate::listener(&config.s3, socket, &context.metrics, &frontend).await?;
+    let tls = certificate::load(&config.s3, &context.metrics, &frontend).await?;
+    let listener = Listener::new(socket, tls);
     let opening = async {
         tokio::select! {
             gateway = open(&process, &limit, &clients) => gateway,
@@ -101,10 +102,9 @@ async fn open(
     process.open_admin(super::Role::Gateway, cluster, &clients, tasks);
     let gateway = clients::gateway(
         &process.config,
-        &process.secrets,
-        cluster,
-        clients.identities.clone(),
+        clients.gateway_identities(&process.secrets, cluster),
         engine,
+        None,
         context,
     );
     Ok((gateway, clients.identities))

@@ -477,13 +477,13 @@ mod tests {
     use std::path::Path;
 
     use cairn_admin::Console;
-    use cairn_runtime::{Metrics, Secret, SystemClock};
+    use cairn_runtime::{Metrics, SystemClock};
     use futures::future::{join_all, try_join_all};
 
     use super::super::SharedProbe;
     use super::*;
     use crate::clients::ProcessContext;
-    use crate::config::RootCredentials;
+    use crate::config::{Aliases, Environment, RootKeys};
     use crate::master_key::Secrets;
 
     /// Running metadata node that has not joined a cluster.
@@ -510,14 +510,11 @@ mod tests {
             let meta = Meta::open(meta_config, clock, &tasks, &context.metrics).await;
             let meta = Arc::new(meta.unwrap());
             let readiness = SharedProbe::starting();
+            let root = RootKeys::of_dev(&config, &Environment::default(), &Aliases::default());
             let process = Process {
                 config,
                 secrets: Secrets {
-                    root: RootCredentials {
-                        access_key: "somebody".to_owned(),
-                        secret_key: Secret::new("swordfish".to_owned()),
-                        are_default: false,
-                    },
+                    root: root.unwrap(),
                     master_key: None,
                     missing_key_files: Vec::new(),
                 },

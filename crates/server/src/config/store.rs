@@ -1,0 +1,101 @@
+//! Settings of the components that store data: the sections `[meta]`, `[storage]`, `[engine]` and `[workers]`.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct MetaSection {
+    /// Data directory of `cairn meta`.
+    pub(crate) directory: PathBuf,
+    /// Number of data groups over which buckets are spread, 1 to 1,000. Fixed when the cluster is created.
+    pub(crate) data_groups: u16,
+    /// Number of log entries after which a group takes a snapshot, 10 or more.
+    pub(crate) snapshot_entries: u64,
+    /// Bytes of log that a metadata node keeps for nodes that have fallen behind. Nodes that need older
+    /// entries receive snapshots instead.
+    pub(crate) log_bytes: u64,
+    /// Election timeout in milliseconds, 600 to 4,000. A node that has no leader starts an election after
+    /// this time at the latest.
+    pub(crate) election_timeout_ms: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct StorageSection {
+    /// Data directories of `cairn storage`, one per disk.
+    pub(crate) directories: Vec<PathBuf>,
+    /// Whether an empty directory becomes a new disk even if a disk of this node is missing. Set it to
+    /// replace a lost disk.
+    pub(crate) replace_lost: bool,
+    /// Time in milliseconds for which removed data stays readable, so that reads in progress can finish.
+    pub(crate) read_grace_ms: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct EngineSection {
+    /// Maximum size in bytes of objects that are stored inside their metadata record, 0 to 65,536.
+    pub(crate) inline_limit_bytes: u32,
+    /// Memory in bytes for object data in flight, 33,554,432 (32 MiB) or more. 0 means a quarter of the
+    /// process's memory limit, but at least 32 MiB and at most 512 MiB.
+    pub(crate) budget_bytes: u64,
+    /// Directory of the spool: a temporary file that buffers slow uploads when the memory for object data
+    /// runs low.
+    pub(crate) spool_directory: PathBuf,
+}
+
+#[expect(clippy::struct_field_names, reason = "units stand last")]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct WorkersSection {
+    /// Interval in milliseconds at which data of deleted objects is removed, 10 or more.
+    pub(crate) reclaim_interval_ms: u64,
+    /// Interval in milliseconds at which disks are searched for orphaned data, 10 or more.
+    pub(crate) collect_interval_ms: u64,
+    /// Minimum age in milliseconds of orphaned data before removal. Must exceed the duration of any upload.
+    pub(crate) collect_age_ms: u64,
+}
+
+impl Default for MetaSection {
+    fn default() -> Self {
+        Self {
+            directory: PathBuf::new(),
+            data_groups: 8,
+            snapshot_entries: 10_000,
+            log_bytes: 256 * 1024 * 1024,
+            election_timeout_ms: 600,
+        }
+    }
+}
+
+impl Default for StorageSection {
+    fn default() -> Self {
+        Self {
+            directories: Vec::new(),
+            replace_lost: false,
+            read_grace_ms: 30_000,
+        }
+    }
+}
+
+impl Default for EngineSection {
+    fn default() -> Self {
+        Self {
+            inline_limit_bytes: 16 * 1024,
+            budget_bytes: 0,
+            spool_directory: cairn_engine::Config::default().spool_directory,
+        }
+    }
+}
+
+impl Default for WorkersSection {
+    fn default() -> Self {
+        Self {
+            reclaim_interval_ms: 5_000,
+            collect_interval_ms: 3_600_000,
+            collect_age_ms: 24 * 3_600_000,
+        }
+    }
+}

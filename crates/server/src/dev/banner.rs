@@ -1,0 +1,102 @@
+//! The startup banner. Test libraries wait for its lines, so their text must never change.
+
+use std::fs;
+use std::io::{self, Write};
+use std::net::{Ipv4Addr, SocketAddr};
+
+use super::ports::local_address;
+use crate::config::{Config, LogFormatName};
+
+/// Line that the MinIO module of Testcontainers for Java waits for, including its spaces.
+const STATUS: &str = "Status:         1 Online, 0 Offline.";
+
+/// Prints the banner for a server that listens on `s3` and `console`. Blocks.
+pub(super) fn print(config: &Config, s3: SocketAddr, console: SocketAddr, expects_rustfs: bool) {
+    let banner = text(config, s3, console, expects_rustfs);
+    // Programs that parse a JSON log on stderr would fail on the banner.
+    let is_text_allowed = config.is_drop_in || config.log.format == LogFormatName::Text;
+    // Write errors are ignored: the server runs even if its output is closed.
+    if is_text_allowed && !is_stderr_same_as_stdout() {
+        let _ = io::stderr().write_all(banner.as_bytes());
+    }
+    let _ = io::stdout().write_all(banner.as_bytes());
+}
+
+fn text(config: &Config, s3: SocketAddr, console: SocketAddr, expects_rustfs: bool) -> String {
+    let shown = |address| {
+        if config.is_drop_in {
+            external_address(address)
+        } else {
+            address
+        }
+    };
+    let public = match config.dev.public_url.as_str() {
+        "" => config.s3.url(shown(s3)),
+        url => url.to_owned(),
+    };
+    let mut lines = vec![
+        if config.is_drop_in {
+            format!("API: {public}  {}", config.s3.url(local_address(s3)))
+        } else {
+            format!("API: {public}")
+        },
+        format!("Console: http://{}", shown(console)),
+    ];
+    if expects_rustfs {
+        let local = config.s3.url(format_args!("localhost:{}", s3.port()));
+        lines.push(format!("RustFS Http API: {public}  {local}"));
+    }
+    format!("{}\n{STATUS}\nReady.\n", lines.join("\n"))
+}
+
+/// Whether both streams lead to the same terminal, pipe or file, where the banner would appear twice.
+fn is_stderr_same_as_stdout() -> bool {
+    match (
+        rustix::fs::fstat(io::stdout()),
+        rustix::fs::fstat(io::stderr()),
+    ) {
+        (Ok(stdout), Ok(stderr)) => {
+            (stdout.st_dev, stdout.st_ino) == (stderr.st_dev, stderr.st_ino)
+        }
+        _ => false,
+    }
+}
+
+/// Returns an address at which other machines or containers reach a listener. Falls back to loopback if the
+/// listener uses all interfaces, but the machine has no other IPv4 address.
+fn external_address(listener: SocketAddr) -> SocketAddr {
+    if !listener.ip().is_unspecified() {
+        return listener;
+    }
+    let routes = fs::read_to_string("/proc/net/fib_trie").unwrap_or_default();
+    first_own_address(&routes).map_or_else(
+        || local_address(listener),
+        |ip| (ip, listener.port()).into(),
+    )
+}
+
+/// Returns the first address of this machine, other than loopback, in the content of `/proc/net/fib_trie`. That
+/// file lists each address on a line of its own, followed by one line for each of its routes.
+fn first_own_address(routes: &str) -> Option<Ipv4Addr> {
+    let mut current: Option<Ipv4Addr> = None;
+    routes.lines().map(str::trim).find_map(|line| {
+        if let Some(address) = line.strip_prefix("|-- ") {
+            current = address.parse().ok();
+        }
+        current.filter(|address| line == "/32 host LOCAL" && !address.is_loopback())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_address_is_neither_loopback_nor_a_network() {
+        let loopback = "Main:\n  +-- 0.0.0.0/0 3 0 5\n     |-- 127.0.0.1\n        /32 host LOCAL\n";
+        let bridge = "     |-- 172.17.0.0\n        /16 link UNICAST\n     |-- 172.17.0.2\n        /32 host LOCAL\n";
+        assert_eq!(first_own_address(loopback), None);
+        let found = first_own_address(&format!("{loopback}{bridge}"));
+        assert_eq!(found, Some(Ipv4Addr::new(172, 17, 0, 2)));
+    }
+}

@@ -1,0 +1,83 @@
+//! Finds the console and the keys of the server on this machine, for `cairn healthcheck` and `cairn admin`.
+
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use anyhow::Result;
+
+use super::configure;
+use super::ports::local_address;
+use crate::arguments::{Arguments, Command, DevArguments, is_program_name};
+use crate::config::{Aliases, Config, ConfigError, Environment, RootCredentials, RootKeys};
+
+/// Configuration that a server has if it was started with the same environment as this process.
+pub(crate) struct LocalServer {
+    config: Config,
+    environment: Environment,
+    aliases: Aliases,
+}
+
+impl LocalServer {
+    /// Reads the server's configuration from `file` and the environment. In a container, if no file is given,
+    /// the server's command line is read too. Blocks.
+    pub(crate) fn find(file: Option<&Path>) -> Result<Self> {
+        let environment = Environment::of_process()?;
+        let command = (environment.is_container() && file.is_none()).then(command_of_container);
+        let with_file = |config| DevArguments {
+            config,
+            ..DevArguments::default()
+        };
+        let arguments = match command.flatten() {
+            Some(Command::Dev(arguments)) => arguments,
+            Some(Command::Gateway(role) | Command::Meta(role) | Command::Storage(role)) => {
+                with_file(Some(role.config))
+            }
+            _ => with_file(file.map(Path::to_owned)),
+        };
+        let mut config = Config::load(arguments.config.as_deref(), &environment)?;
+        let mut aliases = Aliases::default();
+        // Only the processes of a cluster have members, and they read no aliases.
+        if config.cluster.members.is_empty() {
+            aliases = Aliases::of_process(arguments.foreign.as_ref())?;
+            config = configure::load(&arguments, &environment, &aliases)?;
+        }
+        Ok(Self {
+            config,
+            environment,
+            aliases,
+        })
+    }
+
+    /// Returns the address at which this machine reaches the console.
+    pub(crate) fn console(&self) -> SocketAddr {
+        local_address(self.config.console.address)
+    }
+
+    /// Returns the region to sign requests for.
+    pub(crate) fn region(&self) -> &str {
+        &self.config.s3.region
+    }
+
+    /// Returns the root keys. Blocks if they are in files.
+    pub(crate) fn credentials(&self) -> Result<RootCredentials, ConfigError> {
+        Ok(RootKeys::of_dev(&self.config, &self.environment, &self.aliases)?.primary)
+    }
+}
+
+/// Returns the command with which the container was started, or `None` if it does not run this program. The
+/// command may follow an init program, as with `docker run --init`.
+fn command_of_container() -> Option<Command> {
+    let line = fs::read("/proc/1/cmdline").ok()?;
+    let words = line
+        .strip_suffix(b"\0")?
+        .split(|byte| *byte == 0)
+        .map(OsStr::from_bytes);
+    let words: Vec<OsString> = words
+        .skip_while(|word| !is_program_name(word))
+        .map(OsStr::to_owned)
+        .collect();
+    Some(Arguments::of_words(words, true).ok()?.command)
+}

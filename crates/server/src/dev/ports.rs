@@ -1,0 +1,101 @@
+//! Ports of the S3 API. They are reserved at the start, but accept connections only when the server can respond.
+//!
+//! Some test libraries treat an open port as the sign that the server is ready. Reserving the ports early still
+//! detects a port that is in use before any file is created.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use anyhow::Result;
+use tokio::net::{TcpListener, TcpSocket};
+
+use crate::clients::cannot_listen;
+use crate::config::Config;
+
+/// Maximum number of connections that wait to be accepted.
+const BACKLOG: u32 = 1024;
+
+/// Socket that is bound to its address, but still refuses connections.
+pub(super) struct ReservedPort {
+    socket: TcpSocket,
+    /// Bound address. It has the selected port if the configured port was 0.
+    pub(super) address: SocketAddr,
+    /// Options and settings that change the address, for error messages.
+    setting: &'static str,
+}
+
+impl ReservedPort {
+    /// Reserves `s3.address`.
+    pub(super) fn main(config: &Config) -> Result<Self> {
+        Self::new(config.s3.address, "--address, --port or s3.address")
+    }
+
+    /// Reserves the ports in `dev.extra_ports`.
+    pub(super) fn extra(config: &Config) -> Result<Vec<Self>> {
+        let addresses = config
+            .dev
+            .extra_ports
+            .iter()
+            .map(|port| SocketAddr::new(config.s3.address.ip(), *port));
+        addresses
+            .map(|address| Self::new(address, "dev.extra_ports"))
+            .collect()
+    }
+
+    /// Starts to accept connections.
+    pub(super) fn listen(self) -> Result<TcpListener> {
+        let Self {
+            socket,
+            address,
+            setting,
+        } = self;
+        // Accepted connections inherit this option, which allows the next start to bind the port at once.
+        let listening = socket
+            .set_reuseaddr(true)
+            .and_then(|()| socket.listen(BACKLOG));
+        listening.map_err(|error| cannot_listen(error, &address.to_string(), setting))
+    }
+
+    fn new(address: SocketAddr, setting: &'static str) -> Result<Self> {
+        let reserved = bind(address).and_then(|socket| {
+            let address = socket.local_addr()?;
+            Ok(Self {
+                socket,
+                address,
+                setting,
+            })
+        });
+        reserved.map_err(|error| cannot_listen(error, &address.to_string(), setting))
+    }
+}
+
+/// Returns the address at which a program on this machine reaches a listener.
+pub(super) fn local_address(listener: SocketAddr) -> SocketAddr {
+    match listener {
+        SocketAddr::V4(address) if address.ip().is_unspecified() => {
+            (Ipv4Addr::LOCALHOST, address.port()).into()
+        }
+        SocketAddr::V6(address) if address.ip().is_unspecified() => {
+            (Ipv6Addr::LOCALHOST, address.port()).into()
+        }
+        _ => listener,
+    }
+}
+
+fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
+    // With `SO_REUSEADDR`, Linux lets other sockets bind the same port until this one listens. So the option is
+    // used only if it is needed, which is the case while connections of an earlier run are in TIME_WAIT.
+    match socket.bind(address) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+            socket.set_reuseaddr(true)?;
+            socket.bind(address)?;
+        }
+        bound => bound?,
+    }
+    Ok(socket)
+}

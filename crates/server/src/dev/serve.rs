@@ -1,0 +1,369 @@
+//! Life of a `cairn dev` server: the order in which it starts, opens its ports, becomes ready and stops.
+
+use std::io::{self, IsTerminal};
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use cairn_admin::console::Probe;
+use cairn_admin::{Admin, Console, Readiness};
+use cairn_gateway::faults::Faults;
+use cairn_gateway::listen::{self, ConnectionSlots, Listener};
+use cairn_gateway::{DevOptions, Gateway};
+use cairn_runtime::{SystemClock, Tasks};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use super::init_directory::ScriptTarget;
+use super::ports::{ReservedPort, local_address};
+use super::setup::Setup;
+use super::{Plan, banner, reaper};
+use crate::clients::{self, ProcessContext};
+use crate::composition::Roles;
+use crate::config::Config;
+use crate::directories::Directories;
+use crate::open_files::{self, ReservedFiles};
+use crate::replicas::Replicas;
+use crate::signals::Signals;
+use crate::{certificate, monitoring, testing};
+
+/// Timeout for requests in flight to finish after a stop signal.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Timeout for the console's connections to end.
+const CONSOLE_STOP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Parts of the server that face its clients. They exist before the metadata and the disks are opened.
+struct Frontend {
+    s3_address: SocketAddr,
+    console_address: SocketAddr,
+    console: Arc<Console>,
+    probe: Probe,
+    /// Metadata replicas that the probe checks. They are set when the start is complete.
+    replicas: Arc<OnceLock<Replicas>>,
+    faults: Faults,
+    s3_tasks: Tasks,
+    console_tasks: Tasks,
+}
+
+/// Runs the server, and stops all tasks afterwards, even if startup failed or was interrupted.
+pub(super) async fn run(plan: Plan) -> Result<()> {
+    let context = ProcessContext {
+        clock: SystemClock::shared(),
+        metrics: monitoring::DEV.metrics(),
+        tasks: Tasks::new(),
+    };
+    let served = Box::pin(serve_until_stopped(plan, &context)).await;
+    clients::stop(&context.tasks).await;
+    served
+}
+
+async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result<()> {
+    let mut signals = Signals::handle(&context.tasks).context("install the signal handlers")?;
+    let hangups = handle_hangups(&plan.setup).context("install the handler of SIGHUP")?;
+    // The ports are bound before any file is created, so that no files are left behind if a port is in use.
+    let main_port = ReservedPort::main(&plan.config)?;
+    let extra_ports = ReservedPort::extra(&plan.config)?;
+    let frontend = Frontend::open_console(&plan.config, main_port.address, context).await?;
+    let tls = certificate::load(&plan.config.s3, &context.metrics, &frontend.s3_tasks).await?;
+    let directories = Directories {
+        memory: plan.memory.clone(),
+        ..prepare_directories(&plan.config)?
+    };
+    plan.secrets = plan.secrets.with_stored_key(&directories)?;
+    let slots = connection_limit(&plan.config, &directories)?;
+    let Some((roles, admin)) =
+        start_unless_stopped(&mut plan, &directories, context, &mut signals).await?
+    else {
+        return Ok(());
+    };
+
+    let opening = async {
+        let gateway = frontend.create_gateway(&plan, &roles, &admin, context);
+        for port in [main_port].into_iter().chain(extra_ports) {
+            let listener = Listener::new(port.listen()?, tls.clone());
+            let tasks = frontend.s3_tasks.clone();
+            let serving = listen::serve(listener, Arc::clone(&gateway), slots.clone(), tasks);
+            frontend
+                .s3_tasks
+                .spawn_essential_until_done("s3 listener", serving);
+        }
+        frontend.become_ready(&plan, &roles).await?;
+        reload_on_hangups(hangups, &plan.setup, &admin).await
+    };
+    let reason = tokio::select! {
+        stop = signals.stop_requested() => stop.map_err(Into::into),
+        failure = roles.replicas.failed() => Err(failure),
+        Err(error) = opening => Err(error),
+    };
+    if let Ok(signal) = &reason {
+        tracing::info!(signal, "stopping");
+        let drain_delay = Duration::from_millis(plan.config.s3.drain_delay_ms);
+        if !frontend
+            .s3_tasks
+            .stop_and_join(DRAIN_TIMEOUT + drain_delay)
+            .await
+        {
+            tracing::warn!("some requests did not finish in time");
+        }
+    }
+    frontend
+        .console_tasks
+        .stop_and_join(CONSOLE_STOP_TIMEOUT)
+        .await;
+    roles.stop().await;
+    reason.map(drop)
+}
+
+impl Frontend {
+    /// Starts the console, which reports `starting` until the server is ready.
+    async fn open_console(
+        config: &Config,
+        s3_address: SocketAddr,
+        context: &ProcessContext,
+    ) -> Result<Self> {
+        let options = "--console-address, --console-port or console.address";
+        let listener = clients::bind(config.console.address, options).await?;
+        let console_address = listener.local_addr()?;
+        let (s3_tasks, console_tasks) = (context.tasks.child(), context.tasks.child());
+        let replicas = Arc::new(OnceLock::new());
+        let probe = readiness_probe(Arc::clone(&replicas), s3_tasks.clone());
+        let console = Console::for_dev(
+            context.metrics.clone(),
+            Arc::clone(&probe),
+            s3_address.port(),
+        );
+        let serving = Arc::clone(&console).serve(listener, console_tasks.clone());
+        console_tasks.spawn_essential("console listener", serving);
+        Ok(Self {
+            s3_address,
+            console_address,
+            console,
+            probe,
+            replicas,
+            faults: Faults::default(),
+            s3_tasks,
+            console_tasks,
+        })
+    }
+
+    /// Creates the gateway, and enables the admin API and the test controls on the console.
+    fn create_gateway(
+        &self,
+        plan: &Plan,
+        roles: &Roles,
+        admin: &Admin,
+        context: &ProcessContext,
+    ) -> Arc<Gateway> {
+        let Plan {
+            config,
+            secrets,
+            setup,
+            ..
+        } = plan;
+        let controls = testing::controls(testing::Controls {
+            is_enabled: config.dev.has_test_controls(&secrets.root),
+            root_keys: secrets.root.all().map(clients::key_pair).collect(),
+            admin: admin.clone(),
+            provisioner: setup.provisioner.clone(),
+            faults: self.faults.clone(),
+            initial_faults: setup.faults.clone(),
+            tasks: self.console_tasks.clone(),
+        });
+        self.console.open(admin.clone());
+        self.console.open_controls(Arc::clone(&controls));
+        let probe = Arc::clone(&self.probe);
+        let options = DevOptions {
+            is_ready: Arc::new(move || probe() == Readiness::Ready),
+            is_drop_in: config.is_drop_in,
+            is_in_memory: config.dev.in_memory,
+            accepts_any_location: config.is_drop_in && !config.is_set("s3.region"),
+            creates_missing_buckets: config.dev.auto_create_buckets,
+            faults: self.faults.clone(),
+            controls,
+        };
+        let identities = roles.clients.gateway_identities(secrets, roles.cluster);
+        clients::gateway(
+            config,
+            identities,
+            roles.engine.clone(),
+            Some(options),
+            context,
+        )
+    }
+
+    /// Runs the init scripts. Then lets the health checks succeed, and prints the banner.
+    async fn become_ready(&self, plan: &Plan, roles: &Roles) -> Result<()> {
+        let (config, console) = (&plan.config, self.console_address);
+        let target = ScriptTarget {
+            config,
+            endpoint: config.s3.url(local_address(self.s3_address)),
+            console: local_address(console),
+            root: &plan.secrets.root.primary,
+        };
+        let Setup {
+            scripts, faults, ..
+        } = &plan.setup;
+        // Fault rules are meant for the tests, so they must not make an init script fail.
+        let suspends_faults = !scripts.is_empty() && !faults.is_empty();
+        if suspends_faults {
+            self.faults.replace(Vec::new());
+        }
+        for script in scripts {
+            target.run(script).await?;
+        }
+        if suspends_faults {
+            self.faults.replace(faults.clone());
+        }
+        reaper::start(&self.console_tasks).context("install the handler of SIGCHLD")?;
+        tracing::info!(address = %console, "the console serves health checks (/-/ready), metrics (/metrics) and `cairn admin`; it has no web interface");
+        // Cannot fail, because the replicas are set only here.
+        let _ = self.replicas.set(roles.replicas.clone());
+        banner::print(config, self.s3_address, console, plan.expects_rustfs);
+        Ok(())
+    }
+}
+
+/// Installs the handler of SIGHUP. Returns `None`, and installs nothing, if the server runs in a terminal and has
+/// no file to reload. In that case, closing the terminal should end the server.
+fn handle_hangups(setup: &Setup) -> io::Result<Option<Signal>> {
+    let has_terminal = io::stdin().is_terminal() || io::stderr().is_terminal();
+    let is_needed = setup.has_provisioning_files || !has_terminal;
+    is_needed.then(|| signal(SignalKind::hangup())).transpose()
+}
+
+/// Applies the provisioning again after each SIGHUP. Returns only if SIGHUP is not handled.
+async fn reload_on_hangups(
+    mut hangups: Option<Signal>,
+    setup: &Setup,
+    admin: &Admin,
+) -> Result<()> {
+    while let Some(hangups) = &mut hangups
+        && hangups.recv().await.is_some()
+    {
+        setup.provisioner.reload(admin).await;
+    }
+    Ok(())
+}
+
+/// Prepares the directories, and checks the region if they contain no cluster yet.
+fn prepare_directories(config: &Config) -> Result<Directories> {
+    let directories = Directories::prepare(&config.dev.directories)?;
+    if directories.cluster.is_none() && !directories.has_disks {
+        config.check_new_region()?;
+    }
+    Ok(directories)
+}
+
+/// Returns the limit on client connections. It may be lower than the configured one, because file descriptors
+/// are reserved for disks and replicas first.
+fn connection_limit(config: &Config, directories: &Directories) -> Result<ConnectionSlots> {
+    let reserved = ReservedFiles {
+        disks: directories.disks.len(),
+        replicas: directories.replica_count,
+        ..ReservedFiles::default()
+    };
+    let limit = open_files::raise();
+    let count = open_files::connections(limit, reserved, config.s3.max_connections)?;
+    // Each listener takes a slot before it waits for a connection, so extra listeners need slots of their own.
+    Ok(ConnectionSlots::new(count + config.dev.extra_ports.len()))
+}
+
+/// Calls `start`. Returns `None` if the process receives a stop signal first.
+async fn start_unless_stopped(
+    plan: &mut Plan,
+    directories: &Directories,
+    context: &ProcessContext,
+    signals: &mut Signals,
+) -> Result<Option<(Roles, Admin)>> {
+    let mut starting = Box::pin(start(plan, directories, context));
+    let stop = tokio::select! {
+        started = &mut starting => return started.map(Some),
+        stop = signals.stop_requested() => stop,
+    };
+    if let Ok(signal) = &stop {
+        tracing::info!(signal, "stopping during startup");
+    }
+    // Stopping the tasks closes all open replicas, so that startup fails quickly instead of waiting for them.
+    context.tasks.stop();
+    if let Ok(Ok((roles, _))) = tokio::time::timeout(DRAIN_TIMEOUT, starting).await {
+        roles.stop().await;
+    }
+    stop?;
+    Ok(None)
+}
+
+/// Starts all roles except the gateway, and provisions the users and buckets. Sets `s3.region` in the plan to the
+/// region that the store really has.
+async fn start(
+    plan: &mut Plan,
+    directories: &Directories,
+    context: &ProcessContext,
+) -> Result<(Roles, Admin)> {
+    let roles = Roles::start(&plan.config, directories, context).await?;
+    plan.config.s3.region = roles.replicas.region(&plan.config);
+    let opening = async {
+        let admin = roles
+            .open_admin(&plan.config, &plan.secrets, context)
+            .await?;
+        plan.setup.provisioner.apply(&admin).await?;
+        // The gateway must accept the keys of provisioned users from its first request on.
+        roles.start_watching(&admin, context).await?;
+        anyhow::Ok(admin)
+    };
+    match opening.await {
+        Ok(admin) => Ok((roles, admin)),
+        Err(error) => {
+            roles.stop().await;
+            Err(error)
+        }
+    }
+}
+
+/// Creates the readiness probe. The process is ready when `replicas` has been set, the S3 API is not shutting
+/// down, and the metadata groups have leaders.
+fn readiness_probe(replicas: Arc<OnceLock<Replicas>>, s3_tasks: Tasks) -> Probe {
+    Arc::new(move || {
+        if s3_tasks.is_stopping() {
+            return Readiness::NotReady("stopping");
+        }
+        match replicas.get() {
+            None => Readiness::NotReady("starting"),
+            Some(replicas) if replicas.is_ready() => Readiness::Ready,
+            Some(_) => Readiness::NotReady("no-metadata-leader"),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Environment;
+
+    async fn start_and_stop(config: &Config, directories: &Directories) {
+        let context = ProcessContext {
+            clock: SystemClock::shared(),
+            metrics: monitoring::DEV.metrics(),
+            tasks: Tasks::new(),
+        };
+        let roles = Box::pin(Roles::start(config, directories, &context)).await;
+        roles.unwrap().stop().await;
+        clients::stop(&context.tasks).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn store_that_recorded_its_region_as_typed_starts_with_the_same_variable() {
+        for typed in ["\"eu-west-1\"", " US-East-1 ", "my region", "\"\""] {
+            let root = tempfile::tempdir().unwrap();
+            let environment = Environment::from_pairs(&[("CAIRN_S3_REGION", typed)]);
+            let mut config = Config::load(None, &environment).unwrap();
+            config.dev.directories.push(root.path().to_owned());
+            let mut unchecked = config.clone();
+            unchecked.s3.region = typed.to_owned();
+            let empty = Directories::prepare(&config.dev.directories).unwrap();
+            start_and_stop(&unchecked, &empty).await;
+
+            start_and_stop(&config, &prepare_directories(&config).unwrap()).await;
+        }
+    }
+}

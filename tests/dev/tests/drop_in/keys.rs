@@ -1,0 +1,152 @@
+//! Root keys from aliases, and the well-known keys.
+
+use std::fs;
+use std::process::Command;
+
+use cairn_dev_tests::scratch::Scratch;
+use cairn_dev_tests::server::{self, Options, Server};
+use cairn_dev_tests::tool;
+
+use super::{TIMEOUT, accepts, with_variables};
+use crate::typed_files::{assert_contains, one_disk, refusal};
+
+const WELL_KNOWN: [&str; 4] = ["cairnadmin", "minioadmin", "rustfsadmin", "test"];
+
+fn only_with(variables: &[(&str, &str)]) -> (Scratch, Options) {
+    let (scratch, options) = one_disk();
+    (
+        scratch,
+        with_variables(options.without_root_keys(), variables),
+    )
+}
+
+#[test]
+fn all_well_known_pairs_work_with_one_warning_if_no_keys_are_set() {
+    let (_scratch, options) = only_with(&[]);
+    let server = Server::start(&options);
+    for key in WELL_KNOWN {
+        assert!(accepts(&server, key, key), "{key}");
+    }
+    assert!(!accepts(&server, "minioadmin", "rustfsadmin"));
+    assert_eq!(server.log().matches("default keys").count(), 1);
+}
+
+#[test]
+fn only_the_first_pair_that_is_set_works() {
+    let pairs = [
+        ("CAIRN_ROOT_ACCESS_KEY", "CAIRN_ROOT_SECRET_KEY"),
+        ("RUSTFS_ACCESS_KEY", "RUSTFS_SECRET_KEY"),
+        ("RUSTFS_ROOT_USER", "RUSTFS_ROOT_PASSWORD"),
+        ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"),
+        ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"),
+        ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+        ("ROOT_ACCESS_KEY", "ROOT_SECRET_KEY"),
+    ];
+    for first in 0..pairs.len() {
+        let (_scratch, mut options) = only_with(&[("MINIO_BROWSER", "on")]);
+        // The value of each variable is its own name.
+        for (access_key, secret_key) in &pairs[first..] {
+            options = options
+                .env(access_key, access_key)
+                .env(secret_key, secret_key);
+        }
+        let server = Server::start(&options);
+        for (number, (access_key, secret_key)) in pairs.iter().enumerate() {
+            assert_eq!(
+                accepts(&server, access_key, secret_key),
+                number == first,
+                "{access_key}"
+            );
+        }
+        assert!(WELL_KNOWN.iter().all(|key| !accepts(&server, key, key)));
+    }
+}
+
+#[test]
+fn keys_are_read_from_files_by_the_server_and_by_its_commands() {
+    let (scratch, options) = one_disk();
+    let secret = scratch.path().join("secret");
+    fs::write(&secret, "abc\r\n").unwrap();
+    let port = options.console.port().to_string();
+    let variables = [
+        ("MINIO_ROOT_USER", "somebody"),
+        ("MINIO_ROOT_PASSWORD_FILE", secret.to_str().unwrap()),
+        ("MINIO_CONSOLE_PORT_NUMBER", &port),
+    ];
+    let server = Server::start(&with_variables(options.without_root_keys(), &variables));
+    assert!(accepts(&server, "somebody", "abc"));
+    for arguments in [&["healthcheck"][..], &["admin", "user", "list"]] {
+        let configure = |command: &mut Command| {
+            server::remove_server_variables(command);
+            command.args(arguments).envs(variables);
+        };
+        let ran = tool::run(&server::binary().unwrap(), configure, TIMEOUT);
+        assert!(ran.status.success(), "{}", ran.stderr);
+    }
+}
+
+#[test]
+fn broken_keys_stop_the_start_instead_of_selecting_the_well_known_ones() {
+    let user = ("MINIO_ROOT_USER", "somebody");
+    let password = ("MINIO_ROOT_PASSWORD", "canary");
+    let file = ("MINIO_ROOT_PASSWORD_FILE", "missing");
+    for (variables, expected) in [
+        (&[user][..], "MINIO_ROOT_PASSWORD: must be set together"),
+        (
+            &[user, ("MINIO_ROOT_PASSWORD", "")],
+            "MINIO_ROOT_PASSWORD: must have 1 to 256",
+        ),
+        (
+            &[("RUSTFS_ACCESS_KEY", ""), ("RUSTFS_SECRET_KEY", "")],
+            "RUSTFS_ACCESS_KEY",
+        ),
+        (
+            &[user, file],
+            "MINIO_ROOT_PASSWORD_FILE: cannot read missing",
+        ),
+        (&[user, password, file], "remove one of them"),
+        (
+            &[("MINIO_BROWSER", "on"), ("AWS_SECRET_ACCESS_KEY", "canary")],
+            "AWS_ACCESS_KEY_ID",
+        ),
+    ] {
+        let (_scratch, options) = only_with(variables);
+        assert_contains(&refusal(&options), &[expected]);
+    }
+}
+
+#[test]
+fn variables_of_clients_do_not_disturb_a_server_outside_drop_in_mode() {
+    let (_scratch, options) = only_with(&[
+        ("AWS_ACCESS_KEY_ID", "client"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ("ROOT_ACCESS_KEY", ""),
+        ("S3_BUCKET", "s3://Not a bucket"),
+        ("MINIO_PORT", "tcp://10.0.0.1:9000"),
+    ]);
+    let server = Server::start(&options);
+    assert!(accepts(&server, "client", "secret"));
+    assert!(accepts(&server, "cairnadmin", "cairnadmin"));
+    assert_contains(&server.log(), &["default keys", "S3_BUCKET"]);
+}
+
+#[test]
+fn cluster_role_in_a_container_refuses_well_known_keys_and_reads_no_aliases() {
+    let file = "[node]\nname = 'one'\n[cluster]\nmembers = ['meta=127.0.0.1:1']\n\
+        [s3]\naddress = '127.0.0.1:0'\n[console]\naddress = '127.0.0.1:0'\n[dev]\ncontainer = true";
+    for variables in [
+        [
+            ("CAIRN_ROOT_ACCESS_KEY", "minioadmin"),
+            ("CAIRN_ROOT_SECRET_KEY", "minioadmin"),
+        ],
+        [
+            ("MINIO_ROOT_USER", "somebody"),
+            ("MINIO_ROOT_PASSWORD", "canary-0123"),
+        ],
+    ] {
+        let (_scratch, options) = only_with(&variables);
+        fs::write(options.home.join("gateway.toml"), file).unwrap();
+        let options = options.whole_command(&["gateway", "--config", "gateway.toml"]);
+        assert_contains(&refusal(&options), &["to your own keys"]);
+    }
+}
