@@ -16,8 +16,10 @@ use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use tokio::net::TcpStream;
 
+use crate::buckets::{Bucket, QuotaEdit};
 use crate::console::{api, users as paths};
 use crate::manage::ChangeResult;
+use crate::provision::{Declaration, Provisioned, Rejection};
 use crate::status::ClusterStatus;
 use crate::users::{User, UserChangeResult, UserEdit, UserSpec};
 
@@ -82,8 +84,6 @@ pub enum ClusterChange {
 pub enum UserChange {
     /// Creates a user.
     Add(UserSpec),
-    /// Creates a user, or updates an existing one to match.
-    Provision(UserSpec),
     /// Changes attributes of a user.
     Edit(UserEdit),
     /// Deletes a user with all its access keys.
@@ -216,6 +216,77 @@ impl AdminClient {
         Ok(serde_json::from_slice(&response)?)
     }
 
+    /// Returns all buckets with their usage. `now` is the time of the signature.
+    ///
+    /// # Errors
+    /// `NoneReachable` or `Unreachable`; `Refused` if the key is not accepted.
+    pub async fn fetch_buckets(&self, now: Timestamp) -> Result<Vec<Bucket>, CommandError> {
+        let make = |console| self.signed(console, Method::GET, api::BUCKETS, Bytes::new(), now);
+        let response = self.send_to_any(make, RESPONSE_TIMEOUT).await?;
+        Ok(serde_json::from_slice(&response)?)
+    }
+
+    /// Changes the quota of a bucket, and returns the bucket. `now` is the time of the signature.
+    ///
+    /// # Errors
+    /// See `change`.
+    pub async fn edit_quota(
+        &self,
+        edit: &QuotaEdit,
+        now: Timestamp,
+    ) -> Result<Bucket, CommandError> {
+        let response = self.post((api::EDIT_QUOTA, json(edit)), now).await?;
+        Ok(serde_json::from_slice(&response)?)
+    }
+
+    /// Returns the first entry of a provisioning file that the cluster would reject. Changes nothing. `now`
+    /// is the time of the signature.
+    ///
+    /// # Errors
+    /// See `change`.
+    pub async fn check_provisioning(
+        &self,
+        entries: &[Declaration],
+        now: Timestamp,
+    ) -> Result<Option<Rejection>, CommandError> {
+        let request = (api::CHECK_PROVISIONING, json(&entries));
+        Ok(serde_json::from_slice(&self.post(request, now).await?)?)
+    }
+
+    /// Applies one entry of a provisioning file. `now` is the time of the signature.
+    ///
+    /// # Errors
+    /// See `change`.
+    pub async fn provision(
+        &self,
+        entry: &Declaration,
+        now: Timestamp,
+    ) -> Result<Provisioned, CommandError> {
+        let request = match entry {
+            // Servers of earlier releases have only this endpoint.
+            Declaration::User(spec) => (paths::PROVISION_USER, json(spec)),
+            _ => (api::PROVISION, json(entry)),
+        };
+        Ok(serde_json::from_slice(&self.post(request, now).await?)?)
+    }
+
+    /// Calls a test control of `cairn dev`, and returns its JSON response. `now` is the time of the
+    /// signature.
+    ///
+    /// # Errors
+    /// See `change`.
+    pub async fn call_control(
+        &self,
+        (method, path): (Method, &'static str),
+        body: Bytes,
+        now: Timestamp,
+    ) -> Result<serde_json::Value, CommandError> {
+        let target = format!("{path}?{}", api::signed_query(&body));
+        let make = |console| self.signed(console, method.clone(), &target, body.clone(), now);
+        let response = self.send_to_any(make, CHANGE_TIMEOUT).await?;
+        Ok(serde_json::from_slice(&response)?)
+    }
+
     /// Changes the cluster and waits until the change is complete. `now` is the time of the signature.
     ///
     /// # Errors
@@ -297,7 +368,7 @@ impl AdminClient {
     ) -> Result<Bytes, CommandError> {
         send(console, unsigned(console, "/-/live"), LIVE_TIMEOUT).await?;
         let request = make(console);
-        let is_change = request.method() == Method::POST;
+        let is_change = request.method() != Method::GET;
         send(console, request, timeout)
             .await
             .map_err(|error| match error {
@@ -366,7 +437,6 @@ impl UserChange {
     fn request(&self) -> (&'static str, Bytes) {
         match self {
             Self::Add(spec) => (paths::ADD_USER, json(spec)),
-            Self::Provision(spec) => (paths::PROVISION_USER, json(spec)),
             Self::Edit(edit) => (paths::EDIT_USER, json(edit)),
             Self::Remove { id } => {
                 let body = paths::UserReference { id: id.clone() };
@@ -394,7 +464,7 @@ impl UserChange {
 }
 
 fn json(body: &impl Serialize) -> Bytes {
-    Bytes::from(serde_json::to_vec(body).expect("strings and booleans are JSON"))
+    Bytes::from(serde_json::to_vec(body).expect("all keys of a request body are strings"))
 }
 
 /// Creates an unsigned request, for paths that need no authentication.

@@ -1,6 +1,7 @@
 //! HTTP server of the console: health checks, metrics and the admin API.
 
 pub(crate) mod api;
+mod controls;
 pub(crate) mod users;
 
 use std::convert::Infallible;
@@ -19,6 +20,10 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_io_timeout::TimeoutStream;
 
+pub use api::{signed_query, status_of};
+pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
+
+use crate::buckets::BucketAdmin;
 use crate::manage::ClusterManager;
 use crate::monitor::Monitor;
 use crate::users::Users;
@@ -32,6 +37,35 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for writing to a client that does not read its response. Without it, such a client would hold one
 /// of the few connection slots forever.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Health paths of other products that `cairn dev` also serves on its console. Callers wait for any of them
+/// before they send their first request, so all of them report readiness, even those named `live`.
+const HEALTH_ALIASES: [&str; 13] = [
+    "/rustfs/console/health",
+    "/rustfs/console/health/live",
+    "/rustfs/console/health/ready",
+    "/minio/health/live",
+    "/minio/health/ready",
+    "/minio/health/cluster",
+    "/minio/health/cluster/read",
+    "/health",
+    "/health/live",
+    "/health/ready",
+    "/healthz",
+    "/readyz",
+    "/status",
+];
+
+/// Text of the page `/`, for people who open the console in a browser.
+const WELCOME: &str = "\
+This is the console of Cairn, an S3-compatible object store. It has no web interface.
+
+  /-/ready    reports whether the server is ready
+  /metrics    returns metrics for Prometheus
+
+To see buckets, users and the health of the server, run `cairn admin bucket list`,
+`cairn admin user list` or `cairn admin status`.
+";
 
 /// Result of a health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,10 +88,14 @@ pub struct Console {
     metrics: Metrics,
     probe: Probe,
     admin: OnceLock<Admin>,
+    /// Port of the S3 API if the process is `cairn dev`; `None` in a cluster.
+    dev_s3_port: Option<u16>,
+    controls: OnceLock<ControlHandler>,
     write_timeout: Duration,
 }
 
 /// Components that implement the admin API.
+#[derive(Clone)]
 pub struct Admin {
     /// Verifies the signatures of requests.
     pub authenticate: Authenticate,
@@ -67,17 +105,36 @@ pub struct Admin {
     pub manager: ClusterManager,
     /// Manages users and access keys.
     pub users: Users,
+    /// Manages buckets and their quotas.
+    pub buckets: BucketAdmin,
 }
 
 impl Console {
     /// Creates a console. `/metrics` returns `metrics`, and `/-/ready` calls `probe`.
     pub fn new(metrics: Metrics, probe: Probe) -> Arc<Self> {
-        Arc::new(Self {
+        Arc::new(Self::create(metrics, probe, None))
+    }
+
+    /// Creates the console of `cairn dev`, which also serves the health paths of other products. The page `/`
+    /// mentions `s3_port`, the port of the S3 API.
+    pub fn for_dev(metrics: Metrics, probe: Probe, s3_port: u16) -> Arc<Self> {
+        Arc::new(Self::create(metrics, probe, Some(s3_port)))
+    }
+
+    fn create(metrics: Metrics, probe: Probe, dev_s3_port: Option<u16>) -> Self {
+        Self {
             metrics,
             probe,
             admin: OnceLock::new(),
+            dev_s3_port,
+            controls: OnceLock::new(),
             write_timeout: WRITE_TIMEOUT,
-        })
+        }
+    }
+
+    /// Enables the test controls of `cairn dev`, which return 503 until then. Later calls have no effect.
+    pub fn open_controls(&self, handler: ControlHandler) {
+        self.controls.get_or_init(|| handler);
     }
 
     /// Enables the admin API, which returns 503 until then. Later calls have no effect.
@@ -127,8 +184,19 @@ impl Console {
         let path = request.uri().path();
         if api::is_admin_path(path) {
             return match self.admin.get() {
-                Some(admin) => admin.respond(request).await,
+                Some(admin) => Box::pin(admin.respond(request)).await,
                 None => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+            };
+        }
+        let is_dev = self.dev_s3_port.is_some();
+        if path.starts_with(controls::PREFIX) {
+            return match self.controls.get() {
+                Some(handler) => controls::respond(handler, request).await,
+                None if is_dev => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+                None => text(
+                    StatusCode::NOT_FOUND,
+                    "only `cairn dev` has test controls, and this process belongs to a cluster\n",
+                ),
             };
         }
         if request.method() != Method::GET && request.method() != Method::HEAD {
@@ -138,6 +206,7 @@ impl Console {
             );
         }
         match path {
+            "/" => text(StatusCode::OK, self.welcome()),
             "/-/live" => text(StatusCode::OK, "live\n"),
             "/-/ready" => readiness("ready\n", (self.probe)()),
             "/-/writable" => readiness("writable\n", self.writable().await),
@@ -146,10 +215,21 @@ impl Console {
                 "application/openmetrics-text; version=1.0.0; charset=utf-8",
                 self.metrics.render(),
             ),
+            _ if is_dev && HEALTH_ALIASES.contains(&path) => readiness("ready\n", (self.probe)()),
             _ => text(
                 StatusCode::NOT_FOUND,
-                "unknown path; available: /-/live, /-/ready, /-/writable, /metrics, /admin/v1/status, /admin/v1/users\n",
+                "unknown path; available: /-/live, /-/ready, /-/writable, /metrics, /admin/v1/status, /admin/v1/users, /admin/v1/buckets\n",
             ),
+        }
+    }
+
+    fn welcome(&self) -> String {
+        match self.dev_s3_port {
+            Some(port) => format!(
+                "{WELCOME}\nS3 clients must use port {port} instead of this port. If the server runs in a container,\n\
+                 they must use the port to which {port} is mapped.\n"
+            ),
+            None => WELCOME.to_owned(),
         }
     }
 
@@ -206,10 +286,8 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let tasks = Tasks::new();
         let console = Arc::new(Console {
-            metrics: Metrics::new(),
-            probe: Arc::new(|| Readiness::Ready),
-            admin: OnceLock::new(),
             write_timeout: Duration::from_millis(100),
+            ..Console::create(Metrics::new(), Arc::new(|| Readiness::Ready), None)
         });
         tasks.spawn("serve", console.serve(listener, tasks.clone()));
         let socket = TcpSocket::new_v4().unwrap();

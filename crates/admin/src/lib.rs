@@ -4,6 +4,7 @@
 //! authentication; `/admin/v1/…` requires `SigV4` signatures with the root key for the service `cairn-admin`.
 
 pub mod bucket_metrics;
+pub mod buckets;
 pub mod cluster_file;
 pub mod collect;
 pub mod command;
@@ -11,6 +12,7 @@ pub mod console;
 pub mod manage;
 pub mod master_key;
 mod monitor;
+pub mod provision;
 pub mod status;
 pub mod users;
 

@@ -71,6 +71,18 @@ pub enum ChangeError {
     Incomplete(String),
 }
 
+impl From<MutateError> for ChangeError {
+    fn from(error: MutateError) -> Self {
+        match error {
+            MutateError::Refused(refusal) => Self::Refused(refusal.to_string()),
+            MutateError::Unavailable { .. } | MutateError::OtherGroup { .. } => {
+                Self::Unavailable(error.to_string())
+            }
+            MutateError::Unknown { .. } => Self::Incomplete(error.to_string()),
+        }
+    }
+}
+
 impl ClusterManager {
     /// Creates a `ClusterManager` that uses these clients.
     pub fn new(meta: MetaClient, topology: TopologyCache) -> Self {

@@ -2,7 +2,9 @@
 //!
 //! Secrets are encrypted before they are stored. They are returned only once, when a key is created.
 
-use cairn_client::{Accounts, Identities, MutateError};
+mod forecast;
+
+use cairn_client::{Accounts, Identities};
 use cairn_kms::{MasterKey, OpenError, Purpose};
 use cairn_runtime::{Secret, random};
 use cairn_types::account::{
@@ -11,6 +13,8 @@ use cairn_types::account::{
 use cairn_types::namespace::AccountMutation;
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
+
+pub(crate) use forecast::UserForecast;
 
 use crate::manage::ChangeError;
 use crate::master_key::UnreadableKeys;
@@ -264,6 +268,25 @@ impl Users {
         ))
     }
 
+    /// Like `remove`, but succeeds if the user does not exist.
+    pub(crate) async fn ensure_absent(&self, id: &str) -> Result<UserChangeResult, ChangeError> {
+        match self.remove(id).await {
+            Err(ChangeError::NoSuch(text)) => Ok(done(&parse_id(id)?, false, text)),
+            removed => removed,
+        }
+    }
+
+    /// Returns whether a stored user has this access key.
+    ///
+    /// # Errors
+    /// `ChangeError::Unavailable`.
+    pub async fn has_key(&self, access_key: &str) -> Result<bool, ChangeError> {
+        let Ok(key) = AccessKeyId::parse(access_key) else {
+            return Ok(false);
+        };
+        Ok(self.identities().await?.key(&key).is_some())
+    }
+
     /// Adds an access key to a user. Missing values are generated.
     ///
     /// # Errors
@@ -349,7 +372,7 @@ impl Users {
         Ok((key, Secret::new(secret)))
     }
 
-    async fn identities(&self) -> Result<Identities, ChangeError> {
+    pub(crate) async fn identities(&self) -> Result<Identities, ChangeError> {
         let fetched = self.accounts.fetch().await;
         fetched.map_err(|error| ChangeError::Unavailable(format!("nothing was changed: {error}")))
     }
@@ -381,14 +404,7 @@ impl Users {
     }
 
     async fn change(&self, change: AccountMutation) -> Result<(), ChangeError> {
-        let changed = self.accounts.change(change).await;
-        changed.map_err(|error| match error {
-            MutateError::Refused(refusal) => refused(refusal.to_string()),
-            MutateError::Unavailable { .. } | MutateError::OtherGroup { .. } => {
-                ChangeError::Unavailable(error.to_string())
-            }
-            MutateError::Unknown { .. } => ChangeError::Incomplete(error.to_string()),
-        })
+        Ok(self.accounts.change(change).await?)
     }
 }
 

@@ -28,8 +28,22 @@ pub(crate) const TRANSFER_LEADER: &str = "/admin/v1/transfer-leader";
 /// Paths that accept changes by POST.
 pub(crate) const CHANGES: [&str; 3] = [ADD_NODE, REMOVE_NODE, TRANSFER_LEADER];
 
+pub(crate) const BUCKETS: &str = "/admin/v1/buckets";
+pub(crate) const EDIT_QUOTA: &str = "/admin/v1/edit-quota";
+
+/// Path of the endpoint that checks all entries of a provisioning file. It changes nothing, but requires POST
+/// because the entries are in the body.
+pub(crate) const CHECK_PROVISIONING: &str = "/admin/v1/check-provisioning";
+
+/// Path of the endpoint that applies one entry of a provisioning file.
+pub(crate) const PROVISION: &str = "/admin/v1/provision";
+
 /// Maximum length of a request body in bytes.
 const BODY_LIMIT: usize = 4096;
+
+/// Maximum length of a body with entries of a provisioning file, in bytes. Such a body is read only after the
+/// request's signature has been verified.
+const PROVISIONING_BODY_LIMIT: usize = 64 * 1024 * 1024;
 
 /// Body of a request about one node.
 #[derive(Debug, Deserialize)]
@@ -56,7 +70,7 @@ impl Admin {
     /// Processes a request for a path of the admin API.
     pub(super) async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         let result = match request.uri().path() {
-            STATUS | PING | users::USERS => self.state(request).await,
+            STATUS | PING | BUCKETS | users::USERS => self.state(request).await,
             _ => self.change(request).await,
         };
         match result {
@@ -76,9 +90,10 @@ impl Admin {
             return Ok("{}".to_owned());
         }
         if parts.uri.path() == users::USERS {
-            let users = self.users.list().await;
-            let users = users.map_err(|error| (status_of(&error), error.to_string()))?;
-            return Ok(json_of(&users));
+            return reply(self.users.list().await);
+        }
+        if parts.uri.path() == BUCKETS {
+            return reply(self.buckets.list().await);
         }
         Ok(json_of(&self.monitor.status().await))
     }
@@ -92,14 +107,16 @@ impl Admin {
         }
         let (parts, body) = request.into_parts();
         (self.authenticate)(&parts).map_err(|reason| (StatusCode::FORBIDDEN, reason))?;
-        let body = Limited::new(body, BODY_LIMIT).collect().await;
-        let body = body.map_err(|error| body_error(&*error))?;
-        let body = body.to_bytes();
+        let path = parts.uri.path();
+        let limit = match path {
+            CHECK_PROVISIONING | PROVISION => PROVISIONING_BODY_LIMIT,
+            _ => BODY_LIMIT,
+        };
+        let body = read_body(body, limit).await?;
         if parts.uri.query() != Some(signed_query(&body).as_str()) {
             let reason = "the query must be sha256= followed by the SHA-256 of the body".to_owned();
             return Err((StatusCode::FORBIDDEN, reason));
         }
-        let path = parts.uri.path();
         if users::CHANGES.contains(&path) {
             let done = users::change(&self.users, path, &body).await?;
             // The result's text (`done.done`) may contain a secret, so it is not logged.
@@ -108,6 +125,9 @@ impl Admin {
             return Ok(json_of(&done));
         }
         let done = match path {
+            CHECK_PROVISIONING => return reply(self.check(&read::<Vec<_>>(&body)?).await),
+            PROVISION => return reply(self.provision(&read(&body)?).await),
+            EDIT_QUOTA => return reply(self.buckets.edit_quota(&read(&body)?).await),
             ADD_NODE => {
                 let NodeReference { node } = read(&body)?;
                 self.manager.add_node(&node).await
@@ -129,19 +149,25 @@ impl Admin {
 
 /// Returns whether a path belongs to the admin API.
 pub(super) fn is_admin_path(path: &str) -> bool {
-    [STATUS, PING, users::USERS].contains(&path)
+    [STATUS, PING, BUCKETS, users::USERS].contains(&path)
+        || [EDIT_QUOTA, CHECK_PROVISIONING, PROVISION].contains(&path)
         || CHANGES.contains(&path)
         || users::CHANGES.contains(&path)
 }
 
 /// Returns the query string that carries the SHA-256 of `body`, so that the signature covers the body.
-pub(crate) fn signed_query(body: &[u8]) -> String {
+pub fn signed_query(body: &[u8]) -> String {
     format!("sha256={}", hex::encode(Sha256::digest(body)))
 }
 
-fn body_error(error: &(dyn Error + Send + Sync + 'static)) -> ErrorResponse {
+pub(super) async fn read_body(body: Incoming, limit: usize) -> Result<Bytes, ErrorResponse> {
+    let body = Limited::new(body, limit).collect().await;
+    Ok(body.map_err(|error| body_error(&*error, limit))?.to_bytes())
+}
+
+fn body_error(error: &(dyn Error + Send + Sync + 'static), limit: usize) -> ErrorResponse {
     if error.is::<LengthLimitError>() {
-        let reason = format!("the body must not have more than {BODY_LIMIT} bytes");
+        let reason = format!("the body must not have more than {limit} bytes");
         (StatusCode::PAYLOAD_TOO_LARGE, reason)
     } else {
         (StatusCode::BAD_REQUEST, format!("read the body: {error}"))
@@ -155,12 +181,20 @@ pub(super) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse>
     })
 }
 
-pub(super) fn status_of(error: &ChangeError) -> StatusCode {
+/// Returns the HTTP status with which the admin API reports an error.
+pub fn status_of(error: &ChangeError) -> StatusCode {
     match error {
         ChangeError::NoSuch(_) => StatusCode::NOT_FOUND,
         ChangeError::Refused(_) => StatusCode::CONFLICT,
         ChangeError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         ChangeError::Incomplete(_) => StatusCode::GATEWAY_TIMEOUT,
+    }
+}
+
+fn reply(result: Result<impl Serialize, ChangeError>) -> Result<String, ErrorResponse> {
+    match result {
+        Ok(value) => Ok(json_of(&value)),
+        Err(error) => Err((status_of(&error), error.to_string())),
     }
 }
 

@@ -1,0 +1,462 @@
+//! Management of buckets, for operators and for provisioning files.
+
+mod canned_policy;
+mod desired;
+mod spec;
+
+use std::sync::Arc;
+
+use cairn_client::settings::BucketWithSettings;
+use cairn_client::{Buckets, MutateError, QueryError};
+use cairn_iam::CanonicalId;
+use cairn_iam::public_access::PublicAccessBlock;
+use cairn_s3::dialect::Dialect;
+use cairn_s3::xml::ownership_controls::write_ownership_controls;
+use cairn_s3::xml::public_access_block::write_public_access_block;
+use cairn_types::name::BucketName;
+use cairn_types::namespace::root::BucketEntry;
+use cairn_types::namespace::{Refusal, SettingsGuard};
+use cairn_types::settings::{BucketSettings, Document, InitialSettings, Quota, SettingChange};
+use futures::{StreamExt, stream};
+use serde::{Deserialize, Serialize};
+
+pub use canned_policy::CannedPolicy;
+use desired::DesiredBucket;
+pub use spec::{
+    BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec, VersioningSpec,
+};
+
+use crate::manage::ChangeError;
+use crate::provision::{Conflict, ProvisionError, Tenants};
+use crate::status::{Size, counted, table};
+
+/// Name by which files and tables refer to the root user, whose canonical id differs between clusters.
+const ROOT_NAME: &str = "root";
+
+/// Maximum number of buckets that one query lists.
+const PAGE_LEN: u32 = 1_000;
+
+/// Maximum number of buckets that are read or deleted at the same time.
+const CONCURRENCY: usize = 16;
+
+/// Maximum number of attempts to change a bucket while other clients keep changing it.
+const ATTEMPTS: usize = 8;
+
+/// Lists, provisions and deletes the buckets of all users.
+#[derive(Clone)]
+pub struct BucketAdmin {
+    buckets: Buckets,
+    options: BucketOptions,
+}
+
+/// Settings of the server that determine which buckets can be created, and their initial settings.
+#[derive(Debug, Clone)]
+pub struct BucketOptions {
+    /// Canonical id of the root user, who is the default owner of new buckets.
+    pub root_id: CanonicalId,
+    /// S3 server whose rules apply where implementations differ.
+    pub dialect: Dialect,
+    /// Whether new buckets get a public access block.
+    pub blocks_public_access: bool,
+    /// Function that returns whether the server needs a name for one of its own paths.
+    pub is_reserved_name: fn(&str) -> bool,
+}
+
+/// Bucket with its usage, in the format of `cairn admin bucket list --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bucket {
+    /// Name, which is unique in the cluster.
+    pub name: String,
+    /// Canonical id of the owner.
+    pub owner: String,
+    /// Whether the root user is the owner.
+    pub owned_by_root: bool,
+    /// Number of current objects. The quota limits this number.
+    pub objects: u64,
+    /// Total size of the current objects.
+    pub bytes: u64,
+    /// Total size of all versions and of the parts of open uploads. The quota limits this size.
+    pub stored_bytes: u64,
+    /// Limits on `stored_bytes` and `objects`.
+    pub quota: QuotaLimits,
+    /// Number that increases with each change of the bucket's settings.
+    pub settings_epoch: u64,
+}
+
+/// Request to change the quota of a bucket. A limit that is `None` keeps its current value.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct QuotaEdit {
+    /// Name of the bucket.
+    pub bucket: String,
+    /// New limit on the stored bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<Limit>,
+    /// New limit on the number of objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objects: Option<Limit>,
+}
+
+/// New value for one of the two limits of a quota.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Limit {
+    /// Largest value that is allowed; `None` removes the limit.
+    pub max: Option<u64>,
+}
+
+/// Result of provisioning a bucket, in the format of `cairn admin provision --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketChangeResult {
+    /// Name of the bucket.
+    pub bucket: String,
+    /// Whether anything was changed.
+    pub changed: bool,
+    /// One line that describes the result for humans.
+    pub done: String,
+}
+
+impl BucketAdmin {
+    /// Creates a `BucketAdmin` that sends its requests through `buckets`.
+    pub fn new(buckets: Buckets, options: BucketOptions) -> Self {
+        Self { buckets, options }
+    }
+
+    /// Returns all buckets, sorted by name.
+    ///
+    /// # Errors
+    /// `ChangeError::Unavailable`.
+    pub async fn list(&self) -> Result<Vec<Bucket>, ChangeError> {
+        let entries = stream::iter(self.entries().await?);
+        let mut described = entries
+            .map(|entry| self.describe(Arc::new(entry)))
+            .buffered(CONCURRENCY);
+        let mut buckets = Vec::new();
+        while let Some(result) = described.next().await {
+            // A bucket that was deleted after the listing is left out.
+            buckets.extend(unless_missing(result)?);
+        }
+        Ok(buckets)
+    }
+
+    /// Changes the limits that `edit` contains, and returns the bucket. Without limits, changes nothing.
+    ///
+    /// # Errors
+    /// All kinds of `ChangeError`.
+    pub async fn edit_quota(&self, edit: &QuotaEdit) -> Result<Bucket, ChangeError> {
+        let name = BucketName::parse(&edit.bucket)
+            .map_err(|error| ChangeError::Refused(error.to_string()))?;
+        let missing = || ChangeError::NoSuch(format!("bucket {name} does not exist"));
+        for _ in 0..ATTEMPTS {
+            let current = self.find(&name).await?.ok_or_else(missing)?;
+            let before = current.settings.quota;
+            let quota = Quota {
+                bytes: edit.bytes.map_or(before.bytes, |limit| limit.max),
+                objects: edit.objects.map_or(before.objects, |limit| limit.max),
+            };
+            if quota != before {
+                if !self.store(&current, &[SettingChange::Quota(quota)]).await? {
+                    continue;
+                }
+                let (bytes, objects) = (quota.bytes, quota.objects);
+                tracing::info!(bucket = edit.bucket, bytes, objects, "changed a quota");
+            }
+            return unless_missing(self.describe(current.bucket).await)?.ok_or_else(missing);
+        }
+        Err(keeps_changing(&name))
+    }
+
+    /// Deletes all buckets with everything in them, including locked objects. Returns the number of buckets.
+    ///
+    /// # Errors
+    /// All kinds of `ChangeError`. Some buckets may have been deleted.
+    pub async fn purge_all(&self) -> Result<usize, ChangeError> {
+        let entries = self.entries().await?;
+        let count = entries.len();
+        let purges = stream::iter(entries)
+            .map(|entry| async move { self.buckets.purge(&entry.name).await })
+            .buffer_unordered(CONCURRENCY);
+        // All purges run to their end, so that one failure does not leave other buckets half deleted.
+        for result in purges.collect::<Vec<_>>().await {
+            match result {
+                Ok(()) | Err(MutateError::Refused(Refusal::NoSuchBucket)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(count)
+    }
+
+    /// Checks that `provision` would succeed if exactly these `users` existed. Changes nothing.
+    pub(crate) async fn check(
+        &self,
+        spec: &BucketSpec,
+        users: &Tenants,
+    ) -> Result<(), ProvisionError> {
+        let (desired, owner) = self.resolve(spec, users)?;
+        let current = self.find(&desired.name).await?;
+        self.changes(&desired, owner, current.as_ref())?;
+        Ok(())
+    }
+
+    /// Creates a bucket, or changes the settings that differ from `spec`. Writes nothing if all match.
+    pub(crate) async fn provision(
+        &self,
+        spec: &BucketSpec,
+        users: &Tenants,
+    ) -> Result<BucketChangeResult, ProvisionError> {
+        let (mut desired, owner) = self.resolve(spec, users)?;
+        let name = desired.name.clone();
+        let mut is_created = false;
+        for _ in 0..ATTEMPTS {
+            let current = self.find(&name).await?;
+            let changes = self.changes(&desired, owner, current.as_ref())?;
+            let Some(current) = current else {
+                if self.create(&name, owner).await? {
+                    is_created = true;
+                    desired.adopt_initial_policy();
+                }
+                continue;
+            };
+            if self.store(&current, &changes).await? {
+                return Ok(match (is_created, changes.is_empty()) {
+                    (true, _) => done(&name, true, format!("created bucket {name}")),
+                    (false, false) => done(&name, true, format!("updated bucket {name}")),
+                    (false, true) => done(&name, false, format!("bucket {name} is up to date")),
+                });
+            }
+        }
+        Err(keeps_changing(&name).into())
+    }
+
+    /// Checks that `remove` would succeed. Changes nothing.
+    pub(crate) async fn check_removal(&self, name: &str) -> Result<(), ProvisionError> {
+        let Some(current) = self.find(&spec::bucket_name(name)?).await? else {
+            return Ok(());
+        };
+        match unless_missing(self.buckets.counters(&current.bucket).await)? {
+            Some(counters) if counters.versions > 0 => Err(not_empty().into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Deletes a bucket if it is empty. Succeeds if the bucket does not exist.
+    pub(crate) async fn remove(&self, name: &str) -> Result<BucketChangeResult, ProvisionError> {
+        let name = spec::bucket_name(name)?;
+        match self.buckets.delete(&name).await {
+            Ok(()) => Ok(done(&name, true, format!("deleted bucket {name}"))),
+            Err(MutateError::Refused(Refusal::NoSuchBucket)) => {
+                Ok(done(&name, false, format!("bucket {name} does not exist")))
+            }
+            Err(MutateError::Refused(Refusal::BucketNotEmpty)) => Err(not_empty().into()),
+            Err(error) => Err(ChangeError::from(error).into()),
+        }
+    }
+
+    /// Returns the directory entries of all buckets, sorted by name.
+    pub(crate) async fn entries(&self) -> Result<Vec<BucketEntry>, ChangeError> {
+        let mut entries: Vec<BucketEntry> = Vec::new();
+        loop {
+            let after = entries.last().map_or("", |entry| entry.name.as_str());
+            let page = self.buckets.list(after, "", PAGE_LEN).await;
+            let page = page.map_err(unavailable)?.value;
+            entries.extend(page.entries);
+            if !page.truncated {
+                return Ok(entries);
+            }
+        }
+    }
+
+    /// Validates `spec`, and checks that the users that it names exist. Also returns the id of the owner, if
+    /// `spec` has one.
+    fn resolve<'a>(
+        &'a self,
+        spec: &'a BucketSpec,
+        users: &Tenants,
+    ) -> Result<(DesiredBucket, Option<&'a str>), Conflict> {
+        let BucketOptions {
+            root_id, dialect, ..
+        } = &self.options;
+        let desired = spec.validate(*dialect)?;
+        if !dialect.accepts_lax_policies() {
+            desired.check_principals(users, root_id)?;
+        }
+        let is_user = |id| CanonicalId::parse(id).is_ok_and(|id| users.contains_key(&id));
+        let owner = match spec.owner.as_deref() {
+            None => None,
+            Some(id) if is_user(id) || id == root_id.as_str() => Some(id),
+            Some(ROOT_NAME) => Some(root_id.as_str()),
+            Some(id) => {
+                let reason = format!("user {id} does not exist: add the user to the file");
+                return Err(Conflict::of("owner", reason));
+            }
+        };
+        Ok((desired, owner))
+    }
+
+    /// Returns the settings that must change. If the bucket does not exist (`current` is `None`), they are
+    /// the changes that a new bucket would need.
+    fn changes(
+        &self,
+        desired: &DesiredBucket,
+        owner: Option<&str>,
+        current: Option<&BucketWithSettings>,
+    ) -> Result<Vec<SettingChange>, Conflict> {
+        let Some(BucketWithSettings { bucket, settings }) = current else {
+            self.check_new_name(&desired.name)?;
+            let mut desired = desired.clone();
+            desired.adopt_initial_policy();
+            return desired.changes(&BucketSettings::from(self.initial_settings()));
+        };
+        if owner.is_some_and(|owner| owner != bucket.owner) {
+            let is_root = bucket.owner == self.options.root_id.as_str();
+            let actual = if is_root { ROOT_NAME } else { &bucket.owner };
+            let reason = format!("the bucket belongs to {actual}, and its owner cannot be changed");
+            return Err(Conflict::of("owner", reason));
+        }
+        desired.changes(settings)
+    }
+
+    fn check_new_name(&self, name: &BucketName) -> Result<(), Conflict> {
+        if (self.options.is_reserved_name)(name.as_str()) {
+            let reason = "the name is reserved for a health check: choose another name";
+            return Err(Conflict::of("name", reason));
+        }
+        name.check_unreserved()
+            .map_err(|error| Conflict::of("name", error))
+    }
+
+    /// Returns the settings of a bucket that `CreateBucket` creates for a request without options.
+    fn initial_settings(&self) -> InitialSettings {
+        let document = |text: String| Document::new(text.into()).expect("the text is a few lines");
+        let ownership = self.options.dialect.ownership_of_new_bucket();
+        let is_blocked = self.options.blocks_public_access;
+        let block = is_blocked.then_some(PublicAccessBlock::ALL);
+        InitialSettings {
+            ownership_controls: ownership.map(write_ownership_controls).map(document),
+            public_access_block: block.map(write_public_access_block).map(document),
+            ..InitialSettings::default()
+        }
+    }
+
+    /// Creates a bucket. Returns `false` if another client has just created it.
+    async fn create(&self, name: &BucketName, owner: Option<&str>) -> Result<bool, ChangeError> {
+        let owner = owner.unwrap_or(self.options.root_id.as_str());
+        let initial = self.initial_settings();
+        match self.buckets.create_with(name, owner, &initial).await {
+            Ok(_) => Ok(true),
+            Err(MutateError::Refused(Refusal::BucketExists)) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Stores changes that were derived from `current`, in order. Stops and returns `false` if another client
+    /// has changed or deleted the bucket since `current` was read.
+    async fn store(
+        &self,
+        current: &BucketWithSettings,
+        changes: &[SettingChange],
+    ) -> Result<bool, ChangeError> {
+        let mut guard = SettingsGuard {
+            bucket: current.bucket.bucket,
+            settings: current.settings.epoch,
+        };
+        for change in changes {
+            let buckets = self.buckets.guarded(guard);
+            match buckets.change_settings(&current.bucket, change).await {
+                Ok(epoch) => guard.settings = epoch.value,
+                Err(MutateError::Refused(Refusal::SettingsChanged | Refusal::NoSuchBucket)) => {
+                    return Ok(false);
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Reads the current settings of a bucket; `None` if the bucket does not exist.
+    async fn find(&self, name: &BucketName) -> Result<Option<BucketWithSettings>, ChangeError> {
+        let reading = async {
+            let entry = self.buckets.fetch(name).await?.value;
+            Ok(self.buckets.settings(&entry).await?.value)
+        };
+        unless_missing(reading.await)
+    }
+
+    async fn describe(&self, entry: Arc<BucketEntry>) -> Result<Bucket, QueryError> {
+        let BucketWithSettings { bucket, settings } = self.buckets.settings(&entry).await?.value;
+        let counters = self.buckets.counters(&bucket).await?;
+        Ok(Bucket {
+            name: bucket.name.to_string(),
+            owner: bucket.owner.clone(),
+            owned_by_root: bucket.owner == self.options.root_id.as_str(),
+            objects: counters.objects,
+            bytes: counters.bytes,
+            stored_bytes: counters.version_bytes.saturating_add(counters.part_bytes),
+            quota: QuotaLimits {
+                bytes: settings.quota.bytes,
+                objects: settings.quota.objects,
+            },
+            settings_epoch: settings.epoch.get(),
+        })
+    }
+}
+
+/// Returns the table for `cairn admin bucket list`.
+pub fn buckets_table(buckets: &[Bucket]) -> String {
+    let head = ["BUCKET", "OWNER", "OBJECTS", "SIZE", "STORED", "QUOTA"];
+    table(head, buckets, |bucket| {
+        let owner = if bucket.owned_by_root {
+            ROOT_NAME
+        } else {
+            &bucket.owner
+        };
+        let QuotaLimits { bytes, objects } = bucket.quota;
+        let limits = [
+            bytes.map(|bytes| Size(bytes).to_string()),
+            objects.map(|objects| counted(objects, "object")),
+        ];
+        [
+            bucket.name.clone(),
+            owner.to_owned(),
+            bucket.objects.to_string(),
+            Size(bucket.bytes).to_string(),
+            Size(bucket.stored_bytes).to_string(),
+            limits.into_iter().flatten().collect::<Vec<_>>().join(", "),
+        ]
+    })
+}
+
+/// Converts the result of a query about one bucket. Returns `None` if the bucket does not exist.
+fn unless_missing<T>(result: Result<T, QueryError>) -> Result<Option<T>, ChangeError> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(QueryError::Refused(Refusal::NoSuchBucket)) => Ok(None),
+        Err(error) => Err(unavailable(error)),
+    }
+}
+
+fn unavailable(error: QueryError) -> ChangeError {
+    match error {
+        QueryError::Refused(refusal) => ChangeError::Refused(refusal.to_string()),
+        error => ChangeError::Unavailable(error.to_string()),
+    }
+}
+
+fn keeps_changing(name: &BucketName) -> ChangeError {
+    ChangeError::Incomplete(format!(
+        "other clients keep changing bucket {name}: try again"
+    ))
+}
+
+fn not_empty() -> Conflict {
+    let reason = "the bucket is not empty: delete its objects and their versions first, or remove this entry";
+    Conflict::of("absent", reason)
+}
+
+fn done(name: &BucketName, changed: bool, text: String) -> BucketChangeResult {
+    BucketChangeResult {
+        bucket: name.to_string(),
+        changed,
+        done: text,
+    }
+}
