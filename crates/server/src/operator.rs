@@ -1,5 +1,8 @@
 //! Commands for operators: `cairn healthcheck` and `cairn admin`.
 
+mod buckets;
+mod controls;
+mod provision;
 mod users;
 
 use std::io::{self, Write};
@@ -13,16 +16,19 @@ use cairn_iam::SecretKey;
 use cairn_runtime::SystemClock;
 use serde::Serialize;
 
+pub(crate) use buckets::BucketCommand;
+pub(crate) use controls::FaultsArguments;
+
 use crate::arguments::{AdminArguments, AdminCommand, ConsoleArguments, TargetArguments};
-use crate::config::{Config, Environment};
+use crate::dev::LocalServer;
 
 /// Exit code of `cairn admin status` if the cluster has problems.
 const EXIT_PROBLEMS: u8 = 2;
 
 /// Runs `cairn healthcheck`: succeeds if the server is ready.
 pub(crate) fn healthcheck(arguments: &ConsoleArguments) -> Result<ExitCode> {
-    let config = Config::load(arguments.config.as_deref(), &Environment::of_process()?)?;
-    let console = arguments.console_address.unwrap_or(config.console.address);
+    let server = LocalServer::find(arguments.config.as_deref())?;
+    let console = arguments.console_address.unwrap_or(server.console());
     block_on(command::check_ready(console))??;
     Ok(ExitCode::SUCCESS)
 }
@@ -60,7 +66,10 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
             change(&target, json, &ClusterChange::RemoveNode { node })?;
         }
         AdminCommand::User(command) => users::run(&target, json, command)?,
-        AdminCommand::Provision { file } => users::provision(&target, json, file)?,
+        AdminCommand::Bucket(command) => buckets::run(&target, json, command)?,
+        AdminCommand::Provision { file } => provision::run(&target, json, file)?,
+        AdminCommand::Reset => controls::reset(&target, json)?,
+        AdminCommand::Faults(arguments) => controls::faults(&target, json, arguments)?,
         AdminCommand::TransferLeader { group, name } => {
             let (group, node) = (*group, name.clone());
             change(
@@ -107,12 +116,11 @@ fn target(arguments: &TargetArguments) -> Result<AdminClient> {
         }
         return Ok(cluster_file::read(file)?);
     }
-    let environment = Environment::of_process()?;
-    let config = Config::load(arguments.config.as_deref(), &environment)?;
-    let credentials = environment.root_credentials()?;
+    let server = LocalServer::find(arguments.config.as_deref())?;
+    let credentials = server.credentials()?;
     Ok(AdminClient {
-        consoles: vec![arguments.console_address.unwrap_or(config.console.address)],
-        region: config.s3.region,
+        consoles: vec![arguments.console_address.unwrap_or(server.console())],
+        region: server.region().to_owned(),
         keys: Keys {
             access_key: credentials.access_key,
             secret_key: SecretKey::new(credentials.secret_key.expose()),

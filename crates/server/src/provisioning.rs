@@ -1,249 +1,201 @@
-//! Provisioning file: users that must exist.
+//! Provisioning: users and buckets that must exist, read from TOML or YAML files.
 //!
 //! ```toml
 //! [[user]]
-//! id = "testid"
-//! display_name = "M. Tester"          # optional, default: the id
-//! email = "tester@example.com"        # optional, as is `tenant`
+//! id = "alice"
 //! access_key = "0555b35654ad1656d804"
 //! secret_key = "…"
+//!
+//! [[bucket]]
+//! name = "photos"
+//! owner = "alice"
+//! quota = "1GiB"
 //! ```
 //!
-//! `cairn dev --provision FILE` and `cairn admin provision FILE` create the missing users and update those
-//! that differ. Users that are not in the file stay as they are. So applying the same file again changes
-//! nothing.
+//! `cairn dev` and `cairn admin provision` create what is missing and update what differs. Everything that
+//! the files do not mention stays as it is, so applying the same files again changes nothing.
 
-use std::collections::HashSet;
-use std::path::{Path, PathBuf};
+mod bucket;
+mod plan;
+mod user;
+
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
+use cairn_admin::Admin;
+use cairn_admin::buckets::CannedPolicy;
 use cairn_admin::manage::ChangeError;
-use cairn_admin::users::{UserSpec, Users};
-use cairn_runtime::text;
-use toml::de::{DeTable, DeValue};
+use cairn_s3::dialect::Dialect;
+use cairn_types::name::BucketName;
+use tokio::sync::{Mutex, MutexGuard};
 
-use crate::toml_file::{self, Entry, Mistake};
-
-/// Accessor of a field of a user.
-type Field = fn(&mut UserSpec) -> &mut Option<String>;
-
-/// Keys of a `[[user]]` table.
-const FIELDS: [(&str, Field); 6] = [
-    ("id", |user| &mut user.id),
-    ("access_key", |user| &mut user.access_key),
-    ("secret_key", |user| &mut user.secret_key),
-    ("display_name", |user| &mut user.display_name),
-    ("email", |user| &mut user.email),
-    ("tenant", |user| &mut user.tenant),
-];
+pub(crate) use bucket::quota_limit;
+pub(crate) use plan::Plan;
 
 /// Interval between attempts while the metadata nodes are unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Reason why a provisioning file is rejected. Each message is one line.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ProvisioningError {
-    #[error("cannot read the provisioning file {}", path.display())]
-    Unreadable {
-        path: PathBuf,
-        source: std::io::Error,
-    },
-    /// A line is not valid TOML, or a user is invalid.
-    #[error("invalid provisioning file {}: {mistake}", path.display())]
-    Invalid { path: PathBuf, mistake: Mistake },
+/// Maximum number of attempts for each step of a reload or a reset. They must give up at some point, because
+/// each of them blocks the next one.
+const ATTEMPTS_WHILE_RUNNING: u32 = 5;
+
+/// Bucket that a variable or a setting names. It is created if it is missing, and otherwise left as it is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct DefaultBucket {
+    pub(crate) name: BucketName,
+    /// Policy that the bucket gets when it is created.
+    pub(crate) policy: CannedPolicy,
 }
 
-/// Contents of a valid file.
-#[derive(Debug, Default)]
-pub(crate) struct Provisioning {
-    pub(crate) users: Vec<UserSpec>,
-    /// Warnings about values that are accepted as written, but are probably mistakes.
-    pub(crate) warnings: Vec<Mistake>,
+/// Applies the provisioning files and the default buckets of `cairn dev`. Clones share their state.
+#[derive(Clone)]
+pub(crate) struct Provisioner {
+    sources: Arc<Sources>,
+    /// Contents of the files when they were last valid. The lock is held during a whole start, reload or
+    /// reset, so that their steps never interleave.
+    plan: Arc<Mutex<Plan>>,
 }
 
-/// Reads and checks a file. Blocks.
-///
-/// # Errors
-/// When the file cannot be read or is invalid.
-pub(crate) fn read(path: &Path) -> Result<Provisioning, ProvisioningError> {
-    let path = path.to_owned();
-    match text::read_file(&path, toml_file::LEN_MAX) {
-        Ok(text) => parse(&text).map_err(|mistake| ProvisioningError::Invalid { path, mistake }),
-        Err(source) => Err(ProvisioningError::Unreadable { path, source }),
+struct Sources {
+    files: Vec<PathBuf>,
+    default_buckets: Vec<DefaultBucket>,
+    dialect: Dialect,
+}
+
+/// Exclusive right to change the server's buckets. Reloads and resets wait until it is dropped.
+pub(crate) struct ProvisionerGuard<'a> {
+    plan: MutexGuard<'a, Plan>,
+}
+
+impl Provisioner {
+    /// Reads the files and checks them as far as possible without a cluster. Blocks.
+    ///
+    /// # Errors
+    /// When a file cannot be read or is invalid.
+    pub(crate) fn read(
+        files: Vec<PathBuf>,
+        default_buckets: Vec<DefaultBucket>,
+        dialect: Dialect,
+    ) -> Result<Self> {
+        let sources = Sources {
+            files,
+            default_buckets,
+            dialect,
+        };
+        Ok(Self {
+            plan: Arc::new(Mutex::new(sources.read()?)),
+            sources: Arc::new(sources),
+        })
+    }
+
+    /// Applies the files when the server starts. Waits indefinitely for the metadata nodes.
+    ///
+    /// # Errors
+    /// When an entry conflicts with the existing users or buckets.
+    pub(crate) async fn apply(&self, admin: &Admin) -> Result<()> {
+        let plan = self.plan.lock().await;
+        log_warnings(&plan);
+        check(&plan, admin, u32::MAX).await?;
+        apply(&plan, admin, u32::MAX).await
+    }
+
+    /// Reads the files again, applies them, and logs the outcome. If a file is invalid or conflicts with the
+    /// existing users or buckets, nothing is changed, and later resets use the previous contents.
+    pub(crate) async fn reload(&self, admin: &Admin) {
+        let mut plan = self.plan.lock().await;
+        let sources = Arc::clone(&self.sources);
+        let checking = async {
+            let new = tokio::task::spawn_blocking(move || sources.read()).await??;
+            log_warnings(&new);
+            check(&new, admin, ATTEMPTS_WHILE_RUNNING).await?;
+            anyhow::Ok(new)
+        };
+        match checking.await {
+            Ok(new) => *plan = new,
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::error!(%error, "failed to reload the provisioning files; nothing was changed");
+                return;
+            }
+        }
+        match apply(&plan, admin, ATTEMPTS_WHILE_RUNNING).await {
+            Ok(()) => tracing::info!(
+                files = self.sources.files.len(),
+                "reloaded the provisioning files"
+            ),
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::error!(%error, "failed to apply all entries of the provisioning files");
+            }
+        }
+    }
+
+    /// Waits until no reload or reset is running, and blocks further ones.
+    pub(crate) async fn lock(&self) -> ProvisionerGuard<'_> {
+        ProvisionerGuard {
+            plan: self.plan.lock().await,
+        }
     }
 }
 
-/// Creates or updates the users, in order. Waits indefinitely for the metadata nodes.
-///
-/// # Errors
-/// When the cluster rejects a user. The users before it have been applied.
-pub(crate) async fn apply(users: &Users, specs: &[UserSpec]) -> Result<()> {
-    for spec in specs {
-        loop {
-            match users.provision(spec).await {
-                Ok(done) => {
-                    tracing::info!(id = done.id, changed = done.changed, "provisioned a user");
-                    break;
-                }
-                Err(ChangeError::Unavailable(_) | ChangeError::Incomplete(_)) => {
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                }
-                Err(error @ (ChangeError::Refused(_) | ChangeError::NoSuch(_))) => {
-                    let id = spec.id.as_deref().unwrap_or_default();
-                    bail!("cannot provision user {id}: {error}");
-                }
-            }
-        }
+impl ProvisionerGuard<'_> {
+    /// Deletes all buckets with their contents, and then applies the files again without reading them anew.
+    /// Returns the number of deleted buckets.
+    pub(crate) async fn reset(&self, admin: &Admin) -> Result<usize> {
+        let purged = retry(ATTEMPTS_WHILE_RUNNING, || admin.buckets.purge_all()).await;
+        let count = purged.context("cannot delete all buckets")?;
+        apply(&self.plan, admin, ATTEMPTS_WHILE_RUNNING).await?;
+        Ok(count)
+    }
+}
+
+impl Sources {
+    fn read(&self) -> Result<Plan> {
+        Plan::read(&self.files, &self.default_buckets, self.dialect)
+    }
+}
+
+fn log_warnings(plan: &Plan) {
+    for warning in &plan.warnings {
+        tracing::warn!(%warning, "the provisioning file has a suspicious value");
+    }
+}
+
+async fn check(plan: &Plan, admin: &Admin, attempts: u32) -> Result<()> {
+    if plan.declarations.is_empty() {
+        return Ok(());
+    }
+    let checked = retry(attempts, || admin.check(&plan.declarations)).await;
+    match checked.context("cannot compare the provisioning files with the cluster")? {
+        Some(rejection) => bail!(plan.describe(&rejection)),
+        None => Ok(()),
+    }
+}
+
+async fn apply(plan: &Plan, admin: &Admin, attempts: u32) -> Result<()> {
+    for entry in &plan.declarations {
+        let done = retry(attempts, || admin.provision(entry)).await;
+        done.with_context(|| format!("cannot provision {}", entry.subject()))?;
     }
     Ok(())
 }
 
-fn parse(text: &str) -> Result<Provisioning, Mistake> {
-    let document = toml_file::parse(text, &FIELDS.map(|(key, _)| key))?;
-    let (mut ids, mut keys, mut emails) = (HashSet::new(), HashSet::new(), HashSet::new());
-    let mut provisioning = Provisioning::default();
-    for (offset, table) in user_tables(text, &document)? {
-        let spec = parse_user(text, table, &mut provisioning.warnings)?;
-        spec.check()
-            .map_err(|error| Mistake::at(text, offset, error.to_string()))?;
-        let email = spec.email.as_ref().map(|email| email.to_ascii_lowercase());
-        for (name, seen, value) in [
-            ("id", &mut ids, spec.id.clone()),
-            ("access_key", &mut keys, spec.access_key.clone()),
-            (
-                "email",
-                &mut emails,
-                email.filter(|email| !email.is_empty()),
-            ),
-        ] {
-            if let Some(value) = value
-                && !seen.insert(value.clone())
-            {
-                let reason = format!("{name} {value} is in the file twice");
-                return Err(Mistake::at(text, offset, reason));
-            }
+/// Repeats a step while the metadata nodes are unavailable, at most `attempts` times in total.
+async fn retry<T, F>(mut attempts: u32, step: impl Fn() -> F) -> Result<T, ChangeError>
+where
+    F: Future<Output = Result<T, ChangeError>>,
+{
+    loop {
+        match Box::pin(step()).await {
+            Err(ChangeError::Unavailable(_) | ChangeError::Incomplete(_)) if attempts > 1 => {}
+            result => return result,
         }
-        provisioning.users.push(spec);
+        attempts -= 1;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
-    Ok(provisioning)
-}
-
-/// Returns the `[[user]]` tables with their byte offsets.
-fn user_tables<'a>(
-    text: &str,
-    document: &'a DeTable<'a>,
-) -> Result<Vec<(usize, &'a DeTable<'a>)>, Mistake> {
-    const ADVICE: &str = "write [[user]], with two brackets, above each user";
-    let mut tables = Vec::new();
-    for Entry { key, offset, value } in toml_file::entries(document) {
-        if key != "user" {
-            let reason = format!("the file may contain only users, not {key:?}: {ADVICE}");
-            return Err(Mistake::at(text, offset, reason));
-        }
-        let mistake = || Mistake::at(text, offset, ADVICE);
-        for user in value.get_ref().as_array().ok_or_else(mistake)? {
-            tables.push((
-                user.span().start,
-                user.get_ref().as_table().ok_or_else(mistake)?,
-            ));
-        }
-    }
-    Ok(tables)
-}
-
-fn parse_user(
-    text: &str,
-    table: &DeTable<'_>,
-    warnings: &mut Vec<Mistake>,
-) -> Result<UserSpec, Mistake> {
-    let mut user = UserSpec::default();
-    for Entry { key, offset, value } in toml_file::entries(table) {
-        let mistake = |reason: String| Mistake::at(text, offset, reason);
-        let Some((_, field)) = FIELDS.into_iter().find(|(name, _)| *name == key) else {
-            let keys = FIELDS.map(|(key, _)| key).join(", ");
-            return Err(mistake(format!(
-                "a user has no key {key:?}: the keys are {keys}"
-            )));
-        };
-        let DeValue::String(typed) = value.get_ref() else {
-            let found = value.get_ref().type_str();
-            return Err(mistake(format!(
-                "{key} must be a text in quotes, not a TOML {found}"
-            )));
-        };
-        // A value that is valid as typed is not changed: a user may already exist with it.
-        let checked =
-            check_field(field, typed).or_else(|_| check_field(field, text::unquote(typed)));
-        let value = checked.map_err(|error| match key {
-            // The access key is hidden too, because it holds the secret if the two were swapped by mistake.
-            "access_key" | "secret_key" => mistake(error.to_string()),
-            _ => mistake(format!("{error}; found {typed:?}")),
-        })?;
-        if text::unquote(value) != value {
-            warnings.push(mistake(format!(
-                "{key} has spaces or quotes around it: they count as part of it"
-            )));
-        }
-        *field(&mut user) = Some(value.to_owned());
-    }
-    Ok(user)
-}
-
-/// Validates a single field by checking a user whose other fields are all valid.
-fn check_field(field: Field, value: &str) -> Result<&str, ChangeError> {
-    let valid = || Some("placeholder".to_owned());
-    let mut user = UserSpec {
-        id: valid(),
-        access_key: valid(),
-        secret_key: valid(),
-        ..UserSpec::default()
-    };
-    *field(&mut user) = Some(value.to_owned());
-    user.check().map(|()| value)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const TWO: &str = "# users\n[[user]]\nid = 'testid'\naccess_key = '0555b35654ad1656d804'\n\
-        secret_key = 'h7GhxuBLTrlhVUyxSPUKUV8r'\n\n[[user]]\nid = 'testx$98765'\ntenant = 'testx'\n\
-        display_name = 'john.doe'\nemail = 'john@example.com'\naccess_key = 'NOPQRSTUVWXYZABCDEFG'\n\
-        secret_key = 'nopqrstuvwxyzabcdefghijklmno'\n";
-
-    #[test]
-    fn users_are_parsed() {
-        let users = parse(TWO).unwrap().users;
-        assert_eq!(users.len(), 2);
-        assert_eq!(users[0].id.as_deref(), Some("testid"));
-        assert_eq!(users[1].tenant.as_deref(), Some("testx"));
-        assert!(parse("").unwrap().users.is_empty());
-    }
-
-    #[test]
-    fn errors_name_their_line() {
-        for (from, to, line, expected) in [
-            ("id = 'testid'", "id = ", 3, ""),
-            ("id = 'testid'", "name = 'testid'", 3, "name"),
-            ("id = 'testid'\n", "", 2, "id is missing"),
-            ("tenant = 'testx'", "tenant = 'a/b'", 9, "tenant"),
-            ("email = 'john@example.com'", "email = 'john'", 11, "email"),
-            ("testx$98765", "testid", 7, "twice"),
-            ("NOPQRSTUVWXYZABCDEFG", "0555b35654ad1656d804", 7, "twice"),
-            ("nopqrstuvwxyzabcdefghijklmno", "short", 13, "secret_key"),
-            (
-                "[[user]]\nid = 'testid'",
-                "[[users]]\nid = 'testid'",
-                2,
-                "users",
-            ),
-        ] {
-            let text = TWO.replacen(from, to, 1);
-            let Mistake { position, reason } = parse(&text).unwrap_err();
-            assert_eq!(position.line, line, "{to}: {reason}");
-            assert!(reason.contains(expected), "{to}: {reason}");
-            assert!(!reason.contains('\n'), "{reason}");
-        }
-    }
-}
+mod tests;

@@ -47,7 +47,8 @@ pub(crate) fn parse<'a>(text: &'a str, keys: &[&str]) -> Result<DeTable<'a>, Mis
         let position = Position::of(text, offset);
         let line = text.get(line_around(text, offset)).unwrap_or_default();
         let mut reason = error.message().replace('\n', " ");
-        if let Some(hint) = text::hint(text, position.line).or_else(|| syntax_hint(line)) {
+        let hint = text::hint(text, position.line).or_else(|| syntax_hint(line));
+        if let Some(hint) = hint.or_else(|| quote_hint(text, offset)) {
             reason = format!("{reason}; {hint}");
         }
         let key = line.split(['=', ':']).next().map(text::trim);
@@ -94,6 +95,15 @@ pub(crate) fn closest<'a>(
         (distance <= TYPOS_MAX.min(known.len() / 2) || is_part).then_some((distance, name))
     });
     rated.min().map(|(_, name)| name)
+}
+
+/// Returns advice if the error at `offset` is in a value without quotes, such as `1GiB`, `yes` or `007`.
+fn quote_hint(text: &str, offset: usize) -> Option<&'static str> {
+    let line = line_around(text, offset);
+    let equals_sign = line.start + text.get(line.start..offset)?.rfind('=')?;
+    let value = text.get(equals_sign + 1..line.end)?.trim_start();
+    let is_unquoted = value.starts_with(char::is_alphanumeric);
+    is_unquoted.then_some("put the value in quotes, unless it is true, false or a plain number")
 }
 
 /// Returns advice for a line that is written in the syntax of another format.

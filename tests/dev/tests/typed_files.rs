@@ -117,7 +117,7 @@ fn mistakes_in_the_provisioning_file_name_line_and_remedy() {
         (" 'ZOE'", "\u{a0}'ZOE'", 3, "no-break space"),
         ("'canary-0123'", "canary-0123", 4, "secret_key"),
         ("'canary-0123'", "'canary'", 4, "8 to 256"),
-        ("'canary-0123'", "12345678", 4, "must be a text in quotes"),
+        ("'canary-0123'", "00123456", 4, "put the value in quotes"),
         ("secret_key", "secret", 4, "secret_key"),
     ] {
         let (_scratch, options) = one_disk();

@@ -1,7 +1,6 @@
-//! `cairn admin user` and `cairn admin provision`.
+//! `cairn admin user`.
 
 use std::io::{self, Write};
-use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::command::{AdminClient, CommandError, UserChange};
@@ -10,7 +9,6 @@ use cairn_runtime::{Secret, SystemClock, text};
 
 use super::{block_on, print};
 use crate::arguments::{KeyArguments, UserCommand};
-use crate::provisioning;
 
 /// Maximum length of a secret key file in bytes.
 const SECRET_LEN_MAX: u64 = 4096;
@@ -69,29 +67,6 @@ pub(super) fn run(target: &AdminClient, json: bool, command: &UserCommand) -> Re
     };
     let done = change(target, &change_of)?;
     print(json, &done, || done.done.clone())
-}
-
-/// Runs `cairn admin provision`: creates or updates the users of a file, in order.
-pub(super) fn provision(target: &AdminClient, json: bool, file: &Path) -> Result<()> {
-    let mut all = Vec::new();
-    let provisioning = provisioning::read(file)?;
-    for warning in &provisioning.warnings {
-        // A closed stderr is no reason to stop.
-        let _ = writeln!(
-            io::stderr(),
-            "cairn: warning: {}: {warning}",
-            file.display()
-        );
-    }
-    for spec in provisioning.users {
-        let id = spec.id.clone().unwrap_or_default();
-        let done = change(target, &UserChange::Provision(spec));
-        all.push(done.with_context(|| format!("cannot provision user {id}"))?);
-    }
-    print(json, &all, || {
-        let lines: Vec<&str> = all.iter().map(|done| done.done.as_str()).collect();
-        lines.join("\n")
-    })
 }
 
 fn fetch(target: &AdminClient) -> Result<Vec<User>> {

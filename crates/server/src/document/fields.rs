@@ -1,0 +1,249 @@
+//! Reads the tables of a document: matches their keys against the allowed ones, and converts their values.
+
+use cairn_runtime::text::{self, Position};
+
+use super::{Document, Entry, Format, Mistake, Node, Value, mistake};
+use crate::config::values::{self, Parsed};
+use crate::toml_file;
+
+/// List at the top level of a document: `[[user]]` tables in TOML, or the list `users:` in YAML. Both names
+/// are accepted in both formats.
+pub(crate) struct Section {
+    pub(crate) singular: &'static str,
+    pub(crate) plural: &'static str,
+}
+
+/// Keys that one kind of table may have.
+pub(crate) struct Schema {
+    /// Kind of table with its article, for messages: `a bucket`.
+    pub(crate) subject: &'static str,
+    pub(crate) keys: &'static [&'static str],
+    /// Pairs of an alternative name and the key that it stands for.
+    pub(crate) aliases: &'static [(&'static str, &'static str)],
+}
+
+/// Table whose keys are all allowed by its schema.
+pub(crate) struct Fields<'a> {
+    position: Position,
+    fields: Vec<Field<'a>>,
+}
+
+/// Key of a table, with its value.
+#[derive(Clone, Copy)]
+pub(crate) struct Field<'a> {
+    /// Key as the schema spells it.
+    pub(crate) key: &'static str,
+    /// Position of the key, where errors about the value are reported.
+    pub(crate) position: Position,
+    pub(crate) node: &'a Node,
+}
+
+impl Document {
+    /// Returns the items of each section. A section that the document does not have is empty.
+    ///
+    /// Top-level keys that begin with `x-` are ignored. As in a Compose file, they can hold YAML anchors.
+    pub(crate) fn sections<const N: usize>(
+        &self,
+        sections: &[Section; N],
+    ) -> Result<[Vec<&Node>; N], Mistake> {
+        let expected = || {
+            let names = sections.each_ref().map(|section| self.heading(section));
+            format!("only {} may be at the top level", names.join(" and "))
+        };
+        let entries: &[Entry] = match &self.root.value {
+            Value::Null => &[],
+            Value::Table(entries) => entries,
+            Value::Text(_) | Value::List(_) => return Err(self.root.mistake(expected())),
+        };
+        let mut lists = std::array::from_fn(|_| Vec::new());
+        for entry in entries.iter().filter(|entry| !entry.key.starts_with("x-")) {
+            let mut candidates = sections.iter().zip(&mut lists);
+            let Some((section, list)) =
+                candidates.find(|(section, _)| section.has_name(&entry.key))
+            else {
+                let reason = format!("{}: {}", unknown_key("the file", entry), expected());
+                return Err(mistake(entry.position, reason));
+            };
+            match &entry.node.value {
+                Value::Null => {}
+                Value::List(items) => list.extend(items.iter()),
+                Value::Text(_) | Value::Table(_) => {
+                    return Err(mistake(entry.position, self.list_advice(section)));
+                }
+            }
+        }
+        Ok(lists)
+    }
+
+    fn heading(&self, section: &Section) -> String {
+        match self.format {
+            Format::Toml => format!("[[{}]]", section.singular),
+            Format::Yaml => format!("\"{}\"", section.plural),
+        }
+    }
+
+    fn list_advice(&self, Section { singular, plural }: &Section) -> String {
+        match self.format {
+            Format::Toml => {
+                format!("write [[{singular}]], with two brackets, above each {singular}")
+            }
+            Format::Yaml => format!(
+                "{plural} must be a list: begin each {singular} with a dash and a space, or in JSON use square brackets"
+            ),
+        }
+    }
+}
+
+impl Section {
+    fn has_name(&self, typed: &str) -> bool {
+        is_same_name(typed, self.singular) || is_same_name(typed, self.plural)
+    }
+}
+
+impl Schema {
+    /// Checks that a value is a table with allowed keys only.
+    pub(crate) fn read<'a>(&self, node: &'a Node) -> Result<Fields<'a>, Mistake> {
+        let Self { subject, keys, .. } = self;
+        let Value::Table(entries) = &node.value else {
+            let keys = keys.join(", ");
+            return Err(node.mistake(format!("{subject} must be a table with the keys {keys}")));
+        };
+        let mut fields: Vec<Field<'a>> = Vec::new();
+        for entry in entries.iter() {
+            let field = Field {
+                key: self.key_of(entry)?,
+                position: entry.position,
+                node: &entry.node,
+            };
+            if fields.iter().any(|earlier| earlier.key == field.key) {
+                return Err(field.mistake("is set twice"));
+            }
+            fields.push(field);
+        }
+        Ok(Fields {
+            position: node.position,
+            fields,
+        })
+    }
+
+    fn key_of(&self, entry: &Entry) -> Result<&'static str, Mistake> {
+        let own_names = self.keys.iter().map(|key| (*key, *key));
+        let mut names = own_names.chain(self.aliases.iter().copied());
+        if let Some((_, key)) = names.find(|(name, _)| is_same_name(&entry.key, name)) {
+            return Ok(key);
+        }
+        let advice = match toml_file::closest(&entry.key, self.keys.iter().copied()) {
+            Some(key) => format!("did you mean {key}? The keys are"),
+            None => "the keys are".to_owned(),
+        };
+        let (unknown, keys) = (unknown_key(self.subject, entry), self.keys.join(", "));
+        Err(mistake(
+            entry.position,
+            format!("{unknown}: {advice} {keys}"),
+        ))
+    }
+}
+
+impl<'a> Fields<'a> {
+    /// Returns the fields in the order of the text.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Field<'a>> {
+        self.fields.iter().copied()
+    }
+
+    pub(crate) fn get(&self, key: &str) -> Option<Field<'a>> {
+        self.iter().find(|field| field.key == key)
+    }
+
+    pub(crate) fn required(&self, key: &str) -> Result<Field<'a>, Mistake> {
+        let field = self.get(key);
+        field.ok_or_else(|| self.mistake(None, format!("{key} is missing")))
+    }
+
+    /// Converts the value of a key with `read`. Returns `None` if the table does not have the key.
+    pub(crate) fn optional<T>(
+        &self,
+        key: &str,
+        read: impl FnOnce(Field<'a>) -> Result<T, Mistake>,
+    ) -> Result<Option<T>, Mistake> {
+        self.get(key).map(read).transpose()
+    }
+
+    /// Creates an error at a key, or at the start of the table if it does not have the key.
+    pub(crate) fn mistake(&self, key: Option<&str>, reason: impl Into<String>) -> Mistake {
+        let field = key.and_then(|key| self.get(key));
+        mistake(field.map_or(self.position, |field| field.position), reason)
+    }
+}
+
+impl<'a> Field<'a> {
+    /// Creates an error whose message is the key, followed by `predicate`.
+    pub(crate) fn mistake(self, predicate: &str) -> Mistake {
+        mistake(self.position, format!("{} {predicate}", self.key))
+    }
+
+    /// Returns the value exactly as it was typed.
+    pub(crate) fn text(self) -> Result<&'a str, Mistake> {
+        match &self.node.value {
+            Value::Text(text) => Ok(text),
+            Value::Null => Err(self.mistake(
+                "has no value: write one, or remove the line; a value that begins with # or & must be in quotes",
+            )),
+            Value::List(_) | Value::Table(_) => Err(self.mistake(
+                "must be a single value, not a list or a table; a value with brackets must be in quotes",
+            )),
+        }
+    }
+
+    /// Returns the value without spaces or additional quotes around it.
+    pub(crate) fn word(self) -> Result<&'a str, Mistake> {
+        self.text().map(text::unquote)
+    }
+
+    /// Converts the value with `parse`. The error quotes the value, so this must not be used for secrets.
+    pub(crate) fn parse<T>(self, parse: impl FnOnce(&str) -> Parsed<T>) -> Result<T, Mistake> {
+        let typed = self.word()?;
+        parse(typed)
+            .map_err(|expected| self.mistake(&format!("must be {expected}; found {typed:?}")))
+    }
+
+    /// Like `parse`, for the parsers of counts, sizes and durations, which return no negative numbers.
+    pub(crate) fn number(self, parse: fn(&str) -> Parsed<i64>) -> Result<u64, Mistake> {
+        self.parse(parse).map(i64::unsigned_abs)
+    }
+
+    pub(crate) fn boolean(self) -> Result<bool, Mistake> {
+        self.parse(values::boolean)
+    }
+
+    /// Returns the items of a list. A single text is split at its commas.
+    pub(crate) fn words(self) -> Result<Vec<&'a str>, Mistake> {
+        let Value::List(items) = &self.node.value else {
+            return self.text().map(values::list);
+        };
+        let word = |item: &'a Node| match &item.value {
+            Value::Text(text) => Ok(text::unquote(text)),
+            _ => Err(item.mistake(format!("each item of {} must be a text", self.key))),
+        };
+        items.iter().map(word).collect()
+    }
+}
+
+/// Returns whether two names are equal if case, `_`, `-` and spaces are ignored. So `accessKey` and
+/// `access-key` both match `access_key`.
+pub(crate) fn is_same_name(typed: &str, name: &str) -> bool {
+    fn letters(name: &str) -> impl Iterator<Item = char> {
+        let letters = name.chars().filter(|letter| !"_- ".contains(*letter));
+        letters.map(|letter| letter.to_ascii_lowercase())
+    }
+    letters(typed).eq(letters(name))
+}
+
+/// Describes a key that is not allowed. A key without a value is not quoted, because it may be a part of a
+/// secret that YAML has split at a comma, or a secret that follows its key without a space.
+fn unknown_key(subject: &str, entry: &Entry) -> String {
+    if matches!(entry.node.value, Value::Null) || entry.key.contains([':', '=']) {
+        format!("{subject} has an unknown key here (each key needs a colon, a space and a value)")
+    } else {
+        format!("{subject} has no key {:?}", entry.key)
+    }
+}

@@ -1,0 +1,66 @@
+//! `cairn admin provision`.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use anyhow::{Context, Result, bail};
+use cairn_admin::command::{AdminClient, CommandError};
+use cairn_admin::provision::{Declaration, Provisioned};
+use cairn_runtime::SystemClock;
+use cairn_s3::dialect::Dialect;
+use http::StatusCode;
+
+use super::{block_on, print};
+use crate::provisioning::Plan;
+
+/// Checks a provisioning file against the cluster, and then applies its entries in order.
+pub(super) fn run(target: &AdminClient, json: bool, file: &Path) -> Result<()> {
+    // The cluster's dialect is not available here. The file is read with the more lenient one, and the server
+    // checks it again with its own.
+    let plan = Plan::read(&[file.to_owned()], &[], Dialect::Ceph)?;
+    for warning in &plan.warnings {
+        // A closed stderr is no reason to stop.
+        let _ = writeln!(io::stderr(), "cairn: warning: {warning}");
+    }
+    let results = block_on(apply(target, &plan))??;
+    print(json, &results, || {
+        let lines: Vec<&str> = results.iter().map(Provisioned::done).collect();
+        lines.join("\n")
+    })
+}
+
+async fn apply(target: &AdminClient, plan: &Plan) -> Result<Vec<Provisioned>> {
+    let clock = SystemClock::shared();
+    let entries = &plan.declarations;
+    if entries.is_empty() {
+        return Ok(Vec::new());
+    }
+    match target.check_provisioning(entries, clock.now()).await {
+        Ok(None) => {}
+        Ok(Some(rejection)) => bail!(plan.describe(&rejection)),
+        // A server of an earlier release does not have the check, but it can provision users.
+        Err(CommandError::Refused {
+            status: StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED,
+            ..
+        }) => {
+            if !entries
+                .iter()
+                .all(|entry| matches!(entry, Declaration::User(_)))
+            {
+                bail!(
+                    "the server runs an earlier release, which can only create and update users: upgrade it first"
+                );
+            }
+        }
+        Err(CommandError::Unknown { address, reason }) => {
+            bail!("no response from http://{address} ({reason}): nothing was changed");
+        }
+        Err(error) => return Err(error.into()),
+    }
+    let mut results = Vec::new();
+    for entry in entries {
+        let done = target.provision(entry, clock.now()).await;
+        results.push(done.with_context(|| format!("cannot provision {}", entry.subject()))?);
+    }
+    Ok(results)
+}
