@@ -37,6 +37,8 @@ pub struct ApiError {
     pub cause: Option<String>,
     /// Delete marker that hides the requested object.
     pub delete_marker: Option<Box<DeleteMarkerInfo>>,
+    /// Whether a fault rule caused the error on purpose.
+    pub is_injected: bool,
 }
 
 /// Details of a delete marker, for the headers of an error response.
@@ -125,6 +127,7 @@ impl ApiError {
             reason: Some(reason),
             cause: Some(cause.to_string()),
             delete_marker: None,
+            is_injected: false,
         }
     }
 
@@ -147,6 +150,7 @@ impl ApiError {
             reason: None,
             cause: Some(cause.to_string()),
             delete_marker: None,
+            is_injected: false,
         }
     }
 
@@ -158,6 +162,15 @@ impl ApiError {
             reason: Some(UnavailableReason::Busy),
             cause: None,
             delete_marker: None,
+            is_injected: false,
+        }
+    }
+
+    /// Creates the error that a fault rule injects. The request certainly had no effect.
+    pub(crate) fn injected(code: Code) -> Self {
+        Self {
+            is_injected: true,
+            ..Self::from(code)
         }
     }
 
@@ -184,6 +197,7 @@ impl ApiError {
             reason: None,
             cause: Some(cause),
             delete_marker: None,
+            is_injected: false,
         }
     }
 
@@ -306,6 +320,7 @@ impl From<S3Error> for ApiError {
             reason: None,
             cause: None,
             delete_marker: None,
+            is_injected: false,
         }
     }
 }
@@ -397,6 +412,7 @@ impl From<DeleteRefusal> for ApiError {
 }
 
 impl From<Refusal> for ApiError {
+    #[expect(clippy::too_many_lines, reason = "one arm per refusal")]
     fn from(refusal: Refusal) -> Self {
         let code = match &refusal {
             Refusal::BucketExists => Code::BucketAlreadyExists,
@@ -429,6 +445,7 @@ impl From<Refusal> for ApiError {
                     .detail("PartNumber", number.to_string())
                     .into();
             }
+            Refusal::QuotaExceeded => Code::QuotaExceeded,
             Refusal::ObjectTooLarge => Code::EntityTooLarge,
             Refusal::ChecksumMismatch => {
                 return Self::with_message(

@@ -1,9 +1,9 @@
 //! Response headers that describe the request's bucket and that several operations share.
 
 use cairn_s3::operations::Operation;
-use http::{HeaderValue, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
 
-use crate::authorize::AuthorizedRequest;
+use crate::authorize::{AuthorizedRequest, BucketAccess};
 
 /// Operations that SDKs use to discover the region of a bucket.
 const REGION_PROBES: [Operation; 3] = [
@@ -25,12 +25,15 @@ pub(crate) fn add_region<B>(response: &mut Response<B>, operation: &str, region:
 
 /// Adds `x-amz-request-charged` to a successful response if the caller pays for the request.
 pub(crate) fn add_charge<B>(response: &mut Response<B>, request: &AuthorizedRequest) {
-    if let Some(bucket) = &request.bucket
-        && bucket.charges_requester()
-    {
+    if let Some(bucket) = &request.bucket {
+        add_bucket_charge(response.headers_mut(), bucket);
+    }
+}
+
+/// Adds `x-amz-request-charged` if the caller pays for its access to `bucket`.
+pub(crate) fn add_bucket_charge(headers: &mut HeaderMap, bucket: &BucketAccess) {
+    if bucket.charges_requester() {
         let payer = HeaderValue::from_static("requester");
-        response
-            .headers_mut()
-            .insert("x-amz-request-charged", payer);
+        headers.insert("x-amz-request-charged", payer);
     }
 }

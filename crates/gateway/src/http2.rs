@@ -1,6 +1,5 @@
 //! HTTP/2 connections, which serve many requests at a time.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,6 +22,7 @@ use tokio_rustls::server::TlsStream;
 
 use crate::Gateway;
 use crate::body_drain::DrainedBody;
+use crate::faults::Disconnect;
 use crate::listen::{HEAD_TIMEOUT, MAX_HEAD_LEN, ShutdownSignal};
 use crate::request_body::UnreadFlag;
 use crate::response_body::{ResponseBody, StreamError};
@@ -179,10 +179,10 @@ where
         });
         request.extensions_mut().insert(encryption);
         async move {
-            let response = gateway.serve(request, peer).await;
+            let response = gateway.serve(request, peer).await?;
             let response = response.map(|body| activity.watch(body));
             drop(active);
-            Ok::<_, Infallible>(response)
+            Ok::<_, Disconnect>(response)
         }
     });
     let connection = http2::Builder::new(StreamExecutor(tasks.clone()))

@@ -17,6 +17,9 @@ pub struct Identities {
     pub root_key: String,
     /// Secret key and account of the root user.
     pub root: Credential,
+    /// Additional access keys, with their secrets, that sign as the root user. If a stored user has the same
+    /// access key, the key belongs to that user instead.
+    pub further_root_keys: Vec<(String, SecretKey)>,
     /// Users stored in the cluster.
     pub users: IdentityCache,
     /// Key that encrypts the users' secret keys. Without it only the root user can sign.
@@ -28,7 +31,7 @@ impl Identities {
     /// user is suspended.
     ///
     /// Uses cached users only if they are at most two seconds old. A key that is not among them is looked up
-    /// again in the cluster's current users, so that a new key works at once. The root user needs no
+    /// again in the cluster's current users, so that a new key works at once. `root_key` needs no
     /// metadata.
     ///
     /// # Errors
@@ -36,6 +39,9 @@ impl Identities {
     pub(crate) async fn credential(&self, key: &str) -> Result<Option<Credential>, ApiError> {
         if key == self.root_key {
             return Ok(Some(self.root.clone()));
+        }
+        if let Some((_, secret)) = self.further_root_keys.iter().find(|(id, _)| id == key) {
+            return self.further_root_credential(key, secret).await;
         }
         if let Some(users) = self.users.fresh()
             && let Some(credential) = self.user_credential(&users, key)?
@@ -60,6 +66,23 @@ impl Identities {
             display_name: account
                 .map_or_else(String::new, |entry| entry.account.display_name.clone()),
         }
+    }
+
+    /// Returns the credential for one of `further_root_keys`. If a stored user has the same access key, the
+    /// key never signs as root, even while it is inactive or its user is suspended.
+    async fn further_root_credential(
+        &self,
+        key: &str,
+        secret: &SecretKey,
+    ) -> Result<Option<Credential>, ApiError> {
+        let users = self.users.current().await?;
+        if AccessKeyId::parse(key).is_ok_and(|id| users.key(&id).is_some()) {
+            return self.user_credential(&users, key);
+        }
+        Ok(Some(Credential {
+            secret: secret.clone(),
+            identity: Arc::clone(&self.root.identity),
+        }))
     }
 
     fn user_credential(

@@ -3,6 +3,8 @@
 //! `listen` accepts connections, `pipeline` takes every request from its head to its response, `authorize`
 //! decides about permissions, `ops` has one file per operation, and `api_error` maps all errors to S3 errors.
 //! A gateway is stateless: any gateway can serve any request.
+//!
+//! `dev` and `faults` contain the features that only `cairn dev` has.
 
 mod acl;
 mod api_error;
@@ -12,7 +14,9 @@ mod bucket_headers;
 mod copy_body;
 mod cors;
 mod delayed_response;
+mod dev;
 mod document_body;
+pub mod faults;
 mod framing;
 mod header_case;
 mod http2;
@@ -47,6 +51,7 @@ use cairn_s3::route::Addressing;
 pub use api_error::{ApiError, UnavailableReason};
 use authorize::Authorizer;
 use body_drain::DrainedBody;
+pub use dev::{ControlHandler, DevOptions, is_reserved_bucket_name};
 pub use identities::Identities;
 use request_body::{RequestBody, UnreadFlag};
 pub use response_body::{ResponseBody, StreamError};
@@ -74,6 +79,15 @@ pub struct GatewayConfig {
     /// Time for which the gateway still accepts connections and serves requests after the shutdown signal.
     /// Meanwhile, load balancers notice the failing readiness probe.
     pub drain_delay: Duration,
+    /// Features of `cairn dev`; `None` in a cluster.
+    pub dev: Option<DevOptions>,
+}
+
+impl GatewayConfig {
+    /// Whether the gateway belongs to a `cairn dev` that runs in drop-in mode.
+    fn is_drop_in(&self) -> bool {
+        self.dev.as_ref().is_some_and(|dev| dev.is_drop_in)
+    }
 }
 
 /// Configurable parts of signature verification.

@@ -25,6 +25,7 @@ use tokio_io_timeout::TimeoutStream;
 use tokio_rustls::server::TlsStream;
 
 use crate::body_drain::DrainedBody;
+use crate::faults::Disconnect;
 use crate::request_body::UnreadFlag;
 use crate::slow_reader::SlowReaderGuard;
 use crate::tls::{EncryptedConnection, Protocols, Tls, is_http_2};
@@ -120,6 +121,9 @@ impl Listener {
 /// Accepts connections until `tasks` is stopped, and for the gateway's `drain_delay` after that. Each
 /// connection runs as a task in `tasks`, and then closes once its requests in flight have finished. The
 /// caller that stops `tasks` has to allow time for both the delay and those requests.
+///
+/// To serve several addresses, call this function once per listener, with the same gateway and clones of the
+/// same `limit`. Each listener occupies one slot of the limit while it waits for a connection.
 pub async fn serve(
     listener: Listener,
     gateway: Arc<Gateway>,
@@ -308,7 +312,9 @@ impl ConnectionServer {
                 request.extensions_mut().insert(encryption);
             }
             Box::pin(async move {
-                let mut response = gateway.serve(request, peer).await;
+                let served = gateway.serve(request, peer).await;
+                // Draining the body only serves to deliver a response, so it is skipped if there is none.
+                let mut response = served.inspect_err(|_| unread.clear())?;
                 if unread.get() || is_last {
                     // The unread rest of the body is still in the stream, so the connection cannot be reused.
                     // Without `Connection: close`, the client would send another request and treat the closed
@@ -316,7 +322,7 @@ impl ConnectionServer {
                     let close = HeaderValue::from_static("close");
                     response.headers_mut().insert(CONNECTION, close);
                 }
-                Ok::<_, Infallible>(response)
+                Ok::<_, Disconnect>(response)
             })
         });
         drive(stream, service, &unread, shutdown).await
@@ -365,7 +371,8 @@ async fn drive<I, S, B>(
 ) -> hyper::Result<()>
 where
     I: AsyncRead + AsyncWrite + Unpin,
-    S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible> + Unpin,
+    S: Service<Request<Incoming>, Response = Response<B>> + Unpin,
+    S::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     S::Future: Unpin,
     B: Body + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,

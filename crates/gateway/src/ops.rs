@@ -14,7 +14,7 @@ mod bucket_versioning;
 mod commit;
 mod complete_multipart_upload;
 mod copy_object;
-mod create_bucket;
+pub(crate) mod create_bucket;
 mod create_multipart_upload;
 mod delete_bucket;
 mod delete_object;
@@ -34,6 +34,7 @@ mod object_tagging;
 pub(crate) mod post_object;
 mod public_access_block;
 mod put_object;
+mod quota;
 mod resource_tags;
 mod unconfigured;
 mod upload_part;
@@ -59,7 +60,8 @@ use cairn_types::checksum::ChecksumAlgorithm;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::UploadInfo;
 use cairn_types::namespace::root::BucketEntry;
-use futures::TryFutureExt;
+use futures::future::{self, BoxFuture};
+use futures::{FutureExt, TryFutureExt};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body::Body;
@@ -70,6 +72,9 @@ use crate::api_error::ApiError;
 use crate::authorize::{AuthorizedRequest, BucketAccess, upload_key};
 use crate::delayed_response::{self, Work};
 use crate::document_body;
+use crate::faults::Fault;
+use crate::faults::cut::UploadCut;
+use crate::faults::late_listing::LateListing;
 use crate::pipeline::delayed_error_element;
 use crate::request_body::RequestBody;
 use crate::request_engine::RequestEngine;
@@ -100,63 +105,71 @@ pub(crate) struct OperationContext<'a> {
     pub(crate) request_engine: &'a RequestEngine,
     /// Id in `x-amz-request-id`.
     pub(crate) request_id: HttpRequestId,
+    /// Fault that `cairn dev` has selected for the request.
+    pub(crate) fault: Option<&'a Arc<Fault>>,
 }
 
 type OperationResult = Result<Response<ResponseBody>, ApiError>;
 
-/// Calls the handler of the request's operation.
+/// Calls the handler of the request's operation, and returns the handler's future.
+///
+/// This function is not `async` on purpose. In an unoptimized build, its stack frame has room for the futures of
+/// all handlers, and a handler that ran on top of that frame would overflow the stack.
 #[expect(clippy::too_many_lines, reason = "one line per operation")]
-pub(crate) async fn dispatch(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
+pub(crate) fn dispatch(
+    context: OperationContext<'_>,
+    body: RequestBody,
+) -> BoxFuture<'_, OperationResult> {
     match context.route.operation {
-        Operation::ListBuckets => list_buckets::serve(context).await,
-        Operation::CreateBucket => create_bucket::serve(context, body).await,
-        Operation::DeleteBucket => delete_bucket::serve(context).await,
-        Operation::HeadBucket => head_bucket::serve(context).await,
-        Operation::GetBucketLocation => get_bucket_location::serve(context).await,
-        Operation::ListObjects => list_objects::serve_v1(context).await,
-        Operation::ListObjectsV2 => list_objects::serve_v2(context).await,
-        Operation::ListObjectVersions => list_object_versions::serve(context).await,
-        Operation::ListMultipartUploads => list_multipart_uploads::serve(context).await,
+        Operation::ListBuckets => list_buckets::serve(context).boxed(),
+        Operation::CreateBucket => create_bucket::serve(context, body).boxed(),
+        Operation::DeleteBucket => delete_bucket::serve(context).boxed(),
+        Operation::HeadBucket => head_bucket::serve(context).boxed(),
+        Operation::GetBucketLocation => get_bucket_location::serve(context).boxed(),
+        Operation::ListObjects => list_objects::serve_v1(context).boxed(),
+        Operation::ListObjectsV2 => list_objects::serve_v2(context).boxed(),
+        Operation::ListObjectVersions => list_object_versions::serve(context).boxed(),
+        Operation::ListMultipartUploads => list_multipart_uploads::serve(context).boxed(),
 
         Operation::GetBucketAccelerateConfiguration => {
-            bucket_switches::get_acceleration(context).await
+            bucket_switches::get_acceleration(context).boxed()
         }
         Operation::PutBucketAccelerateConfiguration => {
-            bucket_switches::put_acceleration(context, body).await
+            bucket_switches::put_acceleration(context, body).boxed()
         }
-        Operation::GetBucketAcl => bucket_acl::get(context).await,
-        Operation::PutBucketAcl => bucket_acl::put(context, body).await,
-        Operation::GetBucketCors => bucket_cors::get(context).await,
-        Operation::PutBucketCors => bucket_cors::put(context, body).await,
-        Operation::DeleteBucketCors => bucket_cors::delete(context).await,
-        Operation::GetBucketLogging => bucket_switches::get_logging(context).await,
-        Operation::PutBucketLogging => bucket_switches::put_logging(context, body).await,
-        Operation::GetBucketOwnershipControls => bucket_ownership_controls::get(context).await,
+        Operation::GetBucketAcl => bucket_acl::get(context).boxed(),
+        Operation::PutBucketAcl => bucket_acl::put(context, body).boxed(),
+        Operation::GetBucketCors => bucket_cors::get(context).boxed(),
+        Operation::PutBucketCors => bucket_cors::put(context, body).boxed(),
+        Operation::DeleteBucketCors => bucket_cors::delete(context).boxed(),
+        Operation::GetBucketLogging => bucket_switches::get_logging(context).boxed(),
+        Operation::PutBucketLogging => bucket_switches::put_logging(context, body).boxed(),
+        Operation::GetBucketOwnershipControls => bucket_ownership_controls::get(context).boxed(),
         Operation::PutBucketOwnershipControls => {
-            bucket_ownership_controls::put(context, body).await
+            bucket_ownership_controls::put(context, body).boxed()
         }
         Operation::DeleteBucketOwnershipControls => {
-            bucket_ownership_controls::delete(context).await
+            bucket_ownership_controls::delete(context).boxed()
         }
-        Operation::GetBucketPolicy => bucket_policy::get(context).await,
-        Operation::PutBucketPolicy => bucket_policy::put(context, body).await,
-        Operation::DeleteBucketPolicy => bucket_policy::delete(context).await,
-        Operation::GetBucketPolicyStatus => bucket_policy::status(context).await,
-        Operation::GetBucketRequestPayment => bucket_switches::get_payment(context).await,
-        Operation::PutBucketRequestPayment => bucket_switches::put_payment(context, body).await,
-        Operation::GetBucketTagging => bucket_tagging::get(context).await,
-        Operation::PutBucketTagging => bucket_tagging::put(context, body).await,
-        Operation::DeleteBucketTagging => bucket_tagging::delete(context).await,
-        Operation::ListTagsForResource => resource_tags::list(context).await,
-        Operation::TagResource => resource_tags::tag(context, body).await,
-        Operation::UntagResource => resource_tags::untag(context).await,
-        Operation::GetBucketVersioning => bucket_versioning::get(context).await,
-        Operation::PutBucketVersioning => bucket_versioning::put(context, body).await,
-        Operation::GetObjectLockConfiguration => bucket_object_lock::get(context).await,
-        Operation::PutObjectLockConfiguration => bucket_object_lock::put(context, body).await,
-        Operation::GetPublicAccessBlock => public_access_block::get(context).await,
-        Operation::PutPublicAccessBlock => public_access_block::put(context, body).await,
-        Operation::DeletePublicAccessBlock => public_access_block::delete(context).await,
+        Operation::GetBucketPolicy => bucket_policy::get(context).boxed(),
+        Operation::PutBucketPolicy => bucket_policy::put(context, body).boxed(),
+        Operation::DeleteBucketPolicy => bucket_policy::delete(context).boxed(),
+        Operation::GetBucketPolicyStatus => bucket_policy::status(context).boxed(),
+        Operation::GetBucketRequestPayment => bucket_switches::get_payment(context).boxed(),
+        Operation::PutBucketRequestPayment => bucket_switches::put_payment(context, body).boxed(),
+        Operation::GetBucketTagging => bucket_tagging::get(context).boxed(),
+        Operation::PutBucketTagging => bucket_tagging::put(context, body).boxed(),
+        Operation::DeleteBucketTagging => bucket_tagging::delete(context).boxed(),
+        Operation::ListTagsForResource => resource_tags::list(context).boxed(),
+        Operation::TagResource => resource_tags::tag(context, body).boxed(),
+        Operation::UntagResource => resource_tags::untag(context).boxed(),
+        Operation::GetBucketVersioning => bucket_versioning::get(context).boxed(),
+        Operation::PutBucketVersioning => bucket_versioning::put(context, body).boxed(),
+        Operation::GetObjectLockConfiguration => bucket_object_lock::get(context).boxed(),
+        Operation::PutObjectLockConfiguration => bucket_object_lock::put(context, body).boxed(),
+        Operation::GetPublicAccessBlock => public_access_block::get(context).boxed(),
+        Operation::PutPublicAccessBlock => public_access_block::put(context, body).boxed(),
+        Operation::DeletePublicAccessBlock => public_access_block::delete(context).boxed(),
 
         Operation::GetBucketAbac
         | Operation::GetBucketDefaultStorageClass
@@ -173,38 +186,38 @@ pub(crate) async fn dispatch(context: OperationContext<'_>, body: RequestBody) -
         | Operation::GetBucketLifecycleConfiguration
         | Operation::GetBucketMetadataConfiguration
         | Operation::GetBucketReplication
-        | Operation::GetBucketWebsite => unconfigured::get(context).await,
+        | Operation::GetBucketWebsite => unconfigured::get(context).boxed(),
 
-        // Boxed: these futures are large, and each of them would enlarge the future of every request.
-        Operation::PutObject => Box::pin(put_object::serve(context, body)).await,
-        Operation::CopyObject => Box::pin(copy_object::serve(context)).await,
-        Operation::GetObject | Operation::HeadObject => Box::pin(get_object::serve(context)).await,
-        Operation::DeleteObject => delete_object::serve(context).await,
-        Operation::DeleteObjects => delete_objects::serve(context, body).await,
-        Operation::GetObjectAcl => object_acl::get(context).await,
-        Operation::PutObjectAcl => object_acl::put(context, body).await,
-        Operation::GetObjectAttributes => get_object_attributes::serve(context).await,
-        Operation::GetObjectLegalHold => object_lock::get_legal_hold(context).await,
-        Operation::PutObjectLegalHold => object_lock::put_legal_hold(context, body).await,
-        Operation::GetObjectRetention => object_lock::get_retention(context).await,
-        Operation::PutObjectRetention => object_lock::put_retention(context, body).await,
-        Operation::GetObjectTagging => object_tagging::get(context).await,
-        Operation::PutObjectTagging => Box::pin(object_tagging::put(context, body)).await,
-        Operation::DeleteObjectTagging => object_tagging::delete(context).await,
+        Operation::PutObject => put_object::serve(context, body).boxed(),
+        Operation::CopyObject => copy_object::serve(context).boxed(),
+        Operation::GetObject | Operation::HeadObject => get_object::serve(context).boxed(),
+        Operation::DeleteObject => delete_object::serve(context).boxed(),
+        Operation::DeleteObjects => delete_objects::serve(context, body).boxed(),
+        Operation::GetObjectAcl => object_acl::get(context).boxed(),
+        Operation::PutObjectAcl => object_acl::put(context, body).boxed(),
+        Operation::GetObjectAttributes => get_object_attributes::serve(context).boxed(),
+        Operation::GetObjectLegalHold => object_lock::get_legal_hold(context).boxed(),
+        Operation::PutObjectLegalHold => object_lock::put_legal_hold(context, body).boxed(),
+        Operation::GetObjectRetention => object_lock::get_retention(context).boxed(),
+        Operation::PutObjectRetention => object_lock::put_retention(context, body).boxed(),
+        Operation::GetObjectTagging => object_tagging::get(context).boxed(),
+        Operation::PutObjectTagging => object_tagging::put(context, body).boxed(),
+        Operation::DeleteObjectTagging => object_tagging::delete(context).boxed(),
 
-        Operation::CreateMultipartUpload => create_multipart_upload::serve(context).await,
-        Operation::UploadPart => Box::pin(upload_part::serve(context, body)).await,
-        Operation::UploadPartCopy => Box::pin(upload_part_copy::serve(context)).await,
+        Operation::CreateMultipartUpload => create_multipart_upload::serve(context).boxed(),
+        Operation::UploadPart => upload_part::serve(context, body).boxed(),
+        Operation::UploadPartCopy => upload_part_copy::serve(context).boxed(),
         Operation::CompleteMultipartUpload => {
-            Box::pin(complete_multipart_upload::serve(context, body)).await
+            complete_multipart_upload::serve(context, body).boxed()
         }
-        Operation::AbortMultipartUpload => abort_multipart_upload::serve(context).await,
-        Operation::ListParts => list_parts::serve(context).await,
+        Operation::AbortMultipartUpload => abort_multipart_upload::serve(context).boxed(),
+        Operation::ListParts => list_parts::serve(context).boxed(),
 
         // Not dispatched: `pipeline` answers preflight requests itself, and turns a form into a `PutObject`.
-        Operation::OptionsBucket | Operation::OptionsObject | Operation::PostObject => Err(
+        Operation::OptionsBucket | Operation::OptionsObject | Operation::PostObject => future::err(
             ApiError::internal("the operation has no handler".to_owned()),
-        ),
+        )
+        .boxed(),
 
         Operation::ListDirectoryBuckets
         | Operation::WriteGetObjectResponse
@@ -245,7 +258,9 @@ pub(crate) async fn dispatch(context: OperationContext<'_>, body: RequestBody) -
         | Operation::RenameObject
         | Operation::RestoreObject
         | Operation::SelectObjectContent
-        | Operation::GetObjectTorrent => Err(not_implemented(context.route.operation)),
+        | Operation::GetObjectTorrent => {
+            future::err(not_implemented(context.route.operation)).boxed()
+        }
     }
 }
 
@@ -312,13 +327,13 @@ impl<'a> OperationContext<'a> {
         B: Body<Data = Bytes> + Unpin,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let verified = self.verified;
-        UploadBody::new(VerifiedBody::new(
-            body,
-            declaration,
-            verified,
-            default_checksum,
-        ))
+        let body = VerifiedBody::new(body, declaration, self.verified, default_checksum);
+        UploadBody::new(body, self.fault.and_then(UploadCut::of))
+    }
+
+    /// Returns the filter for a listing that a `list-late` fault rule has selected.
+    pub(crate) fn late_listing(&self) -> Option<LateListing> {
+        LateListing::of(self.fault?, self.gateway.clock.now())
     }
 
     /// Reads, verifies and parses the document in the request's body. All documents share a memory budget.

@@ -6,6 +6,8 @@
 //!   caller.
 //!
 //! Every result, including errors and panics, becomes a response that is counted and logged.
+//!
+//! `cairn dev` adds some paths and steps of its own, which are in the module `dev`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use cairn_s3::form::Fields;
 use cairn_s3::input::write_condition_name;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
+use cairn_s3::route::Route;
 use cairn_s3::{query_headers, unsupported};
 use cairn_types::outcome::Outcome;
 use http::request::Parts;
@@ -31,6 +34,8 @@ use crate::api_error::{ApiError, UnavailableReason, catch_panic};
 use crate::authorize::RequestCaller;
 use crate::authorize::context::RequestEnvironment;
 use crate::bucket_headers;
+use crate::dev::{DevEndpoint, DevRequest};
+use crate::faults::Disconnect;
 use crate::header_case;
 use crate::ops::{self, OperationContext, post_object};
 use crate::request_body::RequestBody;
@@ -42,6 +47,9 @@ use crate::tls::EncryptedConnection;
 
 /// Value of `x-amz-id-2`, S3's extended request id. It is sent because clients expect and log it.
 const HOST_ID: &str = "cairn";
+
+/// Header that reports whether a failed request has changed anything.
+pub(crate) const EFFECT_HEADER: &str = "x-cairn-effect";
 
 /// Value of the header `x-cairn-effect` for a failed request that certainly had no effect. If the response
 /// has already begun, the value is sent in the XML element `Effect` instead.
@@ -58,32 +66,46 @@ enum RequestPayload {
     Form(post_object::Form),
 }
 
+/// Facts that are collected while a request is processed, and that are needed even if the request fails.
+struct RequestRecord {
+    /// Name of the operation, for metrics; `UNKNOWN_OPERATION` until the request is routed.
+    operation: &'static str,
+    dev: DevRequest,
+}
+
 impl Gateway {
     /// Serves one request. Errors and panics become error responses.
+    ///
+    /// # Errors
+    /// A fault rule requires that the client gets no response.
     pub(crate) async fn serve(
         &self,
         request: Request<RequestBody>,
         peer: SocketAddr,
-    ) -> Response<ResponseBody> {
+    ) -> Result<Response<ResponseBody>, Disconnect> {
         let received_at = self.clock.monotonic();
+        let (mut parts, body) = request.into_parts();
+        if let Some(endpoint) = DevEndpoint::of(self, &parts).await {
+            return Ok(Box::pin(endpoint.serve(parts, body)).await);
+        }
         let engine = RequestEngine::new(&self.engine, &self.clock);
         let request_id = HttpRequestId::new();
-        let (mut parts, body) = request.into_parts();
         let span = tracing::info_span!("request", %request_id, operation = Empty, %peer);
-        let mut operation = UNKNOWN_OPERATION;
+        let mut record = RequestRecord {
+            operation: UNKNOWN_OPERATION,
+            dev: DevRequest::default(),
+        };
         // Boxed: the future holds the state of the largest operation, and would be moved together with the
         // connection's future.
-        let processing = Box::pin(self.process(
-            &mut parts,
-            body,
-            &engine,
-            (request_id, peer),
-            &mut operation,
-        ));
+        let processing =
+            Box::pin(self.process(&mut parts, body, &engine, (request_id, peer), &mut record));
         let mut response = match catch_panic(processing).instrument(span.clone()).await {
             Ok(response) => response,
             Err(error) => {
-                let error = error.with_condition(write_condition_name(&parts.headers));
+                let mut error = error.with_condition(write_condition_name(&parts.headers));
+                if let Some(dev) = &self.config.dev {
+                    dev.explain_full_memory(&mut error);
+                }
                 let format = ErrorFormat::of(&parts, self.config.dialect);
                 let mut response =
                     span.in_scope(|| error_response(&error, &parts, &format, request_id));
@@ -91,38 +113,30 @@ impl Gateway {
                 response
             }
         };
+        let RequestRecord { operation, dev } = record;
         self.add_cors_headers(&parts, &engine, &mut response).await;
         bucket_headers::add_region(&mut response, operation, &self.config.region);
         add_common_headers(&mut response, request_id);
         header_case::apply(&mut response, parts.version);
-        let metrics = self.count_request(span, operation, response.status(), received_at);
-        response.map(|body| body.with_metrics(metrics))
+        let metrics = self.count_request(span.clone(), operation, response.status(), received_at);
+        let response = dev.finish(response).instrument(span).await?;
+        Ok(response.map(|body| body.with_metrics(metrics)))
     }
 
     /// Routes, authenticates, authorizes and dispatches a request, and returns the response of its operation.
-    /// CORS preflight requests are neither authenticated nor authorized. Sets `operation_name` as soon as the
-    /// request is routed, so that a failed request is counted under its operation.
+    /// CORS preflight requests are neither authenticated nor authorized. Sets `record.operation` as soon as
+    /// the request is routed, so that a failed request is counted under its operation.
     async fn process(
         &self,
         parts: &mut Parts,
         body: RequestBody,
         engine: &RequestEngine,
         (request_id, peer): (HttpRequestId, SocketAddr),
-        operation_name: &mut &'static str,
+        record: &mut RequestRecord,
     ) -> Result<Response<ResponseBody>, ApiError> {
-        let mut route = match self.addressing.route(parts) {
-            Ok(route) => route,
-            // A signature error is reported in preference to the routing error, so that a caller with a wrong
-            // secret learns no details about the request.
-            Err(error) => {
-                if let Ok(query) = Query::parse(parts.uri.query()) {
-                    self.authenticate(parts, &query).await?;
-                }
-                return Err(error.into());
-            }
-        };
+        let mut route = self.route(parts).await?;
         let row = route.operation.row();
-        *operation_name = row.name;
+        record.operation = row.name;
         Span::current().record("operation", display(row.name));
         if matches!(
             route.operation,
@@ -159,6 +173,9 @@ impl Gateway {
             now: self.clock.now(),
         };
         let caller = RequestCaller::new(&verified, parts, &route, environment);
+        let dev = &mut record.dev;
+        dev.prepare(self, (row.operation, &route), &caller, engine)
+            .await?;
         let authorized = self.authorizer.authorize(caller, parts, &route, engine);
         let authorized = authorized
             .await
@@ -174,14 +191,27 @@ impl Gateway {
             authorized: &authorized,
             request_engine: engine,
             request_id,
+            fault: dev.fault(),
         };
         let response = match payload {
-            RequestPayload::Body(body) => Box::pin(ops::dispatch(context, body)).await,
+            RequestPayload::Body(body) => ops::dispatch(context, body).await,
             RequestPayload::Form(form) => Box::pin(post_object::serve(context, form)).await,
         };
         let mut response = response.map_err(|error| error.with_resource(&route))?;
         bucket_headers::add_charge(&mut response, &authorized);
         Ok(response)
+    }
+
+    /// Finds the operation, the bucket and the key of a request. If that fails and the signature is wrong too,
+    /// returns the signature error, so that a caller with a wrong secret learns no details about the request.
+    async fn route(&self, parts: &Parts) -> Result<Route, ApiError> {
+        let routed = self.addressing.route(parts);
+        if routed.is_err()
+            && let Ok(query) = Query::parse(parts.uri.query())
+        {
+            self.authenticate(parts, &query).await?;
+        }
+        Ok(routed?)
     }
 
     /// Authenticates the caller of a request by the signature in its headers or query. Without a signature,
@@ -288,7 +318,7 @@ fn unlogged_error_response(
     let is_error = response.status() != StatusCode::NOT_MODIFIED;
     let headers = response.headers_mut();
     if is_error && error.outcome == Outcome::Refused {
-        headers.insert("x-cairn-effect", HeaderValue::from_static(NO_EFFECT));
+        headers.insert(EFFECT_HEADER, HeaderValue::from_static(NO_EFFECT));
     }
     if let Some(marker) = &error.delete_marker {
         marker.add_headers(headers);
@@ -324,9 +354,10 @@ fn error_context<'a>(format: &'a ErrorFormat, request_id: &'a str) -> ErrorConte
 }
 
 /// Logs server errors. `NotImplemented` is not logged: it has a 5xx status, but is the client's mistake.
+/// Injected errors are not logged either, because their fault rule has already logged them.
 fn log_error(error: &ApiError) {
     let code = error.code();
-    if code.status().is_server_error() && code != Code::NotImplemented {
+    if code.status().is_server_error() && code != Code::NotImplemented && !error.is_injected {
         let cause = error.cause.as_deref().unwrap_or("");
         let reason = error.reason.map(UnavailableReason::name);
         tracing::warn!(

@@ -56,6 +56,11 @@ impl UnreadFlag {
         self.set(!body.is_end_stream());
     }
 
+    /// Clears the flag, so that the connection is closed without draining the rest of the body.
+    pub(crate) fn clear(&self) {
+        self.set(false);
+    }
+
     fn set(&self, value: bool) {
         self.0.store(value, Ordering::Relaxed);
     }

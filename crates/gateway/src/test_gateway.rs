@@ -63,6 +63,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
                 is_root: true,
             }),
         },
+        further_root_keys: Vec::new(),
         users: IdentityCache::new(meta),
         master_key: None,
     };
@@ -77,6 +78,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         },
         idle_timeout: Duration::from_secs(30),
         drain_delay: Duration::ZERO,
+        dev: None,
     };
     let engine = Engine::new(parts, Config::default());
     Gateway::new(engine, identities, config, Arc::clone(clock), metrics)

@@ -8,12 +8,15 @@ use cairn_s3::error::S3Error;
 use cairn_types::checksum::ChecksumAlgorithm;
 use http_body::Body;
 
+use crate::faults::cut::UploadCut;
 use crate::request_body::{RequestBody, Stalled};
 
 /// Body of a request, or the file in a form, verified while it is read.
 #[derive(Debug)]
 pub(crate) struct UploadBody<B = RequestBody> {
     body: VerifiedBody<B>,
+    /// Limit that a fault rule has set for this upload.
+    cut: Option<UploadCut>,
 }
 
 /// Failure to receive or to verify a body.
@@ -32,8 +35,8 @@ where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    pub(crate) fn new(body: VerifiedBody<B>) -> Self {
-        Self { body }
+    pub(crate) fn new(body: VerifiedBody<B>, cut: Option<UploadCut>) -> Self {
+        Self { body, cut }
     }
 
     /// Also computes a checksum with the default algorithm, for a part whose upload specifies no algorithm.
@@ -59,7 +62,12 @@ where
     type Error = UploadBodyError;
 
     async fn next(&mut self) -> Result<Option<Bytes>, UploadBodyError> {
-        Ok(self.body.next().await?)
+        let piece = self.body.next().await?;
+        if let (Some(cut), Some(piece)) = (&mut self.cut, &piece) {
+            cut.count(piece)
+                .map_err(|error| BodyError::Transport(error.into()))?;
+        }
+        Ok(piece)
     }
 
     fn declared(&self) -> DeclaredChecksums {

@@ -47,6 +47,7 @@ pub use encoding::KeyEncoding;
 pub use list_objects::{ListObjectsInput, ListObjectsV2Input, ListUploadsInput};
 pub use lock::{
     PutObjectLockInput, PutRetentionInput, bypasses_governance, check_retention_is_in_future,
+    default_retention,
 };
 pub(crate) use multipart::kind_name;
 pub use multipart::{CreateUploadInput, ListPartsInput, UploadInput, UploadPartInput};
@@ -57,7 +58,8 @@ pub use range::{ByteRange, RangeSpec};
 pub use read_object::{ReadObjectInput, ReadPlan, ResponseOverrides};
 pub use request::{BucketInput, Request, check_expected_owner, check_expected_source_owner};
 pub use tags::{
-    PutBucketTaggingInput, PutObjectTaggingInput, TagChange, TaggingDirective, tags_of_object,
+    PutBucketTaggingInput, PutObjectTaggingInput, TagChange, TaggingDirective, tags_of_bucket,
+    tags_of_object,
 };
 pub use usage::{requests_statistics, requests_usage};
 pub use versions::ListVersionsInput;

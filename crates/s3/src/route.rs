@@ -123,6 +123,11 @@ impl Addressing {
         })
     }
 
+    /// Returns whether a request uses path style, which means that its host name contains no bucket.
+    pub fn is_path_style(&self, parts: &Parts) -> bool {
+        self.bucket_in_host(parts).is_none()
+    }
+
     /// Returns the bucket of a virtual-host-style request: the part of the host name that precedes a
     /// configured domain.
     pub(crate) fn bucket_in_host(&self, parts: &Parts) -> Option<String> {

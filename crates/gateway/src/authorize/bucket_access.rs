@@ -379,7 +379,7 @@ impl BucketAccess {
     /// `AccessDenied`, or the metadata is unavailable.
     ///
     /// Source: AWS, "Using Requester Pays general purpose buckets".
-    pub(super) async fn check_payer(&self) -> Result<(), ApiError> {
+    pub(crate) async fn check_payer(&self) -> Result<(), ApiError> {
         if !self.has_payer() && !self.lock().is_fresh {
             self.refresh_rules().await?;
         }

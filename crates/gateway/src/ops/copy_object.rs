@@ -17,8 +17,9 @@ use cairn_types::version::{NamedVersion, Versioning};
 use http::HeaderMap;
 
 use super::commit::{NewObject, commit};
-use super::{OperationContext, OperationResult};
+use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
+use crate::bucket_headers::add_bucket_charge;
 use crate::copy_body::CopyBody;
 use crate::delayed_response::CompletedWork;
 
@@ -33,6 +34,8 @@ pub(super) struct CopyOriginal {
     pub(super) version: ObjectVersion,
     /// Bytes of the source in the requested range.
     pub(super) bytes: CopyBytes,
+    /// Response headers that depend on the source: its version id, and whether the caller pays for reading it.
+    pub(super) response_headers: HeaderMap,
 }
 
 /// Opens a copy source: authorizes the caller to read the object and checks the request's conditions. The
@@ -47,6 +50,7 @@ pub(super) async fn open_source(
     let access = authorizer.bucket_access(caller, &source.bucket, context.request_engine);
     let access = access.await.map_err(with_source)?;
     check_expected_source_owner(&context.parts.headers, &access.entry().owner)?;
+    access.check_payer().await.map_err(with_source)?;
     for _ in context.read_attempts() {
         let found = access.authorized_version(&source.key, source.version, GET_OBJECT, true);
         let version = found.await.map_err(with_source)?.value;
@@ -61,7 +65,14 @@ pub(super) async fn open_source(
         match context.engine().copy_source(&from).await {
             Ok(bytes) => {
                 let version = from.version;
-                return Ok(CopyOriginal { version, bytes });
+                let mut response_headers = HeaderMap::new();
+                set_copied_version(&mut response_headers, source.version, &version);
+                add_bucket_charge(&mut response_headers, &access);
+                return Ok(CopyOriginal {
+                    version,
+                    bytes,
+                    response_headers,
+                });
             }
             // The version was replaced before its parts were looked up: look up the new one.
             Err(ReadError::Superseded) => {}
@@ -79,9 +90,12 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let target = context.target(&input.key)?;
     let mut settings = context.resolve_settings(input.settings).await?;
     access.new_object_settings(&settings).await?;
-    let CopyOriginal { version, bytes } = open_source(context, &input.source, full_range).await?;
-    let mut early_headers = HeaderMap::new();
-    set_copied_version(&mut early_headers, input.source.version, &version);
+    let CopyOriginal {
+        version,
+        bytes,
+        response_headers,
+    } = open_source(context, &input.source, full_range).await?;
+    quota::check_len(&access, Some(bytes.len())).await?;
     let headers = match input.metadata {
         MetadataDirective::Copy => ObjectHeaders {
             website_redirect: input.website_redirect,
@@ -122,7 +136,9 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             headers,
         })
     };
-    context.respond_delayed(Box::pin(work), early_headers).await
+    context
+        .respond_delayed(Box::pin(work), response_headers)
+        .await
 }
 
 /// Selects all bytes of an object.

@@ -2,6 +2,7 @@
 
 use cairn_client::MutateError;
 use cairn_iam::acl::Acl;
+use cairn_iam::ownership::Ownership;
 use cairn_iam::public_access::PublicAccessBlock;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::BucketRecreation;
@@ -21,6 +22,7 @@ use crate::acl::{RequestedAcl, acl_error};
 use crate::api_error::ApiError;
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
+use crate::{GatewayConfig, is_reserved_bucket_name};
 
 /// Creates a bucket that belongs to the caller.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
@@ -34,13 +36,17 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         let caller = &context.authorized.caller;
         caller.authorize(action, context.route.target.resource())?;
     }
-    let region = &context.gateway.config.region;
-    if let Some(location) = input
-        .location
+    let config = &context.gateway.config;
+    check_name(config, &input.bucket)?;
+    let accepts_any_location = config
+        .dev
         .as_ref()
-        .filter(|location| *location != region)
+        .is_some_and(|dev| dev.accepts_any_location);
+    if let Some(location) = &input.location
+        && *location != config.region
+        && !accepts_any_location
     {
-        return Err(other_location(location, region).into());
+        return Err(other_location(location, &config.region).into());
     }
     let initial = initial_settings(context, &input).await?;
     let owner = context.signer()?.id.as_str();
@@ -53,6 +59,22 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Checks that a new bucket may have this name.
+///
+/// # Errors
+/// `InvalidBucketName` in drop-in mode, if a health path begins with the name.
+pub(crate) fn check_name(config: &GatewayConfig, name: &BucketName) -> Result<(), S3Error> {
+    if !(config.is_drop_in() && is_reserved_bucket_name(name.as_str())) {
+        return Ok(());
+    }
+    let code = Code::InvalidBucketName;
+    let message = format!(
+        "{} The name {name} is reserved for health checks.",
+        code.message()
+    );
+    Err(S3Error::with_message(code, message).detail("BucketName", name.as_str()))
 }
 
 /// Returns the error for a location constraint other than the server's region. If the constraint looks like a
@@ -71,7 +93,7 @@ fn other_location(location: &str, region: &str) -> S3Error {
 }
 
 /// Responds to a `CreateBucket` for a bucket that already exists. The result depends on the owner, the
-/// region, the ACL, the tags and the dialect.
+/// region, the ACL, the tags, the dialect and drop-in mode.
 async fn recreate(
     context: OperationContext<'_>,
     name: &BucketName,
@@ -89,11 +111,15 @@ async fn recreate(
     if existing.owner != owner {
         return Err(error(Code::BucketAlreadyExists));
     }
+    let config = &context.gateway.config;
+    // Programs written for the servers that drop-in mode replaces expect this error in every region.
+    if config.is_drop_in() {
+        return Err(error(Code::BucketAlreadyOwnedByYou));
+    }
     // The request's tags are not applied to an existing bucket, so a success response would mislead.
     if initial.tags.is_some() {
         return Err(error(Code::BucketAlreadyOwnedByYou));
     }
-    let config = &context.gateway.config;
     let settings = buckets.settings(&existing).await?.value.settings;
     let has_same_acl = settings.acl == initial.acl;
     let decision = config
@@ -123,14 +149,33 @@ async fn initial_settings(
     if is_blocked && acl.as_ref().is_some_and(Acl::is_public) {
         return Err(Code::InvalidBucketAclWithBlockPublicAccessError.into());
     }
-    let block = is_blocked.then(|| write_public_access_block(PublicAccessBlock::ALL));
-    let controls =
-        ownership.map(|ownership| bucket_settings::document(write_ownership_controls(ownership)));
     Ok(InitialSettings {
-        public_access_block: block.map(bucket_settings::document).transpose()?,
         acl: acl.filter(|acl| *acl != Acl::private(owner)),
-        ownership_controls: controls.transpose()?,
         is_lock_enabled: input.is_lock_enabled,
         tags: bucket_tagging::document(&input.tags)?,
+        ..access_settings(&context.gateway.config, ownership)?
+    })
+}
+
+/// Returns the settings that a new bucket gets if the request specifies none.
+///
+/// # Errors
+/// An internal error if a settings document cannot be stored.
+pub(crate) fn default_settings(config: &GatewayConfig) -> Result<InitialSettings, ApiError> {
+    access_settings(config, config.dialect.ownership_of_new_bucket())
+}
+
+/// Returns settings that contain only the given object ownership and the configured public access block.
+fn access_settings(
+    config: &GatewayConfig,
+    ownership: Option<Ownership>,
+) -> Result<InitialSettings, ApiError> {
+    let is_blocked = config.block_public_access;
+    let block = is_blocked.then(|| write_public_access_block(PublicAccessBlock::ALL));
+    let controls = ownership.map(write_ownership_controls);
+    Ok(InitialSettings {
+        public_access_block: block.map(bucket_settings::document).transpose()?,
+        ownership_controls: controls.map(bucket_settings::document).transpose()?,
+        ..InitialSettings::default()
     })
 }

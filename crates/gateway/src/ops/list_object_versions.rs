@@ -23,7 +23,10 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             limit: input.limit,
         };
         let objects = engine.objects();
-        Ok(objects.list_versions(&bucket, &query).await?)
+        Ok(match context.late_listing() {
+            Some(late) => Box::pin(late.list_versions(objects, &bucket, &query)).await?,
+            None => objects.list_versions(&bucket, &query).await?,
+        })
     };
     let page = context
         .bucket_access()?

@@ -62,7 +62,11 @@ async fn list(
 ) -> Result<(Indexed<ObjectPage>, Owners), ApiError> {
     // `Objects::list` replaces the bucket id in the query if the bucket was recreated.
     let list = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-        Ok(engine.objects().list(&bucket, query).await?)
+        let objects = engine.objects();
+        Ok(match context.late_listing() {
+            Some(late) => Box::pin(late.list(objects, &bucket, query)).await?,
+            None => objects.list(&bucket, query).await?,
+        })
     };
     let access = context.bucket_access()?;
     let page = access.retry_on_settings_change(list).await?;

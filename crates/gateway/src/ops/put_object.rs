@@ -5,7 +5,7 @@ use cairn_s3::output::object_stored;
 use cairn_types::checksum::ChecksumAlgorithm;
 
 use super::commit::{NewObject, commit};
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult, quota, with_index};
 use crate::request_body::RequestBody;
 
 /// Stores an object. As in S3, an object without a declared checksum gets a CRC-64/NVME.
@@ -17,6 +17,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let settings = context.resolve_settings(input.settings).await?;
     // Rejects an invalid ACL before the body is read. The commit determines the final settings.
     access.new_object_settings(&settings).await?;
+    quota::check_len(access, len).await?;
     let source = context.verified_body(body, input.body, Some(ChecksumAlgorithm::DEFAULT));
     let staged = context.request_engine.stage(&target, len, source);
     let staged = staged.await?;

@@ -3,7 +3,6 @@ use std::time::Duration;
 use cairn_runtime::SystemClock;
 use cairn_runtime::metrics::Counter;
 use cairn_s3::query::Query;
-use futures::FutureExt;
 
 use super::*;
 use crate::authorize::RequestCaller;
@@ -47,6 +46,7 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
             authorized: &authorized,
             request_engine: &engine,
             request_id: HttpRequestId::new(),
+            fault: None,
         };
         let body = RequestBody::new(
             DrainedBody::empty(),
@@ -55,7 +55,7 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
             UnreadFlag::default(),
         );
         // An implemented operation either fails with a different error or is still waiting for metadata.
-        let result = Box::pin(dispatch(context, body)).now_or_never();
+        let result = dispatch(context, body).now_or_never();
         let error = result.and_then(Result::err);
         let is_implemented = error.is_none_or(|error| error.code() != Code::NotImplemented);
         assert_eq!(is_implemented, row.is_implemented, "{}", row.name);

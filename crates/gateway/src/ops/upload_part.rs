@@ -4,7 +4,7 @@ use cairn_s3::input::UploadPartInput;
 use cairn_s3::output::part_stored;
 
 use super::commit::commit_part;
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult, quota, with_index};
 use crate::request_body::RequestBody;
 
 /// Stores a part. Looks up the upload first, so that a part of an unknown upload is rejected before its body
@@ -14,6 +14,8 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let len = input.body.len();
     let info = context.upload_info(&input.target).await?;
     input.check_against(&info)?;
+    let access = context.bucket_access()?;
+    quota::check_len(access, len).await?;
     let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
     let mut source = context.verified_body(body, input.body, algorithm);
     if algorithm.is_none() {
@@ -22,13 +24,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let target = context.target(&input.target.key)?;
     let staged = context.request_engine.stage(&target, len, source);
     let staged = staged.await?;
-    let stored = commit_part(
-        context.bucket_access()?,
-        &input.target,
-        input.number,
-        staged,
-    )
-    .await?;
+    let stored = commit_part(access, &input.target, input.number, staged).await?;
     let response = part_stored(&stored.value.etag, stored.value.checksum.as_ref());
     Ok(with_index(stored.index, response))
 }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::UploadPartCopyInput;
-use cairn_s3::output::{part_copied, set_copied_version};
+use cairn_s3::output::part_copied;
 use cairn_types::checksum::ChecksumAlgorithm;
 use http::HeaderMap;
 
 use super::commit::commit_part;
 use super::copy_object::{CopyOriginal, open_source};
-use super::{OperationContext, OperationResult};
+use super::{OperationContext, OperationResult, quota};
 use crate::copy_body::CopyBody;
 use crate::delayed_response::CompletedWork;
 
@@ -27,10 +27,13 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let access = Arc::clone(context.bucket_access()?);
     let target = context.target(&input.target.key)?;
     let selected = |len| range(&input, len);
-    let CopyOriginal { version, bytes } = open_source(context, &input.source, selected).await?;
-    let mut early_headers = HeaderMap::new();
-    set_copied_version(&mut early_headers, input.source.version, &version);
+    let CopyOriginal {
+        bytes,
+        response_headers,
+        ..
+    } = open_source(context, &input.source, selected).await?;
     let len = bytes.len();
+    quota::check_len(&access, Some(len)).await?;
     let cpu = context.engine().cpu().clone();
     let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
     let body = CopyBody::new(bytes, algorithm.unwrap_or(ChecksumAlgorithm::DEFAULT), cpu);
@@ -45,7 +48,9 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             headers: HeaderMap::new(),
         })
     };
-    context.respond_delayed(Box::pin(work), early_headers).await
+    context
+        .respond_delayed(Box::pin(work), response_headers)
+        .await
 }
 
 /// Returns the range to be copied from a source of `len` bytes.

@@ -148,7 +148,11 @@ pub fn check_retention_is_in_future(retention: Retention, now: Timestamp) -> Res
     ))
 }
 
-fn default_retention(
+/// Validates the default retention of a bucket.
+///
+/// # Errors
+/// The period is shorter than one day or longer than 100 years.
+pub fn default_retention(
     line: DefaultRetentionLine,
     dialect: Dialect,
 ) -> Result<DefaultRetention, S3Error> {

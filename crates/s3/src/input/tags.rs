@@ -62,7 +62,7 @@ impl PutBucketTaggingInput {
     pub fn parse(request: &Request<'_>, pairs: Vec<(String, String)>) -> Result<Self, S3Error> {
         Ok(Self {
             bucket: request.bucket()?,
-            tags: TagSource::PutBucketTagging.check(pairs)?,
+            tags: tags_of_bucket(pairs)?,
         })
     }
 }
@@ -134,6 +134,14 @@ impl TaggingDirective {
             )),
         }
     }
+}
+
+/// Creates the tags of a bucket, with the checks of `PutBucketTagging`.
+///
+/// # Errors
+/// `BadRequest` for more than 50 tags, `InvalidTag` for a malformed, reserved or repeated tag.
+pub fn tags_of_bucket(pairs: Vec<(String, String)>) -> Result<Tags, S3Error> {
+    TagSource::PutBucketTagging.check(pairs)
 }
 
 /// Creates the tags of an object.

@@ -1,0 +1,112 @@
+//! Health checks on the S3 port, at the paths that other S3 servers use.
+//!
+//! All paths report readiness, even those with `live` in their name, because test libraries poll them to find
+//! out when they can start.
+
+use bytes::Bytes;
+use cairn_client::QueryError;
+use cairn_s3::query::Query;
+use cairn_types::name::BucketName;
+use cairn_types::namespace::Refusal;
+use http::request::Parts;
+use http::{HeaderValue, Method, Response, StatusCode, header};
+
+use super::DevOptions;
+use crate::Gateway;
+use crate::request_engine::RequestEngine;
+
+/// Health path of `LocalStack`, whose clients expect a document of its own format.
+const LOCALSTACK_PATH: &str = "/_localstack/health";
+
+/// Health paths of MinIO, `RustFS`, `SeaweedFS` and `LocalStack`.
+const PATHS: [&str; 11] = [
+    "/minio/health/live",
+    "/minio/health/ready",
+    "/minio/health/cluster",
+    "/minio/health/cluster/read",
+    "/health",
+    "/health/live",
+    "/health/ready",
+    "/healthz",
+    "/readyz",
+    "/status",
+    LOCALSTACK_PATH,
+];
+
+/// Result of a health check.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Report {
+    is_ready: bool,
+    has_localstack_format: bool,
+}
+
+/// Whether `name` is the first segment of a health path, such as `minio` or `health`. In drop-in mode, a
+/// bucket with such a name cannot be created.
+pub fn is_reserved_bucket_name(name: &str) -> bool {
+    PATHS.iter().any(|path| first_segment(path) == name)
+}
+
+/// Checks the server's health if the request is an unsigned, path-style GET or HEAD of a health path. Returns
+/// `None` for all other requests. Outside drop-in mode, also returns `None` if the path addresses an existing
+/// bucket.
+pub(super) async fn check(
+    gateway: &Gateway,
+    options: &DevOptions,
+    parts: &Parts,
+) -> Option<Report> {
+    let path = parts.uri.path();
+    let is_health_check = PATHS.contains(&path)
+        && matches!(parts.method, Method::GET | Method::HEAD)
+        && gateway.addressing.is_path_style(parts)
+        && is_unsigned(gateway, parts);
+    if !is_health_check {
+        return None;
+    }
+    let mut is_ready = (options.is_ready)();
+    if !options.is_drop_in
+        && let Ok(name) = BucketName::parse(first_segment(path))
+    {
+        let engine = RequestEngine::new(&gateway.engine, &gateway.clock).get();
+        // Boxed, so that this rare query does not enlarge the future of every request.
+        match Box::pin(engine.buckets().fetch(&name)).await {
+            Ok(_) => return None,
+            Err(QueryError::Refused(Refusal::NoSuchBucket)) => {}
+            Err(_) => is_ready = false,
+        }
+    }
+    Some(Report {
+        is_ready,
+        has_localstack_format: path == LOCALSTACK_PATH,
+    })
+}
+
+impl Report {
+    /// Returns a JSON response with the status 200 or 503.
+    pub(super) fn to_response(self) -> Response<Bytes> {
+        let document = match (self.has_localstack_format, self.is_ready) {
+            (true, true) => r#"{"services":{"s3":"running"}}"#,
+            (true, false) => r#"{"services":{"s3":"unavailable"}}"#,
+            (false, true) => r#"{"status":"ok"}"#,
+            (false, false) => r#"{"status":"unavailable"}"#,
+        };
+        let mut response = Response::new(Bytes::from_static(document.as_bytes()));
+        if !self.is_ready {
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        }
+        let json = HeaderValue::from_static("application/json");
+        response.headers_mut().insert(header::CONTENT_TYPE, json);
+        response
+    }
+}
+
+/// Whether a request has no signature at all, not even a malformed one.
+fn is_unsigned(gateway: &Gateway, parts: &Parts) -> bool {
+    Query::parse(parts.uri.query()).is_ok_and(|query| {
+        let claim = gateway.authenticator.parse_claim(parts, &query);
+        claim.is_ok_and(|claim| claim.access_key().is_none())
+    })
+}
+
+fn first_segment(path: &str) -> &str {
+    path.split('/').nth(1).unwrap_or_default()
+}
