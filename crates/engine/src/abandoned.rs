@@ -142,24 +142,28 @@ pub(crate) fn start(
     }
 }
 
-/// Removes the blobs of one abandoned write, retrying for a few minutes if necessary.
+/// Removes the blobs of one abandoned write, retrying for about two minutes if necessary.
 async fn remove(mut abandoned: AbandonedWrite, blobs: &Blobs, shards: &ShardClient) {
-    let mut pause = Duration::from_secs(1);
-    for _ in 0..ATTEMPTS {
-        match try_remove(&mut abandoned, blobs, shards).await {
-            Ok(()) => return,
-            Err(error) => {
-                tracing::debug!(group = %abandoned.group, error, "failed to remove abandoned blobs, will retry");
-                tokio::time::sleep(pause).await;
-                pause *= 2;
-            }
-        }
+    let group = abandoned.group;
+    let mut pauses = retry_pauses();
+    while let Err(error) = try_remove(&mut abandoned, blobs, shards).await {
+        let Some(pause) = pauses.next() else {
+            tracing::warn!(
+                %group,
+                blobs = abandoned.blobs.len(),
+                error,
+                "failed to remove abandoned blobs, left them to the orphan collector"
+            );
+            return;
+        };
+        tracing::debug!(%group, error, "failed to remove abandoned blobs, will retry");
+        tokio::time::sleep(pause).await;
     }
-    tracing::warn!(
-        group = %abandoned.group,
-        blobs = abandoned.blobs.len(),
-        "failed to remove abandoned blobs, left them to the orphan collector"
-    );
+}
+
+/// Returns the pauses between the attempts of one removal. No pause follows the last attempt.
+fn retry_pauses() -> impl Iterator<Item = Duration> {
+    (0..ATTEMPTS - 1).map(|retry| Duration::from_secs(1 << retry))
 }
 
 async fn try_remove(
@@ -199,4 +203,15 @@ async fn try_remove(
         return Err(error.to_string());
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn eight_attempts_have_seven_pauses() {
+        let seconds: Vec<u64> = retry_pauses().map(|pause| pause.as_secs()).collect();
+        assert_eq!(seconds, [1, 2, 4, 8, 16, 32, 64]);
+    }
 }
