@@ -18,39 +18,30 @@ def body(size: int) -> bytes:
     return (bytes(range(251)) * (size // 251 + 1))[:size]
 
 
-def write_upload(s3: BaseClient, key: str, *, complete: bool, **checksum: str) -> None:
+def write_upload(s3: BaseClient, key: str, *, complete: bool) -> None:
     upload = {"Bucket": "objects", "Key": key}
-    upload["UploadId"] = s3.create_multipart_upload(**upload, **checksum)["UploadId"]
-    parts = [
-        {"PartNumber": number, "ETag": s3.upload_part(**upload, PartNumber=number, Body=body(size))["ETag"]}
-        for number, size in [(1, 5 << 20), (2, 1000)]
-    ]
+    upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+    parts = [{"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=body(30_000))["ETag"]}]
     if complete:
         s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
 
 
 def fill(s3: BaseClient) -> None:
     """Stores data with the commands whose rules the next format changes."""
-    s3.create_bucket(Bucket="objects", ACL="private")
-    for size in (0, 16_384, 16_385, 3_000_000):
-        s3.put_object(Bucket="objects", Key=f"size-{size}", Body=body(size))
-    for state, complete in [("completed", True), ("open", False)]:
-        write_upload(s3, f"{state}-plain", complete=complete)
-        write_upload(s3, f"{state}-composite", complete=complete, ChecksumAlgorithm="CRC32")
+    s3.create_bucket(Bucket="objects")
+    for size in (100, 40_000, 16_385):
+        s3.put_object(Bucket="objects", Key="overwritten", Body=body(size), StorageClass="STANDARD_IA")
+    write_upload(s3, "completed", complete=True)
+    write_upload(s3, "open", complete=False)
 
-    s3.create_bucket(Bucket="versions")
-    s3.put_bucket_versioning(Bucket="versions", VersioningConfiguration={"Status": "Enabled"})
-    s3.put_object(Bucket="versions", Key="deleted-twice", Body=body(20_000))
-    for _ in range(2):
-        s3.delete_object(Bucket="versions", Key="deleted-twice", IfMatch="*")
-    statement = {
-        "Effect": "Deny",
-        "Principal": {"AWS": "arn:aws:iam::123456789012:user/nobody"},
-        "Action": "s3:GetObject",
-        "Resource": "arn:aws:s3:::versions/*",
-        "Condition": {"IpAddress": {"aws:SourceIps": "127.0.0.0/8"}},
-    }
-    s3.put_bucket_policy(Bucket="versions", Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
+    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    for size in (10, 20_000):
+        s3.put_object(Bucket="locked", Key="held", Body=body(size), ObjectLockLegalHoldStatus="ON")
+    s3.delete_object(Bucket="locked", Key="held")
+
+    s3.create_bucket(Bucket="deleted")
+    s3.create_multipart_upload(Bucket="deleted", Key="drained")
+    s3.delete_bucket(Bucket="deleted")
 
 
 def main() -> None:

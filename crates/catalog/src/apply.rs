@@ -13,6 +13,7 @@ mod meta_node;
 mod object;
 mod object_checksum;
 mod object_settings;
+mod quota;
 mod request;
 mod topology;
 mod upload;
@@ -301,6 +302,7 @@ fn mutate_data<S: Store>(
             initial,
         } => bucket::open(context, *bucket, name, *epoch, initial),
         DataMutation::FenceBucket { bucket, epoch } => bucket::fence(context, *bucket, *epoch),
+        DataMutation::PurgeBucket { bucket, epoch } => bucket::purge(context, *bucket, *epoch),
         DataMutation::UnfenceBucket { bucket, epoch } => bucket::unfence(context, *bucket, *epoch),
         DataMutation::DrainBucket {
             bucket,

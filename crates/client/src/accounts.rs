@@ -205,6 +205,23 @@ impl IdentityCache {
         (age <= LEASE_TIMEOUT).then(|| Arc::clone(&cached.identities))
     }
 
+    /// Returns accounts that were confirmed within the last two seconds, and refreshes the cache only if
+    /// necessary. Unlike `refresh`, it accepts the result of a refresh that is already running. Cancel safe.
+    ///
+    /// # Errors
+    /// When the root group does not reply.
+    pub async fn current(&self) -> Result<Arc<Identities>, QueryError> {
+        if let Some(identities) = self.fresh() {
+            return Ok(identities);
+        }
+        // Taking the lock waits for a running refresh.
+        drop(self.shared.last_refresh.lock().await);
+        match self.fresh() {
+            Some(identities) => Ok(identities),
+            None => self.refresh().await,
+        }
+    }
+
     /// Returns the last known accounts, however old they are. Use them to display names, never for
     /// authorization. Does not wait.
     pub fn last_known(&self) -> Arc<Identities> {

@@ -31,6 +31,7 @@
 //!   bucket finishes the deletion to learn the result.
 //! - an `Active` bucket with fences. A client that meets one removes the fences.
 
+mod purge;
 mod transition;
 
 use std::collections::HashMap;

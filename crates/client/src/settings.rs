@@ -75,8 +75,8 @@ impl Buckets {
     /// from the group that was changed last.
     ///
     /// # Errors
-    /// `NoSuchBucket`, `InvalidBucketState`. `Unknown` if some of the bucket's groups may have applied the
-    /// change.
+    /// `NoSuchBucket`, `InvalidBucketState`, and for a quota `UpgradeIncomplete`. `Unknown` if some of the
+    /// bucket's groups may have applied the change.
     pub async fn change_settings(
         &self,
         bucket: &Arc<BucketEntry>,
@@ -117,7 +117,8 @@ impl Buckets {
                 epoch: bucket.epoch,
                 change: change.clone(),
             };
-            let reply = self.guarded_meta().mutate_data(group, mutation).await;
+            let meta = self.guarded_meta();
+            let reply = meta.mutate_data_after_upgrade(group, mutation).await;
             let changed = reply.and_then(|reply| {
                 reply.try_map(|reply| match reply {
                     DataReply::Settings { epoch } => Ok(epoch),

@@ -31,6 +31,7 @@ pub use object::{storage_class, storage_class_number, versioning, versioning_num
 pub use settings::{
     canonical_id_text, document, document_kind, document_kind_number, initial_settings,
     initial_settings_message, object_settings, object_settings_message, optional_canonical_id,
+    quota_message,
 };
 
 /// Messages generated from `proto/cairn/schema/v1`. Their fields are not validated.

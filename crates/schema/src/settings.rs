@@ -12,7 +12,7 @@ use cairn_types::lock::{
 };
 use cairn_types::namespace::SettingsGuard;
 use cairn_types::settings::{
-    BucketPolicy, BucketSettings, Document, DocumentKind, InitialSettings, ObjectSettings,
+    BucketPolicy, BucketSettings, Document, DocumentKind, InitialSettings, ObjectSettings, Quota,
     SettingChange,
 };
 use cairn_types::tag::Tags;
@@ -269,6 +269,24 @@ pub fn initial_settings(
     })
 }
 
+impl From<Quota> for proto::Quota {
+    fn from(Quota { bytes, objects }: Quota) -> Self {
+        Self { bytes, objects }
+    }
+}
+
+impl From<proto::Quota> for Quota {
+    fn from(proto::Quota { bytes, objects }: proto::Quota) -> Self {
+        Self { bytes, objects }
+    }
+}
+
+/// Encodes a quota as an optional field. A quota without limits is omitted, so that a bucket without a quota
+/// has the same encoding as in releases that have no quotas.
+pub fn quota_message(quota: Quota) -> Option<proto::Quota> {
+    (quota != Quota::default()).then(|| quota.into())
+}
+
 impl From<&SettingChange> for proto::SettingChange {
     fn from(change: &SettingChange) -> Self {
         use setting_change::Kind;
@@ -287,6 +305,7 @@ impl From<&SettingChange> for proto::SettingChange {
                     text: document.as_ref().map(|document| document.text().clone()),
                 })
             }
+            SettingChange::Quota(quota) => Kind::Quota((*quota).into()),
         };
         Self { kind: Some(kind) }
     }
@@ -313,6 +332,7 @@ impl TryFrom<proto::SettingChange> for SettingChange {
                     .map(|text| document(at("text"), text))
                     .transpose()?,
             },
+            Kind::Quota(quota) => Self::Quota(quota.into()),
         })
     }
 }
@@ -331,6 +351,7 @@ impl From<&BucketSettings> for proto::BucketSettings {
             acl: settings.acl.as_ref().map(Into::into),
             policy: settings.policy.as_ref().map(Into::into),
             documents: documents.collect(),
+            quota: quota_message(settings.quota),
         }
     }
 }
@@ -355,6 +376,7 @@ impl TryFrom<proto::BucketSettings> for BucketSettings {
             acl: message.acl.map(TryInto::try_into).transpose()?,
             policy: message.policy.map(TryInto::try_into).transpose()?,
             documents,
+            quota: message.quota.unwrap_or_default().into(),
         })
     }
 }

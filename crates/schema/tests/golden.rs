@@ -1,9 +1,9 @@
 //! Compatibility of the Raft log: each release reads the commands of all earlier releases, and encodes them
 //! identically.
 //!
-//! `golden/commands-v1.txt` has a line for each command in `fixtures`: its name and its bytes in hexadecimal.
-//! New commands add lines; existing lines never change. A command without a line fails the test, which prints
-//! the line to add.
+//! The files `golden/commands-v*.txt` have a line for each command in `fixtures`: its name and its bytes in
+//! hexadecimal. A new apply version adds a file; released files never change. A command without a line fails
+//! the test, which prints the line to add.
 
 use std::num::NonZeroU32;
 
@@ -33,14 +33,17 @@ use cairn_types::namespace::{
 };
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
 use cairn_types::settings::{
-    BucketPolicy, Document, DocumentKind, InitialSettings, ObjectSettings, SettingChange,
+    BucketPolicy, Document, DocumentKind, InitialSettings, ObjectSettings, Quota, SettingChange,
 };
 use cairn_types::storage_class::StorageClass;
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
 
-const RECORDED: &str = include_str!("golden/commands-v1.txt");
+const RECORDED: &str = concat!(
+    include_str!("golden/commands-v1.txt"),
+    include_str!("golden/commands-v3.txt"),
+);
 
 const BUCKET: BucketId = BucketId::new(0x0102_0304_0506);
 
@@ -94,7 +97,7 @@ fn recorded(name: &str) -> Option<Bytes> {
     )
 }
 
-const KINDS: [&str; 39] = [
+const KINDS: [&str; 40] = [
     "genesis",
     "register_storage",
     "retire_storage",
@@ -117,6 +120,7 @@ const KINDS: [&str; 39] = [
     "delete_access_key",
     "open_bucket",
     "fence_bucket",
+    "purge_bucket",
     "unfence_bucket",
     "drain_bucket",
     "change_settings",
@@ -167,6 +171,7 @@ fn kind(mutation: &Mutation) -> &'static str {
         Mutation::Data(data) => match data {
             DataMutation::OpenBucket { .. } => "open_bucket",
             DataMutation::FenceBucket { .. } => "fence_bucket",
+            DataMutation::PurgeBucket { .. } => "purge_bucket",
             DataMutation::UnfenceBucket { .. } => "unfence_bucket",
             DataMutation::DrainBucket { .. } => "drain_bucket",
             DataMutation::ChangeSettings { .. } => "change_settings",
@@ -471,6 +476,13 @@ fn life_fixtures() -> Vec<(&'static str, DataMutation)> {
             },
         ),
         (
+            "purge_bucket",
+            DataMutation::PurgeBucket {
+                bucket: BUCKET,
+                epoch: Epoch::new(3),
+            },
+        ),
+        (
             "unfence_bucket",
             DataMutation::UnfenceBucket {
                 bucket: BUCKET,
@@ -505,6 +517,7 @@ fn settings_fixtures() -> Vec<(&'static str, DataMutation)> {
         text: document(),
         is_owner_locked_out: true,
     };
+    let quota = |bytes, objects| SettingChange::Quota(Quota { bytes, objects });
     let cors = |document| SettingChange::Document {
         kind: DocumentKind::Cors,
         document,
@@ -520,6 +533,8 @@ fn settings_fixtures() -> Vec<(&'static str, DataMutation)> {
         ("remove_policy", change(SettingChange::Policy(None))),
         ("change_document", change(cors(Some(document())))),
         ("remove_document", change(cors(None))),
+        ("change_quota", change(quota(Some(1 << 40), Some(0)))),
+        ("remove_quota", change(quota(None, None))),
     ]
 }
 

@@ -142,6 +142,7 @@ pub fn refusal() -> impl Strategy<Value = Refusal> {
         Just(Refusal::ChangedDuringUpload),
         Just(Refusal::UpgradeIncomplete),
         Just(Refusal::MetadataDiskFull),
+        Just(Refusal::QuotaExceeded),
         account_refusal().prop_map(Refusal::Account),
         text().prop_map(|reason| Refusal::Malformed { reason }),
     ]

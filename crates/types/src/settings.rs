@@ -61,6 +61,19 @@ pub struct BucketPolicy {
     pub is_owner_locked_out: bool,
 }
 
+/// Limits on the contents of a bucket. The default has no limits.
+///
+/// A change is refused only if it raises a count and that count then exceeds its limit. A bucket that is
+/// already above a limit therefore still accepts deletions, and overwrites that do not make it larger.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Quota {
+    /// Maximum total length in bytes of all versions and of the parts in open uploads; `None` means no limit.
+    pub bytes: Option<u64>,
+    /// Maximum number of current objects; `None` means no limit. Older versions and delete markers do not
+    /// count.
+    pub objects: Option<u64>,
+}
+
 /// Settings of a bucket at one epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BucketSettings {
@@ -76,6 +89,8 @@ pub struct BucketSettings {
     pub policy: Option<BucketPolicy>,
     /// Configuration documents.
     pub documents: BTreeMap<DocumentKind, Document>,
+    /// Limits on the number of bytes and objects in the bucket.
+    pub quota: Quota,
 }
 
 /// Settings sent with the request that creates a bucket.
@@ -112,6 +127,8 @@ pub enum SettingChange {
         /// New document.
         document: Option<Document>,
     },
+    /// Replaces the quota. The new limits may be lower than the bucket's current usage.
+    Quota(Quota),
 }
 
 /// Settings of an object version. An upload also has them, for the version that it will create. All settings
@@ -190,6 +207,7 @@ impl From<InitialSettings> for BucketSettings {
                 .into_iter()
                 .filter_map(|(kind, document)| Some((kind, document?)))
                 .collect(),
+            quota: Quota::default(),
         }
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! - *open* creates the bucket.
 //! - *fence* blocks writes of objects before a deletion.
-//! - *unfence* allows them again if the deletion is reverted.
-//! - *drain* removes the remaining uploads, and then the bucket.
+//! - *purge* takes the place of *fence* if the bucket is to be deleted together with its versions.
+//! - *unfence* allows writes again if the deletion is reverted.
+//! - *drain* removes the versions of a purged bucket and the remaining uploads, and then the bucket.
 
 use std::cmp::Ordering;
 
@@ -14,7 +15,7 @@ use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::settings::{BucketSettings, InitialSettings};
 
 use super::context::CommandContext;
-use super::{bucket_settings, limits, upload};
+use super::{bucket_settings, key_versions, limits, upload};
 use crate::error::Error;
 use crate::key;
 use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow};
@@ -49,10 +50,12 @@ pub(super) fn open<S: Store>(
     let row = BucketRow {
         name: name.clone(),
         is_fenced: false,
+        is_purging: false,
         epoch,
         versioning: settings.versioning,
         settings_epoch: settings.epoch,
         lock: settings.lock,
+        quota: settings.quota,
     };
     let range = RangeRow {
         order: Order::new(0),
@@ -76,6 +79,28 @@ pub(super) fn fence<S: Store>(
         }
         let row = BucketRow {
             is_fenced: true,
+            is_purging: false,
+            epoch,
+            ..row
+        };
+        context.put(key::data::bucket(bucket), &row);
+    }
+    Ok(DataReply::Done)
+}
+
+/// Blocks further writes of objects, even if the bucket has versions, and allows `drain` to remove them.
+///
+/// A later request to fence the bucket at the same epoch succeeds as a repetition. Any client that finishes
+/// an interrupted deletion therefore also finishes an interrupted purge.
+pub(super) fn purge<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    bucket: BucketId,
+    epoch: Epoch,
+) -> Result<DataReply, Error> {
+    if let Some(row) = row_before_step(context, bucket, epoch, true)? {
+        let row = BucketRow {
+            is_fenced: true,
+            is_purging: true,
             epoch,
             ..row
         };
@@ -94,6 +119,7 @@ pub(super) fn unfence<S: Store>(
     if let Some(row) = row_before_step(context, bucket, epoch, false)? {
         let row = BucketRow {
             is_fenced: false,
+            is_purging: false,
             epoch,
             ..row
         };
@@ -102,8 +128,8 @@ pub(super) fn unfence<S: Store>(
     Ok(DataReply::Done)
 }
 
-/// Removes at most `limit` uploads and parts of a fenced bucket, and the bucket itself once none are left.
-/// For `opened_below`, see `record_drained`.
+/// Removes at most `limit` versions, uploads and parts of a fenced bucket, and the bucket itself once none
+/// are left. For `opened_below`, see `record_drained`.
 ///
 /// Cost: one seek to find the uploads, and one per upload to find its parts. The first seek may have to
 /// skip many deleted rows.
@@ -125,7 +151,14 @@ pub(super) fn drain<S: Store>(
     if row.epoch > epoch || !row.is_fenced {
         return Err(stale_step(bucket));
     }
+    let is_purging = row.is_purging;
     context.put(row_key, &BucketRow { epoch, ..row });
+    if is_purging {
+        left -= key_versions::purge(context, bucket, left)?;
+        if context.range(bucket)?.counters.versions > 0 {
+            return Ok(DataReply::Drained { more: true });
+        }
+    }
     // Reading one upload more than the limit shows whether any remain.
     for (upload, info) in first_uploads(context, bucket, left + 1)? {
         left -= upload::remove_open_parts(context, &upload, left)?;

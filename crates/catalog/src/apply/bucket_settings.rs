@@ -52,6 +52,7 @@ pub(super) fn change<S: Store>(
             let row_key = key::data::bucket_document(bucket, *kind);
             set_row(context, row_key, document.as_ref())?
         }
+        SettingChange::Quota(quota) => std::mem::replace(&mut row.quota, *quota) != *quota,
     };
     if is_changed {
         row.settings_epoch = Epoch::new(row.settings_epoch.get().saturating_add(1));

@@ -11,6 +11,7 @@ use md5::{Digest, Md5};
 
 use super::context::CommandContext;
 use super::key_versions::KeyVersions;
+use super::quota::QuotaCheck;
 use super::upload::{self, StoredPart};
 use super::{key_versions, limits, object_checksum, object_settings};
 use crate::error::Error;
@@ -72,10 +73,12 @@ pub(super) fn complete<S: Store>(
             parts: listed.iter().map(span).collect(),
         },
     };
+    let quota = QuotaCheck::begin(context, upload.bucket, bucket.quota)?;
     let committed = versions.add_object(context, object)?;
     close_upload(context, upload, &info, &listed, &unused)?;
     let order = committed.version.order();
     context.put(key::data::upload(upload), &UploadRow::Completed { order });
+    quota.finish(context)?;
     Ok(DataReply::Committed(committed))
 }
 

@@ -317,6 +317,71 @@ impl<'a> KeyVersions<'a> {
     }
 }
 
+/// Removes at most `limit` versions of a bucket, even locked ones, and returns how many were removed.
+///
+/// The newest version of each key is removed after its older versions. A reader that runs between two
+/// commands therefore never gets an older version as the current object.
+///
+/// Cost: one seek, and one point read per version.
+pub(super) fn purge<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    bucket: BucketId,
+    limit: usize,
+) -> Result<usize, StoreError> {
+    let versions = versions_to_purge(context, bucket, limit)?;
+    let mut range = context.range(bucket)?;
+    let counters = &mut range.counters;
+    for (key, order, newest) in &versions {
+        let removed = delete_version(context, counters, bucket, key, *order)?;
+        if order == newest {
+            let current = removed.object().map(CurrentObjectRow::of);
+            subtract_current(counters, current.as_ref())?;
+            context.delete(key::data::object_key(bucket, key));
+            context.delete(key::data::current_object(bucket, key.as_str()));
+        } else if removed.is_null() {
+            let row = ObjectKeyRow {
+                newest: *newest,
+                null: None,
+            };
+            context.put(key::data::object_key(bucket, key), &row);
+        }
+    }
+    context.put_range(bucket, &range);
+    Ok(versions.len())
+}
+
+/// Returns the next `limit` versions that `purge` removes. Each entry has the version's key, the version's
+/// order, and the order of that key's newest version.
+fn versions_to_purge<S: Store>(
+    context: &CommandContext<'_, S>,
+    bucket: BucketId,
+    limit: usize,
+) -> Result<Vec<(ObjectKey, Order, Order)>, StoreError> {
+    let prefix = key::data::version_prefix(bucket, "");
+    let mut versions = Vec::new();
+    // The table lists the newest version of each key first. It is held back here until the next key begins.
+    let mut held: Option<(ObjectKey, Order)> = None;
+    let mut cursor = context.rows().cursor();
+    cursor.seek(&prefix)?;
+    while versions.len() < limit {
+        let row = cursor.current().filter(|(key, _)| key.starts_with(&prefix));
+        let next = row.map(|(key, _)| key::data::parse_version(key));
+        match (held.take(), next.transpose()?) {
+            (None, None) => break,
+            (Some((held_key, newest)), Some((key, order))) if held_key == key => {
+                versions.push((key, order, newest));
+                held = Some((held_key, newest));
+            }
+            (finished, next) => {
+                versions.extend(finished.map(|(key, newest)| (key, newest, newest)));
+                held = next;
+            }
+        }
+        cursor.next()?;
+    }
+    Ok(versions)
+}
+
 /// Whether a version meets a condition. A delete marker has a length of 0, and matches no ETag except `*`.
 fn matches_condition(condition: &DeleteCondition, version: &VersionRow) -> bool {
     let has_etag = |expected: &ETagCondition| match expected {

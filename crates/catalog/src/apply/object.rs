@@ -9,6 +9,7 @@ use cairn_types::settings::ObjectSettings;
 
 use super::context::CommandContext;
 use super::key_versions::{self, KeyVersions};
+use super::quota::QuotaCheck;
 use super::{blob, limits, object_settings};
 use crate::error::Error;
 use crate::record::blob::BlobReferrer;
@@ -29,6 +30,7 @@ pub(super) fn put<S: Store>(
     let versions = KeyVersions::read(context, bucket, row.versioning, key)?;
     versions.check_condition(condition)?;
     blob::check_new(context, extents(&object.content))?;
+    let quota = QuotaCheck::begin(context, bucket, row.quota)?;
     let object_row = ObjectRow {
         random: key_versions::version_random(context, 0),
         is_null: versions.creates_null_version(),
@@ -50,11 +52,14 @@ pub(super) fn put<S: Store>(
         order: committed.version.order(),
     };
     blob::add_references(context, &referrer, extents(&object.content))?;
+    quota.finish(context)?;
     Ok(DataReply::Committed(committed))
 }
 
-/// Deletes keys and versions. In a fenced bucket there is nothing to remove, because it has no versions. A
-/// request that would add a delete marker to a fenced bucket is refused.
+/// Deletes keys and versions. A request that would add a delete marker to a fenced bucket is refused.
+///
+/// Removing a delete marker can make an older version the current object again. The whole request is refused
+/// if it raises the number of objects above the bucket's quota in this way.
 pub(super) fn delete<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
@@ -66,6 +71,7 @@ pub(super) fn delete<S: Store>(
     if row.is_fenced && adds_markers && targets.iter().any(|target| target.version.is_none()) {
         return Err(Refusal::NoSuchBucket.into());
     }
+    let quota = QuotaCheck::begin(context, bucket, row.quota)?;
     let mut deleted = Vec::with_capacity(targets.len());
     for (index, target) in (0..).zip(targets) {
         let versions = KeyVersions::read(context, bucket, row.versioning, &target.key)?;
@@ -77,5 +83,6 @@ pub(super) fn delete<S: Store>(
             (None, None) => versions.remove_unversioned(context)?,
         });
     }
+    quota.finish(context)?;
     Ok(DataReply::Deleted(deleted))
 }

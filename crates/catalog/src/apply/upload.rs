@@ -9,6 +9,7 @@ use cairn_types::object::{Content, NewPart, NewUpload};
 
 use super::context::{CommandContext, subtract};
 use super::key_versions::KeyVersions;
+use super::quota::QuotaCheck;
 use super::{blob, limits, object_settings};
 use crate::error::Error;
 use crate::key;
@@ -72,7 +73,7 @@ pub(super) fn put_part<S: Store>(
     number: u16,
     part: &NewPart,
 ) -> Result<DataReply, Error> {
-    context.writable_bucket(upload.bucket)?;
+    let bucket = context.writable_bucket(upload.bucket)?;
     limits::check_part(number, part)?;
     let info = open_upload(context, upload)?;
     if let Some((algorithm, _)) = info.checksum
@@ -81,6 +82,7 @@ pub(super) fn put_part<S: Store>(
         return Err(Refusal::ChecksumKindMismatch.into());
     }
     blob::check_new(context, extents(&part.content))?;
+    let quota = QuotaCheck::begin(context, upload.bucket, bucket.quota)?;
     let mut range = context.range(upload.bucket)?;
     let row_key = key::data::part(upload, number);
     if let Some(replaced) = context.get(&row_key)? {
@@ -104,6 +106,7 @@ pub(super) fn put_part<S: Store>(
     blob::add_references(context, &referrer, extents(&part.content))?;
     context.put(row_key, &row);
     context.put_range(upload.bucket, &range);
+    quota.finish(context)?;
     Ok(DataReply::PartCommitted {
         last_modified: context.clock(),
     })

@@ -12,9 +12,12 @@ use cairn_types::namespace::{DataMutation, Mutation, Refusal};
 /// - for uploads: a condition at creation, the detection of writes during the upload, the default checksum,
 ///   and objects above 5 TiB
 ///
-/// A command of version 1 can follow one of version 2, because leaders of data groups learn of the activation
-/// with a delay. Fields that version 2 has stored therefore keep their effect under both versions.
-pub const APPLY_VERSION: u32 = 2;
+/// Version 3 adds quotas of buckets, and the purge of a bucket.
+///
+/// A command of an older version can follow one of a newer version, because leaders of data groups learn of
+/// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
+/// versions. For example, a stored quota also limits a command of version 2.
+pub const APPLY_VERSION: u32 = 3;
 
 /// Prepares a mutation to be proposed under `apply_version`. The leader must call this first, because
 /// replicas that run an older release would ignore newer fields and diverge, or would stop at unknown values.

@@ -149,6 +149,12 @@ fn check_bucket<S: Store>(
             let has_versioning = stored.versioning == Some(Versioning::Enabled);
             let problem = "a bucket with object lock does not have versioning enabled";
             row.require(stored.lock.is_none() || has_versioning, problem);
+            let problem = "a bucket that is being purged is not fenced";
+            row.require(stored.is_fenced || !stored.is_purging, problem);
+            let range = row.get(&key::data::range(*bucket, ""))?;
+            let is_empty = range.is_none_or(|range| range.counters.versions == 0);
+            let problem = "a fenced bucket has versions, but is not being purged";
+            row.require(is_empty || !stored.is_fenced || stored.is_purging, problem);
         }
         DataKey::BucketAcl(bucket) => {
             row.decode::<BucketAclRow>()?;

@@ -30,6 +30,7 @@ pub(super) fn settings<S: Store>(store: &S, bucket: BucketId) -> Result<DataView
         acl: acl.map(|row| row.0),
         policy: policy.map(|row| row.0),
         documents,
+        quota: row.quota,
     })))
 }
 

@@ -7,6 +7,7 @@ use cairn_types::id::{BucketId, Epoch, Order};
 use cairn_types::lock::BucketLock;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
+use cairn_types::settings::Quota;
 use cairn_types::version::Versioning;
 
 use super::Record;
@@ -18,6 +19,9 @@ pub(crate) struct BucketRow {
     pub(crate) name: BucketName,
     /// Whether writes of objects are refused because the bucket is being deleted.
     pub(crate) is_fenced: bool,
+    /// Whether the bucket was fenced by a purge. Only such a fenced bucket may have versions, and draining
+    /// the bucket removes them.
+    pub(crate) is_purging: bool,
     /// Epoch of the latest request that created, fenced, unfenced or drained the bucket. Requests with a
     /// lower epoch are outdated.
     pub(crate) epoch: Epoch,
@@ -28,6 +32,7 @@ pub(crate) struct BucketRow {
     /// Object lock configuration; `None` if object lock is not enabled. A bucket with object lock always has
     /// versioning enabled, so no version is ever overwritten.
     pub(crate) lock: Option<BucketLock>,
+    pub(crate) quota: Quota,
 }
 
 impl Record for BucketRow {
@@ -42,6 +47,8 @@ impl Record for BucketRow {
             versioning: cairn_schema::versioning_number(self.versioning),
             settings_epoch: self.settings_epoch.get(),
             lock: self.lock.as_ref().map(Into::into),
+            quota: cairn_schema::quota_message(self.quota),
+            is_purging: self.is_purging,
         }
     }
 
@@ -49,6 +56,7 @@ impl Record for BucketRow {
         Ok(Self {
             name: Field::new(Self::KIND, "name").bucket_name(&message.name)?,
             is_fenced: message.is_fenced,
+            is_purging: message.is_purging,
             epoch: Epoch::new(message.epoch),
             versioning: cairn_schema::versioning(
                 Field::new(Self::KIND, "versioning"),
@@ -56,6 +64,7 @@ impl Record for BucketRow {
             )?,
             settings_epoch: Epoch::new(message.settings_epoch),
             lock: message.lock.map(TryInto::try_into).transpose()?,
+            quota: message.quota.unwrap_or_default().into(),
         })
     }
 }

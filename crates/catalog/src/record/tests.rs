@@ -1,8 +1,8 @@
 //! Every release reads the rows that earlier releases wrote.
 //!
-//! `tests/golden/rows-v1.txt` contains a row of each type and variant: a name, the key and the row in
-//! hexadecimal. New types add lines; existing lines never change. A row without a line fails the test, which
-//! prints the line to add.
+//! The files `tests/golden/rows-v*.txt` contain a row of each type and variant: a name, the key and the row
+//! in hexadecimal. A new apply version adds a file; released files never change. A row without a line fails
+//! the test, which prints the line to add.
 
 use bytes::Bytes;
 use cairn_testkit::arbitrary;
@@ -24,7 +24,7 @@ use cairn_types::namespace::root::{BucketState, ClusterInfo};
 use cairn_types::namespace::{DataReply, Refusal, Reply};
 use cairn_types::object::{Content, Extent, ObjectHeaders, PartSpan};
 use cairn_types::settings::{
-    BucketPolicy, Document, DocumentKind, InitialSettings, ObjectSettings,
+    BucketPolicy, Document, DocumentKind, InitialSettings, ObjectSettings, Quota,
 };
 use cairn_types::storage_class::StorageClass;
 use cairn_types::tag::Tags;
@@ -46,7 +46,10 @@ use super::{Record, decode, encode};
 use crate::key::{self, IndexRow, RowKey};
 use crate::store::StoreError;
 
-const GOLDEN_FILE: &str = include_str!("../../tests/golden/rows-v1.txt");
+const GOLDEN_FILE: &str = concat!(
+    include_str!("../../tests/golden/rows-v1.txt"),
+    include_str!("../../tests/golden/rows-v3.txt"),
+);
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);
 const BUCKET: BucketId = BucketId::new(0x0102_0304);
@@ -159,12 +162,27 @@ fn bucket_rows(golden: &mut Golden) {
     let bucket = BucketRow {
         name: bucket_name(),
         is_fenced: true,
+        is_purging: false,
         epoch: Epoch::new(3),
         versioning: None,
         settings_epoch: Epoch::new(7),
         lock: None,
+        quota: Quota::default(),
     };
     golden.row("bucket", &key::data::bucket(BUCKET), &bucket);
+    let purging = BucketRow {
+        is_purging: true,
+        quota: Quota {
+            bytes: Some(1 << 40),
+            objects: Some(0),
+        },
+        ..bucket.clone()
+    };
+    golden.row(
+        "bucket-purging-with-quota",
+        &key::data::bucket(BUCKET),
+        &purging,
+    );
     for (name, versioning) in [
         ("bucket-enabled", Versioning::Enabled),
         ("bucket-suspended", Versioning::Suspended),

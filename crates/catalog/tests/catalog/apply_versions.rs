@@ -1,18 +1,18 @@
-//! Mutations in a cluster that has not activated apply version 2.
+//! Mutations in a cluster that has not activated the newest apply version.
 
 use bytes::Bytes;
 use cairn_catalog::adapt_to_version;
 use cairn_schema::proto::{self, mutation::Kind};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
-use cairn_types::id::UploadId;
+use cairn_types::id::{Epoch, UploadId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::{
     CompletedPart, DeleteTarget, ETagCondition, UploadKey, WriteCondition,
 };
 use cairn_types::namespace::{DataMutation, Mutation, Refusal, RootMutation};
 use cairn_types::object::{Content, NewObject, NewPart, NewUpload};
-use cairn_types::settings::{Document, InitialSettings};
+use cairn_types::settings::{Document, InitialSettings, Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
 
 use crate::group::{BUCKET, inline, object_key};
@@ -170,5 +170,21 @@ fn requests_of_the_older_release_get_their_old_form_under_version_1() {
         assert!(older_leader_can_decode(&new), "{new:?}");
         assert_eq!(adapted(&new, 1), Ok(old));
         assert_eq!(adapted(&new, 2), Ok(new));
+    }
+}
+
+#[test]
+fn features_of_version_3_are_refused_under_older_versions() {
+    let (bucket, epoch) = (BUCKET, Epoch::new(2));
+    let quota = DataMutation::ChangeSettings {
+        bucket,
+        epoch,
+        change: SettingChange::Quota(Quota::default()),
+    };
+    for mutation in [quota, DataMutation::PurgeBucket { bucket, epoch }].map(Mutation::Data) {
+        for older in [1, 2] {
+            assert_eq!(adapted(&mutation, older), Err(Refusal::UpgradeIncomplete));
+        }
+        assert_eq!(adapted(&mutation, 3), Ok(mutation));
     }
 }

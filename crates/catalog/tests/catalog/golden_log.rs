@@ -35,3 +35,8 @@ fn log_of_apply_version_1_gives_recorded_state_hashes() {
 fn log_of_apply_version_2_gives_recorded_state_hashes() {
     replay(include_str!("../golden/log-v2.txt"));
 }
+
+#[test]
+fn log_of_apply_version_3_gives_recorded_state_hashes() {
+    replay(include_str!("../golden/log-v3.txt"));
+}

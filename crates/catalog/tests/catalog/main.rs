@@ -20,6 +20,8 @@ mod locks;
 mod model;
 mod nodes;
 mod overlay;
+mod purge;
+mod quota;
 mod reference;
 mod requests;
 mod root;

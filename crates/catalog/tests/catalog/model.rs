@@ -511,6 +511,7 @@ fn random_histories_cover_every_reply_of_data_groups() {
         "PartCommitted",
         "PartTooSmall",
         "PreconditionFailed",
+        "QuotaExceeded",
         "RequestTooNew",
         "RequestTooOld",
         "UploadCreated",
@@ -568,6 +569,27 @@ proptest! {
         compare_blobs(&store, &model, &script);
         compare_counters(&store, &model);
         compare_listings(&store, &model, &pages, &script);
+    }
+
+    #[test]
+    fn purge_after_any_history_is_consistent_after_each_command(
+        mut steps in script::steps(60),
+        limit in 1_u32..5,
+    ) {
+        steps.extend(script::purge_steps(limit));
+        let (store, model, script, log) = run_history(&steps);
+        let mut replayed = BTreeStore::new();
+        for (command, _) in &log {
+            let outcome = apply_data(&mut replayed, command);
+            if outcome == Ok(DataReply::Drained { more: true }) {
+                assert_eq!(audit(&replayed).unwrap(), []);
+            }
+        }
+        assert_eq!(audit(&store).unwrap(), []);
+        compare_objects(&store, &model);
+        compare_uploads(&store, &model, &script);
+        compare_blobs(&store, &model, &script);
+        compare_counters(&store, &model);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Reference model of a data group: plain maps, from which every count and listing is recomputed.
 
 mod listing;
+mod purge;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,6 +59,7 @@ pub(crate) struct Upload {
 #[derive(Debug, Clone)]
 pub(crate) struct Bucket {
     is_fenced: bool,
+    is_purging: bool,
     pub(crate) epoch: u64,
     order: u64,
     pub(crate) settings: BucketSettings,
@@ -108,6 +110,7 @@ impl Model {
             Some(guard) if !self.is_current(guard) => Err(Refusal::SettingsChanged),
             _ => next.mutate(group, mutation, command.random),
         };
+        let outcome = outcome.and_then(|reply| self.check_quotas(&next).map(|()| reply));
         if outcome.is_ok() {
             let referenced = next.referenced();
             for blob in self.referenced().into_keys() {
@@ -189,12 +192,15 @@ impl Model {
                 if bucket.epoch < epoch.get() && !bucket.versions.is_empty() {
                     return Err(Refusal::BucketNotEmpty);
                 }
+                bucket.is_purging &= bucket.epoch == epoch.get();
                 (bucket.is_fenced, bucket.epoch) = (true, epoch.get());
                 Ok(DataReply::Done)
             }
+            DataMutation::PurgeBucket { bucket, epoch } => self.purge(*bucket, epoch.get()),
             DataMutation::UnfenceBucket { bucket, epoch } => {
                 let bucket = self.bucket_for_step(*bucket, epoch.get(), false)?;
                 (bucket.is_fenced, bucket.epoch) = (false, epoch.get());
+                bucket.is_purging = false;
                 Ok(DataReply::Done)
             }
             DataMutation::DrainBucket {
@@ -305,6 +311,7 @@ impl Model {
         }
         let bucket = Bucket {
             is_fenced: false,
+            is_purging: false,
             epoch,
             order: 0,
             settings: settings::from_initial(initial),
@@ -355,6 +362,9 @@ impl Model {
         }
         row.epoch = epoch;
         for _ in 0..limit {
+            if row.purge_one_version() {
+                continue;
+            }
             let uploads = row.uploads.iter();
             let first = uploads
                 .min_by_key(|((key, id), upload)| (key.clone(), upload.initiated, *id))
@@ -368,7 +378,7 @@ impl Model {
                 row.uploads.remove(&name);
             }
         }
-        let more = !row.uploads.is_empty();
+        let more = !row.uploads.is_empty() || !row.versions.is_empty();
         if !more {
             self.buckets.remove(&bucket);
             self.drained.insert(bucket);
@@ -459,11 +469,15 @@ impl Model {
     ) -> MutationResult {
         let at = self.clock;
         let bucket = self.bucket(bucket)?;
+        let names_no_version = targets.iter().any(|target| target.version.is_none());
+        if bucket.is_fenced && bucket.settings.versioning.is_some() && names_no_version {
+            return Err(Refusal::NoSuchBucket);
+        }
         let mut deleted = Vec::new();
         for (index, target) in (0..).zip(targets) {
             let key = &target.key;
             let needs_object = target.condition.must_exist && target.version.is_none();
-            if needs_object && !bucket.is_fenced && bucket.current(key).is_none() {
+            if needs_object && bucket.current(key).is_none() {
                 deleted.push(Deleted::Missing);
                 continue;
             }
@@ -474,7 +488,6 @@ impl Model {
             deleted.push(match target.version {
                 Some(version) => bucket.remove(key, |other| other.has_name(version)),
                 None if bucket.settings.versioning.is_none() => bucket.remove(key, |_| true),
-                None if bucket.is_fenced => return Err(Refusal::NoSuchBucket),
                 // A deletion with a condition adds no delete marker to a missing key.
                 None if target.condition != DeleteCondition::default()
                     && !bucket.versions.contains_key(key) =>

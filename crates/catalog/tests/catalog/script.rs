@@ -71,6 +71,7 @@ pub(crate) struct Step {
 enum Action {
     Open(u64, i64, InitialSettings),
     Fence(u64, i64),
+    Purge(u64, i64),
     Unfence(u64, i64),
     /// The third field is the new bucket horizon.
     Drain(u64, i64, u64, u32),
@@ -189,6 +190,21 @@ pub(crate) fn steps(len: usize) -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
+/// Returns steps that purge the first bucket, and then drain it with four commands that each remove `limit`
+/// items. A bucket with more items is left half drained.
+pub(crate) fn purge_steps(limit: u32) -> impl Iterator<Item = Step> {
+    let drains = std::iter::repeat_n(Action::Drain(1, 0, 0, limit), 4);
+    let actions = [Action::Purge(1, 1)].into_iter().chain(drains);
+    actions.map(|action| Step {
+        action,
+        elapsed_ms: 0,
+        age_ms: 0,
+        random: 0,
+        guard: None,
+        apply_version: 3,
+    })
+}
+
 /// Converts the steps of a history to commands.
 #[derive(Default)]
 pub(crate) struct Script {
@@ -239,26 +255,11 @@ impl Script {
 
     fn mutation(&mut self, action: &Action, random: u128, model: &Model) -> Option<DataMutation> {
         Some(match action {
-            Action::Open(bucket, offset, initial) => DataMutation::OpenBucket {
-                initial: initial.clone(),
-                bucket: BucketId::new(*bucket),
-                name: BucketName::parse(&format!("bucket-{bucket}")).expect("the name is valid"),
-                epoch: epoch(*bucket, *offset, model),
-            },
-            Action::Fence(bucket, offset) => DataMutation::FenceBucket {
-                bucket: BucketId::new(*bucket),
-                epoch: epoch(*bucket, *offset, model),
-            },
-            Action::Unfence(bucket, offset) => DataMutation::UnfenceBucket {
-                bucket: BucketId::new(*bucket),
-                epoch: epoch(*bucket, *offset, model),
-            },
-            Action::Drain(bucket, offset, below, limit) => DataMutation::DrainBucket {
-                bucket: BucketId::new(*bucket),
-                epoch: epoch(*bucket, *offset, model),
-                opened_below: BucketId::new(*below),
-                limit: *limit,
-            },
+            Action::Open(..)
+            | Action::Fence(..)
+            | Action::Purge(..)
+            | Action::Unfence(..)
+            | Action::Drain(..) => bucket_step(action, model)?,
             Action::Put(bucket, key, content, condition, settings) => {
                 let target = (BucketId::new(*bucket), object_key(*key));
                 DataMutation::PutObject {
@@ -472,6 +473,37 @@ impl Script {
         self.blobs.push(id);
         id
     }
+}
+
+/// Returns the mutation of an action that is a step in creating or deleting a bucket.
+fn bucket_step(action: &Action, model: &Model) -> Option<DataMutation> {
+    Some(match action {
+        Action::Open(bucket, offset, initial) => DataMutation::OpenBucket {
+            initial: initial.clone(),
+            bucket: BucketId::new(*bucket),
+            name: BucketName::parse(&format!("bucket-{bucket}")).expect("the name is valid"),
+            epoch: epoch(*bucket, *offset, model),
+        },
+        Action::Fence(bucket, offset) => DataMutation::FenceBucket {
+            bucket: BucketId::new(*bucket),
+            epoch: epoch(*bucket, *offset, model),
+        },
+        Action::Purge(bucket, offset) => DataMutation::PurgeBucket {
+            bucket: BucketId::new(*bucket),
+            epoch: epoch(*bucket, *offset, model),
+        },
+        Action::Unfence(bucket, offset) => DataMutation::UnfenceBucket {
+            bucket: BucketId::new(*bucket),
+            epoch: epoch(*bucket, *offset, model),
+        },
+        Action::Drain(bucket, offset, below, limit) => DataMutation::DrainBucket {
+            bucket: BucketId::new(*bucket),
+            epoch: epoch(*bucket, *offset, model),
+            opened_below: BucketId::new(*below),
+            limit: *limit,
+        },
+        _ => return None,
+    })
 }
 
 fn epoch(bucket: u64, offset: i64, model: &Model) -> Epoch {

@@ -8,8 +8,8 @@ use cairn_types::namespace::{DataMutation, DataReply, Refusal, RootMutation, Roo
 use super::{Buckets, groups};
 use crate::meta::{MutateError, QueryError};
 
-/// Maximum number of uploads and parts that one command removes.
-const DRAIN_STEP: u32 = 500;
+/// Maximum number of versions, uploads and parts that one command removes.
+const DRAIN_STEP: u32 = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DeletionResult {
@@ -103,9 +103,17 @@ impl Buckets {
                 Err(error) => return Err(error),
             }
         }
-        // Every group has fenced the empty bucket at this epoch. If the deletion was reverted since, the
-        // epoch has increased, and the directory refuses this step. So if the step succeeds, the bucket is
-        // empty.
+        self.commit_delete(entry).await
+    }
+
+    /// Deletes a `Deleting` bucket that every data group has fenced at the epoch of `entry`.
+    pub(super) async fn commit_delete(
+        &self,
+        entry: &BucketEntry,
+    ) -> Result<DeletionResult, MutateError> {
+        // If the deletion was reverted after the bucket was fenced, the epoch has increased, and the
+        // directory refuses this step. So if the step succeeds, nothing was written after the fence.
+        let (bucket, epoch) = (entry.bucket, entry.epoch);
         let commit = RootMutation::CommitDeleteBucket { bucket, epoch };
         let draining = self.root_step(commit).await?;
         match draining.map(|entry| (entry.state, entry)) {
@@ -116,7 +124,7 @@ impl Buckets {
         }
     }
 
-    /// Deletes a `Draining` bucket: removes its remaining uploads, and frees the name.
+    /// Deletes a `Draining` bucket: removes its remaining contents, and frees the name.
     async fn finish_drain(
         &self,
         entry: &BucketEntry,
@@ -144,7 +152,10 @@ impl Buckets {
 
     /// Moves a bucket from `Deleting` back to `Active`, and then removes the fences. This order ensures that
     /// a bucket never accepts keys while it is being deleted.
-    async fn revert_delete(&self, entry: &BucketEntry) -> Result<DeletionResult, MutateError> {
+    pub(super) async fn revert_delete(
+        &self,
+        entry: &BucketEntry,
+    ) -> Result<DeletionResult, MutateError> {
         let revive = RootMutation::ReviveBucket {
             bucket: entry.bucket,
             epoch: entry.epoch,
@@ -181,7 +192,10 @@ impl Buckets {
     }
 
     /// Applies a step in the directory. Returns `None` if the step is outdated.
-    async fn root_step(&self, mutation: RootMutation) -> Result<Option<BucketEntry>, MutateError> {
+    pub(super) async fn root_step(
+        &self,
+        mutation: RootMutation,
+    ) -> Result<Option<BucketEntry>, MutateError> {
         match self.meta.mutate_root(mutation).await {
             Ok(RootReply::Bucket(entry)) => Ok(Some(entry)),
             Ok(_) => Err(MutateError::unexpected_reply(GroupId::ROOT)),
@@ -193,7 +207,7 @@ impl Buckets {
 
 /// Returns whether a step was refused because the bucket is deleted or is not in the state that the step
 /// requires.
-fn is_outdated(error: &MutateError) -> bool {
+pub(super) fn is_outdated(error: &MutateError) -> bool {
     matches!(
         error.refusal(),
         Some(Refusal::NoSuchBucket | Refusal::BucketInTransition { .. })

@@ -1,13 +1,21 @@
 //! Typed requests: separate functions for the root group and for data groups, each with its own types of
 //! mutations, queries and results.
 
+use std::time::Duration;
+
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, DataView, Mutation, Query, Reply, RootMutation, RootQuery,
-    RootReply, RootView, View,
+    DataMutation, DataQuery, DataReply, DataView, Mutation, Query, Refusal, Reply, RootMutation,
+    RootQuery, RootReply, RootView, View,
 };
 
 use super::{Indexed, MetaClient, MutateError, QueryError};
+
+/// Pause between two attempts of a mutation that needs an apply version which is not active yet.
+const UPGRADE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Maximum number of such pauses, which together take ten seconds.
+const UPGRADE_PAUSES: u32 = 200;
 
 impl MetaClient {
     /// Applies a mutation to the root group: see `mutate`.
@@ -36,6 +44,25 @@ impl MetaClient {
             Reply::Data(reply) => Ok(reply),
             Reply::Root(_) => Err(MutateError::unexpected_reply(group)),
         })
+    }
+
+    /// Like `mutate_data`, but retries for ten seconds while the mutation is refused with
+    /// `UpgradeIncomplete`. A cluster that has just started on the data of an older release needs a moment
+    /// to activate the newest apply version.
+    pub(crate) async fn mutate_data_after_upgrade(
+        &self,
+        group: GroupId,
+        mutation: DataMutation,
+    ) -> Result<Indexed<DataReply>, MutateError> {
+        for _ in 0..UPGRADE_PAUSES {
+            match self.mutate_data(group, mutation.clone()).await {
+                Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => {
+                    tokio::time::sleep(UPGRADE_INTERVAL).await;
+                }
+                result => return result,
+            }
+        }
+        self.mutate_data(group, mutation).await
     }
 
     /// Queries the root group: see `query`.

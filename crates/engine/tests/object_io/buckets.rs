@@ -1,11 +1,12 @@
 //! Creation and deletion of buckets, interrupted steps, and outdated cache entries.
 
-use cairn_client::{MutateError, QueryError};
+use cairn_client::{Blobs, MutateError, QueryError};
 use cairn_types::etag::ETag;
 use cairn_types::id::GroupId;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::root::BucketState;
 use cairn_types::namespace::{DataMutation, Mutation, Refusal, Reply, RootMutation, RootReply};
+use cairn_types::settings::{Quota, SettingChange};
 
 use super::cluster::{Cluster, Pieces, Setup, pattern, until};
 use super::copies::create_upload;
@@ -202,4 +203,69 @@ async fn bucket_recreated_by_another_owner_is_not_written_to() {
         assert!(cluster.put("key", &pattern(len)).await.is_err());
         assert!(!cluster.exists("key").await);
     }
+}
+
+#[tokio::test]
+async fn interrupted_purge_is_finished_by_the_next_reader() {
+    let cluster = Cluster::start(Setup::default()).await;
+    cluster.put("key", &pattern(300_000)).await.unwrap();
+    create_upload(&cluster, &cluster.bucket, "parts").await;
+    let (bucket, epoch) = (cluster.bucket.bucket, cluster.bucket.epoch);
+    let begin = RootMutation::BeginDeleteBucket { bucket, epoch };
+    let RootReply::Bucket(deleting) = mutate_root(&cluster, begin).await else {
+        panic!("no directory entry");
+    };
+    let (group, epoch) = (deleting.ranges[0].group, deleting.epoch);
+    let purge = DataMutation::PurgeBucket { bucket, epoch };
+    cluster.meta.mutate_data(group, purge).await.unwrap();
+
+    let fetched = cluster.engine.buckets().fetch(&name("bucket")).await;
+
+    assert_eq!(fetched, Err(QueryError::Refused(Refusal::NoSuchBucket)));
+    let blobs = Blobs::new(cluster.meta.clone());
+    assert_eq!(blobs.freed(group, None, 10).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn purge_ends_although_writers_and_readers_race_with_it() {
+    let cluster = Cluster::start(Setup::default()).await;
+    let (buckets, bucket) = (cluster.engine.buckets(), name("bucket"));
+    cluster.put("first", b"bytes").await.unwrap();
+    let writer = async |key: &str| while cluster.put(key, b"bytes").await.is_ok() {};
+    let reader = async || while buckets.fetch(&bucket).await.is_ok() {};
+
+    let (purged, ..) = tokio::join!(
+        buckets.purge(&bucket),
+        writer("a"),
+        writer("b"),
+        reader(),
+        reader()
+    );
+
+    purged.unwrap();
+    buckets.purge(&bucket).await.unwrap();
+    let created = buckets.create(&bucket, "somebody").await.unwrap();
+    assert_eq!(buckets.counters(&created).await.unwrap().versions, 0);
+}
+
+#[tokio::test]
+async fn shards_of_a_write_above_the_quota_are_removed() {
+    let cluster = Cluster::start(Setup::default()).await;
+    let quota = SettingChange::Quota(Quota {
+        bytes: Some(500_000),
+        objects: None,
+    });
+    let buckets = cluster.engine.buckets();
+    buckets
+        .change_settings(&cluster.bucket, &quota)
+        .await
+        .unwrap();
+    cluster.put("fits", &pattern(300_000)).await.unwrap();
+
+    assert!(cluster.put("too-much", &pattern(300_000)).await.is_err());
+
+    until("the shards of the refused write are removed", async || {
+        cluster.disks.live_count() == 6
+    })
+    .await;
 }

@@ -96,6 +96,7 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::AbortUpload { .. }
         | DataMutation::OpenBucket { .. }
         | DataMutation::FenceBucket { .. }
+        | DataMutation::PurgeBucket { .. }
         | DataMutation::UnfenceBucket { .. }
         | DataMutation::DrainBucket { .. }
         | DataMutation::CondemnBlobs { .. }

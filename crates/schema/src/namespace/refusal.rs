@@ -66,6 +66,7 @@ impl From<&Refusal> for proto::Refusal {
             Refusal::ChangedDuringUpload => Kind::ChangedDuringUpload(Empty {}),
             Refusal::UpgradeIncomplete => Kind::UpgradeIncomplete(Empty {}),
             Refusal::MetadataDiskFull => Kind::MetadataDiskFull(Empty {}),
+            Refusal::QuotaExceeded => Kind::QuotaExceeded(Empty {}),
             Refusal::Account(refusal) => Kind::Account(account_refusal_message(*refusal).into()),
             Refusal::Malformed { reason } => Kind::Malformed(Reason {
                 reason: reason.clone(),
@@ -130,6 +131,7 @@ impl TryFrom<proto::Refusal> for Refusal {
                 Kind::ChangedDuringUpload(Empty {}) => Self::ChangedDuringUpload,
                 Kind::UpgradeIncomplete(Empty {}) => Self::UpgradeIncomplete,
                 Kind::MetadataDiskFull(Empty {}) => Self::MetadataDiskFull,
+                Kind::QuotaExceeded(Empty {}) => Self::QuotaExceeded,
                 Kind::Account(number) => {
                     Self::Account(account_refusal(Field::new("Refusal", "account"), number)?)
                 }

@@ -66,6 +66,8 @@ fn bucket_mutation() -> BoxedStrategy<DataMutation> {
         (bucket_id(), epoch())
             .prop_map(|(bucket, epoch)| DataMutation::FenceBucket { bucket, epoch }),
         (bucket_id(), epoch())
+            .prop_map(|(bucket, epoch)| DataMutation::PurgeBucket { bucket, epoch }),
+        (bucket_id(), epoch())
             .prop_map(|(bucket, epoch)| DataMutation::UnfenceBucket { bucket, epoch }),
         (bucket_id(), epoch(), bucket_id(), any::<u32>()).prop_map(
             |(bucket, epoch, opened_below, limit)| DataMutation::DrainBucket {

@@ -8,7 +8,7 @@ use cairn_types::lock::{
     BucketLock, DefaultRetention, LegalHold, ObjectLock, Retention, RetentionMode, RetentionPeriod,
 };
 use cairn_types::settings::{
-    BucketPolicy, BucketSettings, Document, DocumentKind, InitialSettings, ObjectSettings,
+    BucketPolicy, BucketSettings, Document, DocumentKind, InitialSettings, ObjectSettings, Quota,
     SettingChange,
 };
 use cairn_types::tag::Tags;
@@ -110,6 +110,7 @@ pub fn setting_change() -> impl Strategy<Value = SettingChange> {
         acl().prop_map(SettingChange::Acl),
         option::of(bucket_policy()).prop_map(SettingChange::Policy),
         document.prop_map(|(kind, document)| SettingChange::Document { kind, document }),
+        quota().prop_map(SettingChange::Quota),
     ]
 }
 
@@ -122,17 +123,24 @@ pub fn bucket_settings() -> impl Strategy<Value = BucketSettings> {
         option::of(acl()),
         option::of(bucket_policy()),
         btree_map(document_kind(), document(), 0..4),
+        quota(),
     )
         .prop_map(
-            |(epoch, versioning, lock, acl, policy, documents)| BucketSettings {
+            |(epoch, versioning, lock, acl, policy, documents, quota)| BucketSettings {
                 epoch,
                 versioning,
                 lock,
                 acl,
                 policy,
                 documents,
+                quota,
             },
         )
+}
+
+fn quota() -> impl Strategy<Value = Quota> {
+    let limit = || option::of(prop_oneof![Just(0), any::<u64>()]);
+    (limit(), limit()).prop_map(|(bytes, objects)| Quota { bytes, objects })
 }
 
 fn retention_mode() -> impl Strategy<Value = RetentionMode> {

@@ -3,6 +3,7 @@
 use super::data::WriteCondition;
 use super::{DataMutation, Mutation, RootMutation};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
+use crate::settings::SettingChange;
 use crate::storage_class::StorageClass;
 
 impl Mutation {
@@ -16,6 +17,13 @@ impl Mutation {
                 initial.tags.is_some() || initial.public_access_block.is_some()
             }
             Self::Root(_) => false,
+            Self::Data(
+                DataMutation::PurgeBucket { .. }
+                | DataMutation::ChangeSettings {
+                    change: SettingChange::Quota(_),
+                    ..
+                },
+            ) => return 3,
             Self::Data(mutation) => needs_version_2(mutation),
         };
         if needs_version_2 { 2 } else { 1 }

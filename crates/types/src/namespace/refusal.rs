@@ -132,6 +132,9 @@ pub enum Refusal {
     /// still accepted.
     #[error("the disk of a metadata node is full")]
     MetadataDiskFull,
+    /// The change would raise the number of bytes or objects in the bucket above the bucket's quota.
+    #[error("the request would exceed the quota of the bucket")]
+    QuotaExceeded,
     /// A change of an account or an access key was refused.
     #[error(transparent)]
     Account(#[from] AccountRefusal),

@@ -171,7 +171,8 @@ pub enum BucketState {
     Active,
     /// A deletion has started. The bucket returns to `Active` if it is not empty.
     Deleting,
-    /// The bucket is empty and fenced in all data groups. Its remaining records are being removed.
+    /// The bucket is fenced in all data groups, and its remaining records are being removed. It has no
+    /// versions, unless it is being purged.
     Draining {
         /// Every bucket with a lower id has already been opened in its data groups. The data groups can
         /// therefore refuse delayed requests to open such a bucket again.

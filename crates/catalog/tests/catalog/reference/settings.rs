@@ -8,7 +8,7 @@ use cairn_types::namespace::data::{
     DeleteCondition, DeleteRefusal, DeleteTarget, ETagCondition, VersionTarget,
 };
 use cairn_types::namespace::{DataMutation, DataReply, Refusal, SettingsGuard};
-use cairn_types::settings::{BucketSettings, DocumentKind, InitialSettings, SettingChange};
+use cairn_types::settings::{BucketSettings, DocumentKind, InitialSettings, Quota, SettingChange};
 use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 
@@ -38,6 +38,7 @@ pub(crate) fn from_initial(initial: &InitialSettings) -> BucketSettings {
         acl: initial.acl.clone(),
         policy: None,
         documents,
+        quota: Quota::default(),
     }
 }
 
@@ -46,6 +47,23 @@ impl Model {
     pub(crate) fn is_current(&self, guard: SettingsGuard) -> bool {
         let bucket = self.buckets.get(&guard.bucket);
         bucket.is_some_and(|bucket| bucket.settings.epoch == guard.settings)
+    }
+
+    /// Refuses the change from this state to `next` if it raises a count of any bucket above its quota.
+    pub(super) fn check_quotas(&self, next: &Self) -> Result<(), Refusal> {
+        for (id, bucket) in &self.buckets {
+            let (Some(old), Some(new)) = (self.counters(*id), next.counters(*id)) else {
+                continue;
+            };
+            let Quota { bytes, objects } = bucket.settings.quota;
+            let [old_bytes, new_bytes] = [old, new].map(|all| all.version_bytes + all.part_bytes);
+            if new_bytes > old_bytes && bytes.is_some_and(|limit| new_bytes > limit)
+                || new.objects > old.objects && objects.is_some_and(|limit| new.objects > limit)
+            {
+                return Err(Refusal::QuotaExceeded);
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn change_settings(
@@ -70,6 +88,7 @@ impl Model {
             }
             SettingChange::Lock(_) => return Err(Refusal::InvalidBucketState),
             SettingChange::Acl(acl) => settings.acl = Some(acl),
+            SettingChange::Quota(quota) => settings.quota = quota,
             SettingChange::Policy(policy) => settings.policy = policy,
             SettingChange::Document {
                 kind,

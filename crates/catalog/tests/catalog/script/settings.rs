@@ -8,7 +8,7 @@ use cairn_types::lock::{LegalHold, ObjectLock, Retention, RetentionMode};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{DeleteCondition, ETagCondition};
 use cairn_types::object::ObjectHeaders;
-use cairn_types::settings::{InitialSettings, ObjectSettings, SettingChange};
+use cairn_types::settings::{InitialSettings, ObjectSettings, Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
@@ -153,6 +153,13 @@ pub(crate) fn change() -> BoxedStrategy<SettingChange> {
         6 => arbitrary::setting_change(),
     ]
     .boxed()
+}
+
+/// Generates changes of the quota, with limits that a history can reach.
+pub(crate) fn quota() -> impl Strategy<Value = SettingChange> {
+    let bytes = prop_oneof![0_u64..1_000, (1_u64..6).prop_map(|parts| parts * (5 << 20))];
+    (option::of(bytes), option::of(0_u64..6))
+        .prop_map(|(bytes, objects)| SettingChange::Quota(Quota { bytes, objects }))
 }
 
 pub(crate) fn object_settings() -> BoxedStrategy<SettingsPlan> {

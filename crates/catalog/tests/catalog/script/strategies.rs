@@ -22,7 +22,7 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
     ];
     let known = prop_oneof![4 => Just(0_i64), 1 => Just(-1), 1 => Just(1)];
     let guard = option::weighted(0.15, (bucket(), known));
-    let version = prop_oneof![1 => Just(1_u32), 5 => Just(2)];
+    let version = prop_oneof![1 => Just(1_u32), 2 => Just(2), 3 => Just(3)];
     (action(), elapsed, age, any::<u64>(), guard, version).prop_map(
         |(action, elapsed_ms, age_ms, random, guard, apply_version)| Step {
             action,
@@ -41,6 +41,9 @@ fn action() -> impl Strategy<Value = Action> {
         2 => (short_lived_bucket(), epochs(), settings::initial())
             .prop_map(|(bucket, offset, initial)| Action::Open(bucket, offset, initial)),
         2 => (short_lived_bucket(), epochs()).prop_map(|(bucket, offset)| Action::Fence(bucket, offset)),
+        1 => (short_lived_bucket(), epochs()).prop_map(|(bucket, offset)| Action::Purge(bucket, offset)),
+        1 => (bucket(), epochs(), settings::quota())
+            .prop_map(|(bucket, offset, quota)| Action::ChangeSettings(bucket, offset, quota)),
         1 => (bucket(), epochs()).prop_map(|(bucket, offset)| Action::Unfence(bucket, offset)),
         2 => (short_lived_bucket(), epochs(), 0_u64..6, 1_u32..5)
             .prop_map(|(bucket, offset, below, limit)| Action::Drain(bucket, offset, below, limit)),

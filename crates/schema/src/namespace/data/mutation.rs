@@ -26,6 +26,10 @@ use crate::settings::{
 };
 
 impl From<&DataMutation> for proto::DataMutation {
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a flat match with one arm per mutation"
+    )]
     fn from(change: &DataMutation) -> Self {
         let kind = match change {
             DataMutation::OpenBucket {
@@ -36,6 +40,9 @@ impl From<&DataMutation> for proto::DataMutation {
             } => open_bucket_message(*bucket, name, *epoch, initial),
             DataMutation::FenceBucket { bucket, epoch } => {
                 Kind::FenceBucket(step_message(*bucket, *epoch))
+            }
+            DataMutation::PurgeBucket { bucket, epoch } => {
+                Kind::PurgeBucket(step_message(*bucket, *epoch))
             }
             DataMutation::UnfenceBucket { bucket, epoch } => {
                 Kind::UnfenceBucket(step_message(*bucket, *epoch))
@@ -241,6 +248,10 @@ impl TryFrom<proto::DataMutation> for DataMutation {
                 initial: initial_settings(open.initial)?,
             }),
             Kind::FenceBucket(BucketStep { bucket, epoch }) => Ok(Self::FenceBucket {
+                bucket: BucketId::new(bucket),
+                epoch: Epoch::new(epoch),
+            }),
+            Kind::PurgeBucket(BucketStep { bucket, epoch }) => Ok(Self::PurgeBucket {
                 bucket: BucketId::new(bucket),
                 epoch: Epoch::new(epoch),
             }),

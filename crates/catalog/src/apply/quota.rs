@@ -1,0 +1,56 @@
+//! Enforces the quotas of buckets.
+
+use cairn_types::id::BucketId;
+use cairn_types::namespace::Refusal;
+use cairn_types::namespace::data::Counters;
+use cairn_types::settings::Quota;
+
+use super::context::CommandContext;
+use crate::error::Error;
+use crate::store::{Store, StoreError};
+
+/// Quota of a bucket, together with the bucket's counters from before a mutation.
+///
+/// The mutation is executed first, and its net effect on the counters is checked afterwards. Bytes that the
+/// mutation frees, for example by replacing an object, are thus taken into account. If the check fails, all
+/// writes of the mutation are discarded, as for any other refusal.
+#[must_use = "call `finish` after the mutation"]
+pub(super) struct QuotaCheck {
+    bucket: BucketId,
+    quota: Quota,
+    /// Counters before the mutation; `None` if the quota has no limits.
+    before: Option<Counters>,
+}
+
+impl QuotaCheck {
+    /// Records the bucket's counters before a mutation. Reads nothing if the quota has no limits.
+    pub(super) fn begin<S: Store>(
+        context: &CommandContext<'_, S>,
+        bucket: BucketId,
+        quota: Quota,
+    ) -> Result<Self, StoreError> {
+        let range = (quota != Quota::default()).then(|| context.range(bucket));
+        Ok(Self {
+            bucket,
+            quota,
+            before: range.transpose()?.map(|range| range.counters),
+        })
+    }
+
+    /// Refuses the mutation if it has raised a count, and that count now exceeds its limit.
+    pub(super) fn finish<S: Store>(self, context: &CommandContext<'_, S>) -> Result<(), Error> {
+        let Some(before) = self.before else {
+            return Ok(());
+        };
+        let after = context.range(self.bucket)?.counters;
+        let exceeds = |limit: Option<u64>, count: fn(&Counters) -> u64| {
+            limit.is_some_and(|limit| count(&after) > limit.max(count(&before)))
+        };
+        if exceeds(self.quota.bytes, Counters::stored_bytes)
+            || exceeds(self.quota.objects, |counters| counters.objects)
+        {
+            return Err(Refusal::QuotaExceeded.into());
+        }
+        Ok(())
+    }
+}

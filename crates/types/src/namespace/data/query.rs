@@ -1,0 +1,154 @@
+//! Queries of data groups.
+
+use super::{FreedBlob, UploadKey};
+use crate::id::{BlobId, BucketId, UploadId};
+use crate::name::ObjectKey;
+use crate::version::NamedVersion;
+
+/// Request that reads a data group's state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DataQuery {
+    /// Returns a version with all its metadata and the location of its bytes. Refused with `DeleteMarker` if
+    /// the version is a delete marker.
+    Object {
+        /// Bucket of the object.
+        bucket: BucketId,
+        /// Key to look up.
+        key: ObjectKey,
+        /// Version; `None` means the newest one.
+        version: Option<NamedVersion>,
+    },
+    /// Like `Object`, but without inline bytes and extents: `content` is `Parts` or an empty `Extents`.
+    ObjectHead {
+        /// Bucket of the object.
+        bucket: BucketId,
+        /// Key to look up.
+        key: ObjectKey,
+        /// Version; `None` means the newest one.
+        version: Option<NamedVersion>,
+    },
+    /// Page of current objects and common prefixes, in the order of their UTF-8 bytes.
+    ListObjects(ListObjects),
+    /// Page of versions, delete markers and common prefixes, sorted by key. The versions of each key are
+    /// listed newest first.
+    ListVersions(ListVersions),
+    /// Metadata of an open upload. Refused with `NoSuchUpload` if the upload does not exist.
+    Upload {
+        /// Upload to look up.
+        upload: UploadKey,
+    },
+    /// Page of an open upload's parts. Refused with `NoSuchUpload` if the upload does not exist.
+    Parts {
+        /// Upload to list.
+        upload: UploadKey,
+        /// Only parts with a higher number are listed.
+        after: u16,
+        /// Maximum number of parts, 1 to 1,000.
+        limit: u32,
+    },
+    /// Page of open uploads and common prefixes, sorted by key. Uploads of one key are sorted by creation
+    /// time.
+    Uploads(ListUploads),
+    /// Page of the parts of a completed multipart object, with the location of each part's bytes. Needed to
+    /// read an `ObjectVersion` whose content is `Content::Parts`.
+    PartContents {
+        /// Upload from `Content::Parts`.
+        upload: UploadKey,
+        /// First part number to return.
+        from: u16,
+        /// Maximum number of parts, 1 to 1,000.
+        limit: u32,
+    },
+    /// Exact number and size of a bucket's objects, versions and uploads.
+    Counters {
+        /// Bucket to look up.
+        bucket: BucketId,
+    },
+    /// Versioning state of a bucket.
+    Versioning {
+        /// Bucket to look up.
+        bucket: BucketId,
+    },
+    /// All settings of a bucket.
+    Settings {
+        /// Bucket to look up.
+        bucket: BucketId,
+    },
+    /// Page of freed blobs, in the order in which they were freed. Their shards have to be removed from
+    /// disks.
+    FreedBlobs {
+        /// Last blob of the previous page; `None` for the first page.
+        after: Option<FreedBlob>,
+        /// Maximum number of blobs, 1 to 1,000.
+        limit: u32,
+    },
+    /// Returns the subset of `blobs` that no record refers to. A commit in flight may still add a reference,
+    /// so condemn the blobs before removing any of their shards.
+    UnreferencedBlobs {
+        /// 1 to 1,000 blobs.
+        blobs: Vec<BlobId>,
+    },
+    /// Scans one page of a placement group's blobs and counts those that are referenced.
+    CountBlobs {
+        /// Lowest blob id of the page. The id also determines the placement group.
+        from: BlobId,
+    },
+    /// Clock, collection horizon and number of blobs that wait for removal or repair.
+    Status,
+}
+
+/// Query for a page of objects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListObjects {
+    /// Bucket to list.
+    pub bucket: BucketId,
+    /// Prefix that listed keys must have.
+    pub prefix: String,
+    /// Keys that contain this text after the prefix are grouped by common prefix; empty disables grouping.
+    pub delimiter: String,
+    /// Start position: only keys and common prefixes that sort after it are listed. If the position lies
+    /// within a common prefix, all keys with that prefix are skipped.
+    pub after: String,
+    /// Maximum number of keys and common prefixes, 0 to 1,000.
+    pub limit: u32,
+}
+
+/// Query for a page of versions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListVersions {
+    /// Bucket to list.
+    pub bucket: BucketId,
+    /// Prefix that listed keys must have.
+    pub prefix: String,
+    /// Text that groups keys by common prefix; see [`ListObjects::delimiter`].
+    pub delimiter: String,
+    /// Start position: only keys that sort after it are listed. If `after_version` is set, the remaining
+    /// versions of `after_key` itself are listed too. If the position lies within a common prefix, all keys
+    /// with that prefix are skipped.
+    pub after_key: String,
+    /// Last version of `after_key` on the previous page. If that version has been removed since, the listing
+    /// continues from where it was. A removed null version is the exception: its position is unknown, so all
+    /// versions of the key are listed again.
+    pub after_version: Option<NamedVersion>,
+    /// Maximum number of versions and common prefixes, 0 to 1,000.
+    pub limit: u32,
+}
+
+/// Query for a page of open uploads.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListUploads {
+    /// Bucket to list.
+    pub bucket: BucketId,
+    /// Prefix that listed keys must have.
+    pub prefix: String,
+    /// Text that groups keys by common prefix; see [`ListObjects::delimiter`].
+    pub delimiter: String,
+    /// Start position: only keys that sort after it are listed. If `after_upload` is set, the remaining
+    /// uploads of `after_key` itself are listed too.
+    pub after_key: String,
+    /// Last upload of `after_key` on the previous page. If that upload is no longer open, all uploads of the
+    /// key are listed again.
+    pub after_upload: Option<UploadId>,
+    /// Maximum number of uploads and common prefixes, 0 to 1,000.
+    pub limit: u32,
+}

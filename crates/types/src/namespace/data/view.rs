@@ -1,0 +1,252 @@
+//! Results of the queries of data groups.
+
+use super::WriteCondition;
+use crate::account::CanonicalId;
+use crate::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
+use crate::etag::ETag;
+use crate::id::{BlobId, Order, UploadId, VersionId};
+use crate::name::ObjectKey;
+use crate::object::{Content, ObjectHeaders, ObjectVersion};
+use crate::settings::{BucketSettings, ObjectSettings};
+use crate::storage_class::StorageClass;
+use crate::time::Timestamp;
+use crate::version::{NamedVersion, Versioning};
+
+/// Current object in a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedObject {
+    /// Full key, including the listed prefix.
+    pub key: ObjectKey,
+    /// Length in bytes.
+    pub len: u64,
+    /// ETag, computed from the MD5.
+    pub etag: ETag,
+    /// Commit time by the group's clock.
+    pub last_modified: Timestamp,
+    /// Algorithm and type (full-object or composite) of the checksum.
+    pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
+    /// Owner; `None` means the bucket owner.
+    pub owner: Option<CanonicalId>,
+    /// Storage class that the client specified.
+    pub storage_class: StorageClass,
+}
+
+/// Version or delete marker in a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedVersion {
+    /// Full key, including the listed prefix.
+    pub key: ObjectKey,
+    /// Id of the version; the null version has one too.
+    pub version: VersionId,
+    /// Whether this is the null version.
+    pub is_null: bool,
+    /// Whether this is the newest version of the key.
+    pub is_latest: bool,
+    /// Commit time by the group's clock.
+    pub last_modified: Timestamp,
+    /// Owner; `None` means the bucket owner.
+    pub owner: Option<CanonicalId>,
+    /// Size, ETag and checksum; `None` for a delete marker.
+    pub object: Option<ListedContent>,
+}
+
+/// Size, ETag and checksum of a listed version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedContent {
+    /// Length in bytes.
+    pub len: u64,
+    /// ETag, computed from the MD5.
+    pub etag: ETag,
+    /// Algorithm and type (full-object or composite) of the checksum.
+    pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
+    /// Storage class that the client specified.
+    pub storage_class: StorageClass,
+}
+
+/// Open upload in a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedUpload {
+    /// Key of the future object.
+    pub key: ObjectKey,
+    /// Id returned by `CreateUpload`.
+    pub upload: UploadId,
+    /// Creation time by the group's clock.
+    pub initiated: Timestamp,
+    /// Algorithm and type of the checksum that each part must have.
+    pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
+    /// Owner of the future object; `None` means the bucket owner.
+    pub owner: Option<CanonicalId>,
+    /// Account that created the upload; `None` means the bucket owner.
+    pub initiator: Option<CanonicalId>,
+    /// Storage class that the client specified.
+    pub storage_class: StorageClass,
+}
+
+/// Part in a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedPart {
+    /// Part number, 1 to 10,000.
+    pub number: u16,
+    /// Length in bytes.
+    pub len: u64,
+    /// MD5 of the bytes.
+    pub etag: ETag,
+    /// Checksum in addition to the MD5, if any: sent by the client or computed by the server.
+    pub checksum: Option<ObjectChecksum>,
+    /// Commit time by the group's clock.
+    pub last_modified: Timestamp,
+}
+
+/// Part of a completed object, with the location of its bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartContent {
+    /// Part number, 1 to 10,000.
+    pub number: u16,
+    /// Length in bytes.
+    pub len: u64,
+    /// MD5 of the bytes.
+    pub etag: ETag,
+    /// Checksum in addition to the MD5, if any: sent by the client or computed by the server.
+    pub checksum: Option<ObjectChecksum>,
+    /// Location of the bytes; never `Parts`.
+    pub content: Content,
+}
+
+/// Exact usage of a bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Counters {
+    /// Number of current objects: keys whose newest version is not a delete marker.
+    pub objects: u64,
+    /// Total length of all current objects in bytes.
+    pub bytes: u64,
+    /// Number of versions, including delete markers.
+    pub versions: u64,
+    /// Total length of all versions in bytes; a delete marker has length 0.
+    pub version_bytes: u64,
+    /// Number of open uploads.
+    pub uploads: u64,
+    /// Number of parts in all open uploads.
+    pub parts: u64,
+    /// Total length of the parts in all open uploads in bytes.
+    pub part_bytes: u64,
+}
+
+impl Counters {
+    /// Returns the total length in bytes of all versions and of the parts in all open uploads.
+    pub fn stored_bytes(&self) -> u64 {
+        self.version_bytes.saturating_add(self.part_bytes)
+    }
+}
+
+/// Clock, collection horizon and pending work of a data group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct GroupStatus {
+    /// Group's clock: the largest timestamp of any applied command.
+    pub clock: Timestamp,
+    /// Collection horizon: blobs created before this time can no longer be committed.
+    pub horizon: Timestamp,
+    /// Number of freed blobs whose shards are not removed yet.
+    pub freed_blobs: u64,
+    /// Number of condemned blobs that still have a record. The record is removed once the blob is older than
+    /// the collection horizon.
+    pub condemned_blobs: u64,
+    /// Number of committed blobs with missing shards, which repair has to restore.
+    pub degraded_blobs: u64,
+    /// Running hash over all applied changes. Replicas with the same applied index have the same hash.
+    pub state_hash: u128,
+}
+
+/// Blob that no record refers to any more.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FreedBlob {
+    /// Blob whose shards are to be removed.
+    pub blob: BlobId,
+    /// Time at which the last reference was removed.
+    pub freed: Timestamp,
+}
+
+/// Metadata of an open upload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UploadInfo {
+    /// Creation time by the group's clock.
+    pub initiated: Timestamp,
+    /// HTTP headers of the future object.
+    pub headers: ObjectHeaders,
+    /// Algorithm and type of the checksum that each part must have.
+    pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
+    /// Owner, ACL, tags and lock of the future object.
+    pub settings: ObjectSettings,
+    /// Account that created the upload; `None` means the bucket owner.
+    pub initiator: Option<CanonicalId>,
+    /// Condition that the upload was created with.
+    pub condition: WriteCondition,
+    /// Commit sequence number of the version that was the key's newest when the upload was created, or 0 if
+    /// the key had no version. `None` for uploads created under apply version 1.
+    pub newest_at_creation: Option<Order>,
+}
+
+/// Result of a query of a data group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DataView {
+    /// Version, for `Object` and `ObjectHead`.
+    Object(Box<ObjectVersion>),
+    /// Page of current objects.
+    Objects {
+        /// Objects in the order of their keys.
+        objects: Vec<ListedObject>,
+        /// Common prefixes, ascending.
+        common_prefixes: Vec<String>,
+        /// Value to pass as `after` for the next page; `None` on the last page.
+        next: Option<String>,
+    },
+    /// Page of versions.
+    Versions {
+        /// Versions in the order of their keys; versions of one key newest first.
+        versions: Vec<ListedVersion>,
+        /// Common prefixes, ascending.
+        common_prefixes: Vec<String>,
+        /// Values to pass as `after_key` and `after_version` for the next page; `None` on the last page.
+        next: Option<(String, Option<NamedVersion>)>,
+    },
+    /// Metadata of an open upload.
+    Upload(UploadInfo),
+    /// Page of an open upload's parts.
+    Parts {
+        /// Metadata of the upload.
+        info: UploadInfo,
+        /// Parts, ascending by number.
+        parts: Vec<ListedPart>,
+        /// Whether more parts follow this page.
+        truncated: bool,
+    },
+    /// Page of open uploads.
+    Uploads {
+        /// Uploads in the order of their keys; uploads of one key by creation time.
+        uploads: Vec<ListedUpload>,
+        /// Common prefixes, ascending.
+        common_prefixes: Vec<String>,
+        /// Values to pass as `after_key` and `after_upload` for the next page; `None` on the last page.
+        next: Option<(String, Option<UploadId>)>,
+    },
+    /// Parts with the location of their bytes, ascending by number.
+    PartContents(Vec<PartContent>),
+    /// Usage of a bucket.
+    Counters(Counters),
+    /// Versioning state of a bucket; `None` if it was never set.
+    Versioning(Option<Versioning>),
+    /// Consistent snapshot of a bucket's settings.
+    Settings(Box<BucketSettings>),
+    /// Page of freed blobs.
+    FreedBlobs(Vec<FreedBlob>),
+    /// Blobs that no record refers to, in the order of the query.
+    UnreferencedBlobs(Vec<BlobId>),
+    /// Result of `CountBlobs`.
+    BlobCount {
+        /// Number of blobs on this page that a version or part refers to.
+        referenced: u64,
+        /// First blob of the next page; `None` after the last page.
+        next: Option<BlobId>,
+    },
+    /// Clock, collection horizon and pending work.
+    Status(GroupStatus),
+}
