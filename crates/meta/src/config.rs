@@ -15,11 +15,20 @@ use crate::consensus::RaftSettings;
 /// It is called again whenever requests over the channel fail.
 pub type Dial = Arc<dyn Fn(NodeId, &str) -> Result<Channel, AddressError> + Send + Sync>;
 
+/// Function that returns two numbers of bytes: the memory that stored data may use in total, and the part of
+/// it that is still available. It is called before each write, so it must be fast.
+pub type MeasureMemory = Arc<dyn Fn() -> (u64, u64) + Send + Sync>;
+
 /// The configuration of a metadata node.
 #[derive(Clone)]
 pub struct MetaConfig {
     /// Directory of the Raft logs and the tables. Created if missing.
     pub dir: PathBuf,
+    /// If this is set, the Raft logs and the tables are kept in memory and are lost when the node closes.
+    /// `dir` must then be empty, and receives only a few small files.
+    pub memory: Option<MeasureMemory>,
+    /// Whether the node accepts the purge of a bucket, which ignores object lock. Only `cairn dev` sets this.
+    pub allows_purge: bool,
     /// Name that operators give this node, returned by `identify`. May be empty.
     pub name: String,
     /// Node id to use if the directory is new; `None` generates a random id. The id must never have been used
@@ -53,6 +62,8 @@ impl MetaConfig {
     pub fn new(dir: impl Into<PathBuf>) -> Self {
         Self {
             dir: dir.into(),
+            memory: None,
+            allows_purge: false,
             name: String::new(),
             proposed_node: None,
             data_groups: 8,
@@ -85,6 +96,8 @@ impl std::fmt::Debug for MetaConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("MetaConfig")
             .field("dir", &self.dir)
+            .field("is_in_memory", &self.memory.is_some())
+            .field("allows_purge", &self.allows_purge)
             .field("name", &self.name)
             .field("proposed_node", &self.proposed_node)
             .field("data_groups", &self.data_groups)

@@ -20,8 +20,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use rocksdb::{
-    BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, MultiThreaded,
-    WriteBatch, WriteOptions,
+    BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, Env,
+    MultiThreaded, WriteBatch, WriteOptions,
 };
 
 use crate::damage::recorded_damage;
@@ -168,10 +168,13 @@ impl Database {
             space.compaction_mode()
         };
         let tuning = Tuning::new(space.write_buffer_len(), compactions);
-        let options = tuning.database_options(match mode {
+        let mut options = tuning.database_options(match mode {
             OpenMode::WholeLog => DBRecoveryMode::AbsoluteConsistency,
             OpenMode::CutLog | OpenMode::Preview => DBRecoveryMode::PointInTime,
         });
+        if space.is_in_memory() {
+            options.set_env(&Env::mem_env().map_err(explain)?);
+        }
         let existing = if dir.join("CURRENT").exists() {
             Rocks::list_cf(&options, dir).map_err(explain)?
         } else {
@@ -367,7 +370,8 @@ impl Database {
 
     /// Makes all completed writes durable with one fdatasync. Concurrent writes are not blocked.
     pub(crate) fn sync(&self) -> Result<(), AccessError> {
-        Ok(self.rocks.flush_wal(true)?)
+        // RocksDB rejects a sync of files in memory.
+        Ok(self.rocks.flush_wal(!self.space.is_in_memory())?)
     }
 
     /// Stops the background work. The database closes when its last reference is dropped.

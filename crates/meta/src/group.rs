@@ -32,7 +32,7 @@ pub(crate) use members::{ChangeError, TransferError};
 const MAX_COMMAND_LEN: usize = 2 * 1024 * 1024;
 
 /// Interval between two checks while waiting for a leader.
-const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Running Raft group, which accepts proposals and reads. Its storage is released when the last reference is
 /// dropped.

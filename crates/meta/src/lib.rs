@@ -44,7 +44,7 @@ mod state;
 mod upgrade;
 mod watermark;
 
-pub use config::{Dial, MetaConfig};
+pub use config::{Dial, MeasureMemory, MetaConfig};
 pub use damage::{recorded_damage, set_aside};
 pub use database::DatabaseError;
 pub use failure::Failure;

@@ -335,6 +335,14 @@ impl Meta {
         self.node.cluster()
     }
 
+    /// Returns the region that was recorded at genesis. Returns `None` if this node has not applied genesis
+    /// yet, or cannot read its tables. Blocks for one read.
+    pub fn region(&self) -> Option<String> {
+        let root = self.node.root()?;
+        let info = cluster_info(&root).ok()??;
+        Some(info.region)
+    }
+
     /// Whether the node can serve requests: it has joined a cluster, nothing failed, and every group has a
     /// leader that was active within about a second.
     pub fn is_ready(&self) -> bool {

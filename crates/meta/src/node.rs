@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use cairn_catalog::{APPLY_VERSION, adapt_to_version};
 use cairn_runtime::{CpuPool, SharedClock, error_chain};
 use cairn_types::id::{ClusterId, GroupId, NodeId};
-use cairn_types::namespace::{Command, MutationRequest, Refusal, Reply};
+use cairn_types::namespace::{Command, DataMutation, Mutation, MutationRequest, Refusal, Reply};
 
 use crate::damage;
 use crate::failure::FailureCell;
@@ -37,6 +37,8 @@ pub(crate) struct NodeParts {
     pub(crate) id: NodeId,
     /// Name that operators gave the node.
     pub(crate) name: String,
+    /// Whether the node proposes `PurgeBucket` mutations instead of refusing them.
+    pub(crate) allows_purge: bool,
     /// Directory of the node's label.
     pub(crate) dir: PathBuf,
     /// Connections to other nodes.
@@ -290,9 +292,11 @@ impl Node {
         if !self.clock_has_quorum(group) {
             return Err(ProposeError::NotLeader(None));
         }
-        let activated = self.parts.activated.load(Ordering::SeqCst);
-        let apply_version = APPLY_VERSION.min(activated);
-        if let Err(refusal) = adapt_to_version(&mut request.mutation, apply_version) {
+        let apply_version = self.apply_version();
+        let prepared = self
+            .check_allowed(&request.mutation)
+            .and_then(|()| adapt_to_version(&mut request.mutation, apply_version));
+        if let Err(refusal) = prepared {
             // The request does not reach the log, so it has no index.
             return Ok((0, Err(refusal)));
         }
@@ -303,6 +307,17 @@ impl Node {
             random: cairn_runtime::random::u128(),
         };
         group.propose(&command).await
+    }
+
+    /// Refuses the purge of a bucket, unless the node's configuration allows it.
+    fn check_allowed(&self, mutation: &Mutation) -> Result<(), Refusal> {
+        match mutation {
+            Mutation::Data(DataMutation::PurgeBucket { .. }) if !self.parts.allows_purge => {
+                let reason = "only `cairn dev` can purge a bucket".to_owned();
+                Err(Refusal::Malformed { reason })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the newest version of the apply rules that is active in the cluster and that this node supports.

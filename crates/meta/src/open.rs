@@ -232,6 +232,10 @@ pub(crate) async fn open(
     }
     let failure = FailureCell::new();
     let runtime = RaftRuntime::start().map_err(OpenError::Threads)?;
+    // The first histogram that openraft creates computes lookup tables of 26 MiB, which takes about as long
+    // as opening the database. Creating a histogram here lets both run at the same time.
+    let prepare_histograms = || drop(base2histogram::Histogram::<()>::new());
+    runtime.handle().spawn_blocking(prepare_histograms);
     let recovery = {
         let (config, metrics, failure) = (config.clone(), metrics.clone(), failure.clone());
         let recovery = move || recover(&config, &metrics, &failure);
@@ -261,6 +265,7 @@ pub(crate) async fn open(
     let parts = NodeParts {
         id: recovered.label.node,
         name: config.name,
+        allows_purge: config.allows_purge,
         dir: config.dir,
         peers,
         clock,
@@ -302,7 +307,11 @@ fn recover(
         source,
     };
     std::fs::create_dir_all(dir).map_err(unusable)?;
-    let space = Arc::new(Space::open(dir, config.nodes_on_disk).map_err(unusable)?);
+    let space = match &config.memory {
+        Some(measure) => Space::in_memory(dir, Arc::clone(measure)),
+        None => Space::open(dir, config.nodes_on_disk).map_err(unusable)?,
+    };
+    let space = Arc::new(space);
     let label = labelled(dir, config.proposed_node)?;
     // The database is opened first, because its lock also keeps other processes away from the remaining
     // files.

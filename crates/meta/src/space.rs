@@ -9,9 +9,13 @@
 //!   (`reclaim`).
 //! - Other programs may use up the reserve. A placeholder file sets aside some space for that case
 //!   (`ballast`).
+//!
+//! A node that keeps its database in memory follows the same rules, with the available memory in place of
+//! the free space on a disk.
 
 mod admission;
 mod ballast;
+mod medium;
 mod peers;
 mod reclaim;
 mod watch;
@@ -20,9 +24,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use crate::config::MeasureMemory;
 use crate::database::{CompactionMode, Usage};
 use crate::service::DiskStatus;
 use ballast::Ballast;
+use medium::{Medium, file_system};
 
 pub(crate) use admission::admit;
 pub(crate) use ballast::FILE as BALLAST_FILE;
@@ -38,6 +44,9 @@ const BALLAST_BELOW: u64 = 16 * 1024 * MIB;
 /// Minimum size of the ballast. It covers the small files that RocksDB writes when it opens: manifest,
 /// options and info log.
 const MIN_BALLAST_LEN: u64 = 2 * MIB;
+
+/// Limit on the Raft logs of a node in memory. Such a node has no followers that could need old entries.
+const MEMORY_LOG_LEN: u64 = 4 * MIB;
 
 /// Free space on a disk, and the thresholds at which the disk counts as full or exhausted, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -62,6 +71,7 @@ impl Room {
 /// Space accounting of a node's directory.
 pub(crate) struct Space {
     dir: PathBuf,
+    medium: Medium,
     /// Number of nodes on this file system. They store the same data, so they grow together.
     sharers: u64,
     write_buffer_len: u64,
@@ -75,6 +85,8 @@ struct SpaceState {
     size: u64,
     room: Room,
     usage: Usage,
+    /// Highest total length of the database's files so far, in bytes.
+    peak_files_len: u64,
     /// Disk space in bytes that is set aside for mutations that were admitted but are not applied yet.
     pending_len: u64,
 }
@@ -88,17 +100,33 @@ impl Space {
         if available < 4 * fixed_reserve(size) {
             ballast.resize(0);
         }
-        let sharers = sharers.max(1);
+        let medium = Medium::of_directory(dir);
+        Ok(Self::new(dir, medium, size, sharers.max(1), ballast))
+    }
+
+    /// Creates the accounting of a node that keeps its database in memory.
+    pub(crate) fn in_memory(dir: &Path, measure: MeasureMemory) -> Self {
+        let (size, _) = measure();
+        Self::new(dir, Medium::Memory(measure), size, 1, Ballast::open(dir))
+    }
+
+    fn new(dir: &Path, medium: Medium, size: u64, sharers: u64, ballast: Ballast) -> Self {
         let space = Self {
             dir: dir.to_owned(),
             sharers,
-            write_buffer_len: (size / 256 / sharers).clamp(MIB / 4, 16 * MIB),
+            write_buffer_len: (size / 256 / sharers).clamp(MIB / 4, medium.max_write_buffer_len()),
+            medium,
             state: Mutex::default(),
             ballast: Mutex::new(ballast),
         };
         space.set_usage(Usage::of_closed(&dir.join("db")));
         space.measure();
-        Ok(space)
+        space
+    }
+
+    /// Whether the database is kept in the memory of this process instead of in files.
+    pub(crate) fn is_in_memory(&self) -> bool {
+        matches!(self.medium, Medium::Memory(_))
     }
 
     /// Returns the size of one write buffer. RocksDB's other size limits are multiples of it, so that its
@@ -140,7 +168,12 @@ impl Space {
     pub(crate) fn log_budget(&self, configured: u64) -> u64 {
         let room = self.room();
         let usable = room.available.saturating_sub(room.reserve);
-        configured.min(usable.max(room.floor) / 4 / self.sharers)
+        let budget = configured.min(usable.max(room.floor) / 4 / self.sharers);
+        if self.is_in_memory() {
+            budget.min(MEMORY_LOG_LEN)
+        } else {
+            budget
+        }
     }
 
     /// Returns the kind of compactions that the free space allows.
@@ -156,7 +189,9 @@ impl Space {
     }
 
     fn set_usage(&self, usage: Usage) {
-        self.state().usage = usage;
+        let mut state = self.state();
+        state.usage = usage;
+        state.peak_files_len = state.peak_files_len.max(usage.files_len);
     }
 
     /// Returns the number of bytes that one flush or compaction may write now. Blocks like `measure`.
@@ -185,15 +220,18 @@ impl Space {
     fn ballast_len(&self) -> u64 {
         let usage = self.state().usage;
         let buffers_len = (usage.files_len + usage.buffers_len).min(4 * self.write_buffer_len);
-        MIN_BALLAST_LEN + 2 * buffers_len.next_multiple_of(MIB / 4)
+        let len = MIN_BALLAST_LEN + 2 * buffers_len.next_multiple_of(MIB / 4);
+        len.min(self.medium.max_ballast_len())
     }
 
     fn update_room(&self) -> Room {
-        let measured = file_system(&self.dir);
+        let measured = self.medium.measure(&self.dir);
         let mut state = self.state();
         // A failed measurement is ignored. If the directory is inaccessible, writes fail too and report the
         // cause.
         if let Ok((size, available)) = measured {
+            let freed_len = state.peak_files_len - state.usage.files_len;
+            let available = available.saturating_add(self.medium.reusable_len(size, freed_len));
             let fixed = fixed_reserve(size);
             // Reserving 1/32 of the total file size lets `reclaim` rewrite all files in a bounded number of
             // steps.
@@ -230,15 +268,4 @@ pub fn space_to_leave_free(dir: &Path) -> io::Result<u64> {
 /// Returns the part of the reserve that does not depend on the amount of metadata.
 fn fixed_reserve(size: u64) -> u64 {
     (size / 16).clamp(4 * MIB, 256 * MIB)
-}
-
-/// Returns the total and the available bytes of a file system. A file system that reports no size counts as
-/// unlimited.
-fn file_system(dir: &Path) -> io::Result<(u64, u64)> {
-    let stats = rustix::fs::statvfs(dir)?;
-    if stats.f_blocks == 0 {
-        return Ok((u64::MAX, u64::MAX));
-    }
-    let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
-    Ok((bytes(stats.f_blocks), bytes(stats.f_bavail)))
 }

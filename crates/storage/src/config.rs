@@ -4,8 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::memory::Memory;
+
+/// Longest read grace of disks in memory. It is short, so that the memory of deleted data is freed soon.
+const MEMORY_READ_GRACE: Duration = Duration::from_secs(3);
+
+/// Maximum number of bytes that disks in memory leave free for the metadata.
+const MEMORY_RESERVE_MAX: u64 = 512 << 20;
+
 /// Configuration of the storage role, made from validated settings.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct StorageConfig {
     /// Name of the node, for the labels of metrics.
     pub node_name: String,
@@ -29,6 +37,9 @@ pub struct StorageConfig {
     /// Number of bytes to keep free, by disk directory. This is for disks that share a file system with other
     /// data.
     pub leave_free: BTreeMap<PathBuf, u64>,
+    /// If this is set, all disks are new and keep their contents in this memory. Their directories receive no
+    /// files, `leave_free` is ignored, and `read_grace` is at most three seconds.
+    pub memory: Option<Memory>,
 }
 
 impl StorageConfig {
@@ -43,6 +54,19 @@ impl StorageConfig {
             label_timeout: Duration::from_secs(10),
             read_grace: Duration::from_secs(30),
             leave_free: BTreeMap::new(),
+            memory: None,
         }
+    }
+
+    /// Returns the configuration with the values that apply to disks in memory, if `memory` is set.
+    pub(crate) fn adapted_to_memory(mut self) -> Self {
+        if let Some(memory) = &self.memory {
+            self.read_grace = self.read_grace.min(MEMORY_READ_GRACE);
+            // The metadata uses the same memory, and needs more than a sixteenth of it to accept writes.
+            let reserve = (memory.capacity_bytes() / 8).min(MEMORY_RESERVE_MAX);
+            let disks = self.disks.iter();
+            self.leave_free = disks.map(|disk| (disk.clone(), reserve)).collect();
+        }
+        self
     }
 }

@@ -1,11 +1,13 @@
 //! Interface of a disk: numbered segment files, a few small files, and a directory for the index.
 //!
-//! [`posix`] implements the trait on a file system. Tests implement it in memory to simulate power cuts.
+//! [`posix`] implements the trait on a file system, and `memory` implements it for `--in-memory`. Tests have
+//! another implementation, which simulates power cuts.
 
 use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 
+pub(crate) mod memory;
 pub mod posix;
 
 /// Capacity and free space of a disk.
@@ -109,6 +111,12 @@ pub trait Disk: Send + Sync + Debug + 'static {
 
     /// Returns the directory of the index. If the index is lost, it can be rebuilt from the segments.
     fn index_dir(&self) -> &Path;
+
+    /// Whether the disk keeps everything in memory, so that its index must not write files either. Nothing
+    /// on such a disk survives the process.
+    fn is_in_memory(&self) -> bool {
+        false
+    }
 }
 
 /// Segment that is open for appending, through a file descriptor that nobody else uses. All calls block.

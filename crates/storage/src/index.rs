@@ -16,7 +16,7 @@ use std::path::Path;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode,
-    Direction, ErrorKind, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
+    Direction, Env, ErrorKind, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
 };
 
 pub mod rows;
@@ -70,6 +70,8 @@ fn is_io_error(error: &rocksdb::Error, text: &str) -> bool {
 #[derive(Debug)]
 pub struct Index {
     db: DB,
+    /// Whether the files are on a disk. RocksDB rejects a sync of files in memory.
+    is_durable: bool,
 }
 
 /// Key and value of a row.
@@ -87,6 +89,20 @@ impl Index {
     pub fn open(dir: &Path) -> Result<Self, IndexError> {
         Ok(Self {
             db: DB::open(&options()?, dir)?,
+            is_durable: true,
+        })
+    }
+
+    /// Creates an empty index that keeps its files in memory. RocksDB creates `dir`, but leaves it empty.
+    ///
+    /// # Errors
+    /// `dir` cannot be created.
+    pub fn in_memory(dir: &Path) -> Result<Self, IndexError> {
+        let mut options = options()?;
+        options.set_env(&Env::mem_env()?);
+        Ok(Self {
+            db: DB::open(&options, dir)?,
+            is_durable: false,
         })
     }
 
@@ -225,7 +241,7 @@ impl Index {
     /// # Errors
     /// The index cannot be written.
     pub fn sync(&self) -> Result<(), IndexError> {
-        Ok(self.db.flush_wal(true)?)
+        Ok(self.db.flush_wal(self.is_durable)?)
     }
 
     /// Writes rows from memory to table files, so that the index opens quickly next time.
@@ -233,7 +249,7 @@ impl Index {
     /// # Errors
     /// The index cannot be written.
     pub fn flush(&self) -> Result<(), IndexError> {
-        self.db.flush_wal(true)?;
+        self.sync()?;
         Ok(self.db.flush()?)
     }
 

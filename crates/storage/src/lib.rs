@@ -8,7 +8,7 @@
 //!   writes and removals.
 //! - [`recovery`]: makes index and segments agree when a disk is opened.
 //! - [`scan`]: reads a segment, whose format is defined in [`record`].
-//! - [`disk`]: abstracts the file system.
+//! - [`disk`]: abstracts the file system. [`memory`] replaces the file system for `--in-memory`.
 //!
 //! Guarantees:
 //!
@@ -24,6 +24,7 @@ pub mod identity;
 pub mod index;
 pub mod label;
 pub mod ledger;
+pub mod memory;
 pub mod record;
 pub mod recovery;
 pub mod scan;

@@ -134,6 +134,10 @@ struct IndexedState {
 
 /// Opens the index; returns `None` if it does not exist or was never completed.
 fn open_complete(disk: &dyn Disk) -> Result<Option<(Index, IndexedState)>, IndexError> {
+    // Opening a missing index would create an empty one, which takes several syncs and is then replaced.
+    if disk.is_in_memory() || matches!(disk.index_dir().try_exists(), Ok(false)) {
+        return Ok(None);
+    }
     let index = Index::open(disk.index_dir())?;
     if !index.is_complete()? {
         return Ok(None);
@@ -149,6 +153,9 @@ fn open_complete(disk: &dyn Disk) -> Result<Option<(Index, IndexedState)>, Index
 }
 
 fn create_index(disk: &dyn Disk) -> Result<(Index, IndexedState), RecoveryError> {
+    if disk.is_in_memory() {
+        return Ok((Index::in_memory(disk.index_dir())?, IndexedState::default()));
+    }
     match std::fs::remove_dir_all(disk.index_dir()) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
         _ => {}

@@ -42,6 +42,10 @@ const THREADS: usize = 3;
 /// blob in the smallest sensible cells.
 const STRIPES_MAX: u32 = 16_384;
 
+/// Maximum number of blobs that a writer removes in one step. All tombstones of a step must fit into one
+/// segment. These take 1 MiB, and the smallest segment has 4 MiB.
+const REMOVAL_BLOBS_MAX: usize = 16_384;
+
 /// Maximum number of blobs that are pinned at the same time.
 const PINS_MAX: usize = 100_000;
 
@@ -270,7 +274,7 @@ impl Shards {
     /// readable for the grace period `read_grace`.
     ///
     /// # Errors
-    /// The disk is out of service, or too full to write a tombstone.
+    /// The disk is out of service, or too full to write a tombstone. Some of the blobs may have been removed.
     pub async fn remove(&self, blobs: Vec<BlobId>) -> Result<(), WriteError> {
         self.core.check_writable()?;
         let writer = self
@@ -278,7 +282,10 @@ impl Shards {
             .iter()
             .min_by_key(|writer| writer.load())
             .expect("there is at least one writer");
-        writer.remove(blobs).await
+        for batch in blobs.chunks(REMOVAL_BLOBS_MAX) {
+            writer.remove(batch.to_vec()).await?;
+        }
+        Ok(())
     }
 
     /// Pins these blobs for the duration `lease`, which is capped at ten minutes. The space of a pinned blob

@@ -191,16 +191,18 @@ impl Storage {
         if distinct.is_empty() || distinct.len() != config.disks.len() {
             return Err(OpenError::Directories);
         }
+        let config = config.clone().adapted_to_memory();
+        let read_grace = config.read_grace;
         let opener = DiskOpener {
             node,
             cluster,
-            config: config.clone(),
+            config,
             clock,
             metrics: metrics.clone(),
         };
         let storage = Self {
             slots: opener.open_all()?,
-            read_grace: config.read_grace,
+            read_grace,
             tasks: tasks.child(),
         };
         storage.start_collecting();

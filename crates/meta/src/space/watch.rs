@@ -44,7 +44,11 @@ async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
         }
         if disk.is_full != was_full {
             was_full = disk.is_full;
-            log_change(&disk);
+            if node.space().is_in_memory() {
+                log_memory_change(&disk);
+            } else {
+                log_change(&disk);
+            }
         }
         tokio::time::sleep(MEASURE_INTERVAL).await;
         let measuring = on_database(&node, |database| {
@@ -82,6 +86,17 @@ fn log_change(disk: &DiskStatus) {
             available_bytes,
             "the metadata disk has room again"
         );
+    }
+}
+
+fn log_memory_change(memory: &DiskStatus) {
+    if memory.is_full {
+        tracing::warn!(
+            capacity_bytes = memory.size_bytes,
+            "the memory is full, so new data is refused: delete objects, or restart with a higher memory limit"
+        );
+    } else {
+        tracing::info!("the memory has room for new data again");
     }
 }
 

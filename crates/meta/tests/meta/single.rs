@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use cairn_meta::{DatabaseError, GenesisError, OpenError};
 use cairn_rpc::status::{leader, outcome};
-use cairn_types::id::ClusterId;
-use cairn_types::namespace::{DataReply, Query, Refusal, Reply, RootQuery, RootView, View};
+use cairn_types::id::{ClusterId, Epoch};
+use cairn_types::namespace::{
+    DataMutation, DataReply, Query, Refusal, Reply, RootQuery, RootView, View,
+};
 use cairn_types::outcome::Outcome;
 
 use crate::harness::{
-    CLUSTER, DATA, Net, Running, Stopwatch, config, get, members, mutate, now, put, put_request,
-    query, single,
+    BUCKET, CLUSTER, DATA, Net, Running, Stopwatch, config, data, get, members, mutate, now, put,
+    put_request, query, single,
 };
 
 #[tokio::test]
@@ -58,6 +60,19 @@ async fn retried_request_is_applied_once() {
     old.id_created_at = cairn_types::time::Timestamp::from_millis(now().as_millis() - 3_600_000);
     let (_, refused) = mutate(&mut client, DATA, &old).await.unwrap();
     assert!(matches!(refused, Err(Refusal::RequestTooOld { .. })));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn purge_is_refused_unless_the_configuration_allows_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single(dir.path()).await;
+    let mut client = node.client();
+    let (bucket, epoch) = (BUCKET, Epoch::new(9));
+    let purge = data(DataMutation::PurgeBucket { bucket, epoch });
+    let (_, refused) = mutate(&mut client, DATA, &purge).await.unwrap();
+    assert!(matches!(refused, Err(Refusal::Malformed { .. })));
+    put(&mut client, "key", "still writable").await.unwrap();
     node.stop().await;
 }
 

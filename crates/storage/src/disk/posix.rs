@@ -24,6 +24,9 @@ use super::{Disk, SegmentFile, Space};
 /// Maximum number of segment files that are kept open, not counting the files that the segment writers hold.
 const OPEN_FILES_MAX: usize = 128;
 
+/// Type number of tmpfs, from statfs(2).
+const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
+
 /// Names that may exist in the directory of a new disk:
 ///
 /// - `lost+found`, which a new file system contains
@@ -37,6 +40,8 @@ pub struct PosixDisk {
     dir: PathBuf,
     segments_dir: PathBuf,
     index_dir: PathBuf,
+    /// Whether space is preallocated for segments. It is not on a tmpfs, where that would only waste memory.
+    preallocates: bool,
     open_files: Mutex<OpenFiles>,
     /// Holds the lock on the directory while the disk is open.
     _lock: File,
@@ -78,6 +83,7 @@ impl PosixDisk {
             dir: dir.to_owned(),
             segments_dir: dir.join("segments"),
             index_dir: dir.join("index"),
+            preallocates: !is_on_tmpfs(dir),
             open_files: Mutex::default(),
             _lock: lock,
         })
@@ -107,6 +113,11 @@ impl PosixDisk {
             sync_dir(&self.dir)?;
         }
         Ok(())
+    }
+
+    fn segment_file(&self, file: File) -> Box<dyn SegmentFile> {
+        let preallocates = self.preallocates;
+        Box::new(PosixSegment { file, preallocates })
     }
 
     fn path(&self, segment: u32) -> PathBuf {
@@ -173,12 +184,12 @@ impl Disk for PosixDisk {
         // Sync the directory, so that the file's name is durable before any write to the file is
         // acknowledged.
         sync_dir(&self.segments_dir)?;
-        Ok(Box::new(PosixSegment(file)))
+        Ok(self.segment_file(file))
     }
 
     fn reopen_segment(&self, segment: u32) -> io::Result<Box<dyn SegmentFile>> {
         let file = OpenOptions::new().write(true).open(self.path(segment))?;
-        Ok(Box::new(PosixSegment(file)))
+        Ok(self.segment_file(file))
     }
 
     fn remove_segment(&self, segment: u32) -> io::Result<()> {
@@ -198,20 +209,7 @@ impl Disk for PosixDisk {
     }
 
     fn read(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let file = self.file(segment)?;
-        let mut bytes = Vec::with_capacity(len);
-        while bytes.len() < len {
-            let at = offset + u64::try_from(bytes.len()).expect("a length");
-            let read = rustix::io::retry_on_intr(|| {
-                rustix::io::pread(&file, spare_capacity(&mut bytes), at)
-            })?;
-            if read == 0 {
-                break;
-            }
-        }
-        // The allocator may have reserved more capacity than `len`, and the read filled it.
-        bytes.truncate(len);
-        Ok(bytes)
+        read_at(&*self.file(segment)?, offset, len)
     }
 
     fn write(&self, segment: u32, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
@@ -227,11 +225,7 @@ impl Disk for PosixDisk {
     }
 
     fn punch(&self, segment: u32, offset: u64, len: u64) -> io::Result<()> {
-        let file = self.file(segment)?;
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        ignore_unsupported(rustix::io::retry_on_intr(|| {
-            rustix::fs::fallocate(&file, flags, offset, len)
-        }))
+        punch_hole(&*self.file(segment)?, offset, len)
     }
 
     fn read_file(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
@@ -276,29 +270,58 @@ impl Disk for PosixDisk {
 
 /// Segment that is open for appending.
 #[derive(Debug)]
-struct PosixSegment(File);
+struct PosixSegment {
+    file: File,
+    preallocates: bool,
+}
 
 impl SegmentFile for PosixSegment {
     fn write(&self, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
-        write_parts(&self.0, offset, parts)
+        write_parts(&self.file, offset, parts)
     }
 
     fn sync(&self) -> io::Result<()> {
-        Ok(rustix::fs::fdatasync(&self.0)?)
+        Ok(rustix::fs::fdatasync(&self.file)?)
     }
 
     fn preallocate(&self, offset: u64, len: u64) -> io::Result<()> {
+        if !self.preallocates {
+            return Ok(());
+        }
         ignore_unsupported(rustix::io::retry_on_intr(|| {
-            rustix::fs::fallocate(&self.0, FallocateFlags::KEEP_SIZE, offset, len)
+            rustix::fs::fallocate(&self.file, FallocateFlags::KEEP_SIZE, offset, len)
         }))
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        Ok(rustix::fs::ftruncate(&self.0, len)?)
+        Ok(rustix::fs::ftruncate(&self.file, len)?)
     }
 }
 
-fn write_parts(file: &File, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+/// Reads up to `len` bytes from `offset`. Returns fewer only at the end of the file.
+pub(super) fn read_at(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(len);
+    while bytes.len() < len {
+        let at = offset + u64::try_from(bytes.len()).expect("a length");
+        let read =
+            rustix::io::retry_on_intr(|| rustix::io::pread(file, spare_capacity(&mut bytes), at))?;
+        if read == 0 {
+            break;
+        }
+    }
+    // The allocator may have reserved more capacity than `len`, and the read filled it.
+    bytes.truncate(len);
+    Ok(bytes)
+}
+
+pub(super) fn punch_hole(file: &File, offset: u64, len: u64) -> io::Result<()> {
+    let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    ignore_unsupported(rustix::io::retry_on_intr(|| {
+        rustix::fs::fallocate(file, flags, offset, len)
+    }))
+}
+
+pub(super) fn write_parts(file: &File, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
     let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).collect();
     let mut slices = &mut slices[..];
     let mut at = offset;
@@ -319,6 +342,11 @@ fn ignore_unsupported(result: Result<(), Errno>) -> io::Result<()> {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
         other => Ok(other?),
     }
+}
+
+/// Whether `path` is on a tmpfs, which keeps its files in memory.
+pub(crate) fn is_on_tmpfs(path: &Path) -> bool {
+    rustix::fs::statfs(path).is_ok_and(|stats| stats.f_type == TMPFS_MAGIC)
 }
 
 fn sync_dir(dir: &Path) -> io::Result<()> {
@@ -364,7 +392,7 @@ mod tests {
         disk.write(1, 0, &[&vec![1; 100_000]]).unwrap();
         file.preallocate(100_000, 1 << 20).unwrap();
         assert_eq!(disk.segment_len(1).unwrap(), 100_000);
-        assert!(blocks() >= 1 << 20);
+        assert_eq!(blocks() >= 1 << 20, !is_on_tmpfs(&disk.dir));
         disk.truncate(1, 100_000).unwrap();
         disk.sync(1).unwrap();
         assert!(blocks() < 200_000);

@@ -10,6 +10,7 @@ use cairn_types::id::{ClusterId, DiskId, NodeId};
 use super::{DiskInfo, DiskSlot, DiskSlots, OpenError, SlotState};
 use crate::config::StorageConfig;
 use crate::disk::Disk;
+use crate::disk::memory::MemoryDisk;
 use crate::disk::posix::{DirectoryError, PosixDisk};
 use crate::identity::run_on_each;
 use crate::label::{self, Label, LabelError, segment_len_bytes};
@@ -35,7 +36,7 @@ type LabelResult = (usize, Result<LabelledDisk, OpenError>);
 
 /// Locked disk with a valid label.
 struct LabelledDisk {
-    disk: PosixDisk,
+    disk: Arc<dyn Disk>,
     label: Label,
     capacity_bytes: u64,
 }
@@ -139,7 +140,7 @@ impl DiskOpener {
             return;
         }
         let opened = Shards::open(
-            Arc::new(disk.disk),
+            disk.disk,
             label,
             self.config.read_grace,
             Arc::clone(&self.clock),
@@ -168,6 +169,14 @@ impl DiskOpener {
 
     /// Opens and locks the directory, and reads its label or writes a new one.
     fn open_labelled(&self, path: &Path) -> Result<LabelledDisk, OpenError> {
+        if let Some(memory) = &self.config.memory {
+            let capacity_bytes = memory.capacity_bytes();
+            return Ok(LabelledDisk {
+                disk: Arc::new(MemoryDisk::new(path, memory.clone())),
+                label: self.new_label(capacity_bytes),
+                capacity_bytes,
+            });
+        }
         let unusable = |source: DirectoryError| OpenError::Unusable {
             path: path.to_owned(),
             source,
@@ -198,7 +207,7 @@ impl DiskOpener {
             .map_err(|error| unusable(error.into()))?;
         let capacity_bytes = disk.space().map_or(0, |space| space.capacity_bytes);
         Ok(LabelledDisk {
-            disk,
+            disk: Arc::new(disk),
             label,
             capacity_bytes,
         })
@@ -243,16 +252,20 @@ impl DiskOpener {
                 capacity_bytes,
             });
         }
-        let label = Label {
+        let label = self.new_label(capacity_bytes);
+        disk.replace_file(label::FILE_NAME, &label.encode())
+            .map_err(unusable)?;
+        Ok(label)
+    }
+
+    fn new_label(&self, capacity_bytes: u64) -> Label {
+        Label {
             cluster: self.cluster,
             node: self.node,
             disk: DiskId::new(cairn_runtime::random::u128()),
             seed: Seed::new(cairn_runtime::random::u128()),
             segment_len_bytes: segment_len_bytes(capacity_bytes),
-        };
-        disk.replace_file(label::FILE_NAME, &label.encode())
-            .map_err(unusable)?;
-        Ok(label)
+        }
     }
 }
 

@@ -6,14 +6,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::{Metrics, SystemClock};
 use cairn_storage::disk::posix::PosixDisk;
 use cairn_storage::index::Index;
+use cairn_storage::label::{Label, segment_len_bytes};
 use cairn_storage::ledger::WriteConflict;
-use cairn_storage::shards::{CellSlice, ReadError, WriteError};
+use cairn_storage::shards::{CellSlice, ReadError, Shards, WriteError};
+use cairn_testkit::simulated_disk::SimulatedDisk;
 use cairn_types::id::{Epoch, PlacementGroupId};
 
 use crate::shard::{TestShard, blob};
-use crate::store::{GRACE, Store, copy_dir};
+use crate::store::{GRACE, Store, copy_dir, label};
 
 /// Number of bytes that the file system has allocated for segments.
 fn allocated(dir: &Path) -> u64 {
@@ -617,4 +620,23 @@ async fn disk_with_100_000_shards_opens_within_a_second() {
     assert!(took < Duration::from_secs(1), "{took:?}");
     assert_eq!(store.list().await.len(), 100_000);
     store.close();
+}
+
+#[tokio::test]
+async fn removal_with_more_tombstones_than_fit_into_a_segment_ends() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::new(SimulatedDisk::new(dir.path().join("index"), 32 << 20));
+    let label = Label {
+        segment_len_bytes: segment_len_bytes(0),
+        ..label()
+    };
+    let opened = Shards::open(disk, label, GRACE, SystemClock::shared(), &Metrics::new());
+    let shards = Arc::new(opened.unwrap().0);
+    // Only a blob that has a shard or a write in progress gets a tombstone.
+    let blobs: Vec<_> = (0..65_536).map(blob).collect();
+    let begin = |blob: &_| shards.begin(*blob, 0, Epoch::new(1)).unwrap();
+    let _writes: Vec<_> = blobs.iter().map(begin).collect();
+
+    assert_eq!(shards.remove(blobs).await, Ok(()));
+    shards.close();
 }

@@ -1,0 +1,81 @@
+//! Kinds of storage that can hold a node's database, and the limits that depend on the kind.
+
+use std::io;
+use std::path::Path;
+
+use super::MIB;
+use crate::config::MeasureMemory;
+
+/// Type number of tmpfs, from statfs(2).
+const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
+
+/// Storage that holds a node's database.
+pub(super) enum Medium {
+    /// Files on a disk.
+    Disk,
+    /// Files on a tmpfs, where every allocated block uses memory.
+    Tmpfs,
+    /// The memory of this process.
+    Memory(MeasureMemory),
+}
+
+impl Medium {
+    /// Detects whether `dir` is on a disk or on a tmpfs.
+    pub(super) fn of_directory(dir: &Path) -> Self {
+        match rustix::fs::statfs(dir) {
+            Ok(stats) if stats.f_type == TMPFS_MAGIC => Self::Tmpfs,
+            _ => Self::Disk,
+        }
+    }
+
+    /// Returns the total and the available bytes. `dir` is the node's directory.
+    pub(super) fn measure(&self, dir: &Path) -> io::Result<(u64, u64)> {
+        match self {
+            Self::Disk | Self::Tmpfs => file_system(dir),
+            Self::Memory(measure) => Ok(measure()),
+        }
+    }
+
+    /// Returns the number of bytes that the database can use in addition to the measured free space.
+    /// `freed_len` is the amount by which its files have shrunk, and `size` is the size of the medium.
+    ///
+    /// The allocator often keeps the memory of deleted files for later allocations, so that it still measures
+    /// as used. If the allocator has released that memory instead, it is counted twice. The result is
+    /// therefore limited to half of the headroom between `size` and the memory limit of the process.
+    pub(super) fn reusable_len(&self, size: u64, freed_len: u64) -> u64 {
+        match self {
+            Self::Disk | Self::Tmpfs => 0,
+            Self::Memory(_) => freed_len.min(size / 6).min(256 * MIB),
+        }
+    }
+
+    /// Returns the upper limit for the size of one write buffer. The write-ahead log grows to eight times
+    /// this size, so the limit is low if the log uses memory.
+    pub(super) fn max_write_buffer_len(&self) -> u64 {
+        match self {
+            Self::Disk => 16 * MIB,
+            Self::Tmpfs | Self::Memory(_) => 2 * MIB,
+        }
+    }
+
+    /// Returns the upper limit for the size of the ballast. A node in memory needs no ballast, because it
+    /// never opens its database a second time.
+    pub(super) fn max_ballast_len(&self) -> u64 {
+        match self {
+            Self::Disk => u64::MAX,
+            Self::Tmpfs => 8 * MIB,
+            Self::Memory(_) => 0,
+        }
+    }
+}
+
+/// Returns the total and the available bytes of a file system. A file system that reports no size counts as
+/// unlimited.
+pub(super) fn file_system(dir: &Path) -> io::Result<(u64, u64)> {
+    let stats = rustix::fs::statvfs(dir)?;
+    if stats.f_blocks == 0 {
+        return Ok((u64::MAX, u64::MAX));
+    }
+    let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
+    Ok((bytes(stats.f_blocks), bytes(stats.f_bavail)))
+}
