@@ -1,0 +1,24 @@
+//! The ways in which test libraries and CI systems start an S3 container, from `tests/testcontainers`.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use cairn_dev_tests::server::binary;
+use cairn_dev_tests::tool;
+
+use crate::client_tools::python;
+
+#[test]
+fn every_replayed_caller_starts_the_server_and_uses_the_store() {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../testcontainers/replays.py");
+    let configure = |command: &mut Command| {
+        command
+            .arg("-B")
+            .arg(script)
+            .env("CAIRN_BIN", binary().unwrap());
+    };
+    let output = tool::run(&python(), configure, Duration::from_mins(5));
+    print!("{}", output.stdout);
+    assert!(output.status.success(), "{}", output.stderr);
+}

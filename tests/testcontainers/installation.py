@@ -1,0 +1,91 @@
+"""Installs programs and libraries from their registries, once, into $CAIRN_CACHE/testcontainers."""
+
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+REPOSITORY = HERE.parent.parent
+CACHE = Path(os.environ.get("CAIRN_CACHE", Path.home() / ".cache" / "cairn")).resolve() / "testcontainers"
+DEBIAN_PACKAGES = {
+    "curl": "curl",
+    "go": "golang",
+    "ip": "iproute2",
+    "javac": "default-jdk-headless",
+    "mvn": "maven",
+    "npm": "npm",
+}
+
+
+class Failure(Exception):
+    """Error that is reported to the user without a traceback."""
+
+
+def run(command: list[str | Path], cwd: Path | None = None, environment: dict[str, str] | None = None) -> None:
+    """Runs a command to its end. Raises Failure, with the command's output, if the command fails."""
+    done = subprocess.run(
+        command, cwd=cwd, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+    )
+    if done.returncode != 0:
+        raise Failure(f"{command[0]}: exit code {done.returncode}\n{done.stdout[-4000:]}{done.stderr[-4000:]}")
+
+
+def programs(*names: str) -> None:
+    """Installs the Debian packages of the programs that are missing."""
+    packages = [DEBIAN_PACKAGES[name] for name in names if not shutil.which(name)]
+    if packages:
+        print(f"installing {' '.join(packages)}", flush=True)
+        run(["apt-get", "install", "-y", "-qq", "--no-install-recommends", *packages])
+
+
+def cached_directory(kind: str, packages: list[str], install: Callable[[Path], None]) -> Path:
+    """Returns the directory for this list of packages. Calls `install` unless an earlier call has succeeded."""
+    digest = hashlib.sha256(" ".join(packages).encode()).hexdigest()[:12]
+    directory = CACHE / f"{kind}-{digest}"
+    if not (directory / "installed").exists():
+        print(f"installing {' '.join(packages)}", flush=True)
+        directory.mkdir(parents=True, exist_ok=True)
+        install(directory)
+        (directory / "installed").touch()
+    return directory
+
+
+def python_packages(packages: list[str]) -> Path:
+    """Returns the `bin` directory of a virtual environment that has only these packages and their dependencies."""
+
+    def install(directory: Path) -> None:
+        run([sys.executable, "-m", "venv", directory])
+        run([directory / "bin" / "python", "-m", "pip", "install", "--quiet", *packages])
+
+    return cached_directory("python", packages, install) / "bin"
+
+
+def node_packages(arguments: list[str]) -> Path:
+    """Returns the `node_modules` directory that `npm install` creates for these arguments."""
+
+    def install(directory: Path) -> None:
+        run(["npm", "install", "--prefix", directory, "--no-audit", "--no-fund", *arguments])
+
+    programs("npm")
+    return cached_directory("node", arguments, install) / "node_modules"
+
+
+def maven_project(project: Path) -> str:
+    """Downloads everything that `mvn test` needs for a project. Returns the option that selects the downloads."""
+    programs("javac", "mvn")
+    repository = f"-Dmaven.repo.local={CACHE / 'maven'}"
+    # Maven downloads its JUnit runner only when it is about to run tests. No test has this tag, so none runs yet.
+    run(["mvn", "--quiet", "--batch-mode", repository, "-Dgroups=no-such-tag", "test"], cwd=project)
+    return repository
+
+
+def go_tests(module: Path) -> Path:
+    """Compiles the tests of a Go module and returns the program that runs them."""
+    programs("go")
+    program = CACHE / "go-tests"
+    run(["go", "test", "-c", "-o", program], cwd=module)
+    return program
