@@ -65,7 +65,7 @@ pub(crate) enum Command {
     Keys(KeysArgs),
     /// Run large concurrent uploads against a server with little memory.
     Memory(MemoryArgs),
-    /// Measure the time from the start of the process to its first successful response.
+    /// Measure start-up time, idle memory and the reset of 1,000 objects, on disk and in memory.
     Start(StartArgs),
     /// Measure a cluster and kill some of its processes: the cluster of `--cluster`, or a new one.
     Cluster(ClusterArgs),
@@ -157,7 +157,7 @@ pub(crate) struct MemoryArgs {
 
 #[derive(Debug, Clone, Group)]
 pub(crate) struct StartArgs {
-    /// Number of starts with new directories.
+    /// Number of new servers to measure for each kind of store.
     #[arg(long, default_value_t = 5)]
     pub(crate) rounds: u32,
     /// Number of objects to write before the restarts.
