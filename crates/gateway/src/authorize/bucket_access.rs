@@ -306,7 +306,7 @@ impl BucketAccess {
     /// fetches the current rules and decides again.
     ///
     /// # Errors
-    /// The bucket does not accept the ACL, or the metadata is unavailable.
+    /// The bucket does not accept the ACL, the current rules deny the request, or the metadata is unavailable.
     pub(crate) async fn new_object_settings(
         &self,
         requested: &RequestedSettings,
@@ -323,7 +323,9 @@ impl BucketAccess {
         let is_fresh = self.lock().is_fresh;
         let mut accepted = owner_and_acl();
         if accepted.is_err() && !is_fresh {
-            self.refresh_rules().await?;
+            // The settings guard will then accept the commit, so it can no longer reveal that the
+            // permissions were granted by outdated rules.
+            self.refresh_and_reauthorize().await?;
             accepted = owner_and_acl();
         }
         let (owner, acl) = accepted?;
@@ -425,6 +427,23 @@ impl BucketAccess {
         Ok(())
     }
 
+    /// Fetches the current rules of the bucket, and checks the payment and all granted permissions again.
+    async fn refresh_and_reauthorize(&self) -> Result<(), ApiError> {
+        self.refresh_rules().await?;
+        if !self.has_payer() {
+            return Err(Code::AccessDenied.into());
+        }
+        let granted = self.lock().granted.clone();
+        let denied = |check: &&PermissionCheck| !self.decide(check).0.is_allowed();
+        match granted.iter().find(denied) {
+            None => Ok(()),
+            Some(check) => {
+                tracing::debug!(action = %check.action, "request denied after a settings change");
+                Err(Code::AccessDenied.into())
+            }
+        }
+    }
+
     /// Evaluates `check` against the rules in use. Also returns whether those rules were fetched after the
     /// request began.
     fn decide(&self, check: &PermissionCheck) -> (Decision, bool) {
@@ -487,19 +506,7 @@ impl SettingsRetries {
             return Err(error);
         }
         self.count += 1;
-        access.refresh_rules().await?;
-        if !access.has_payer() {
-            return Err(Code::AccessDenied.into());
-        }
-        let granted = access.lock().granted.clone();
-        let denied = |check: &&PermissionCheck| !access.decide(check).0.is_allowed();
-        match granted.iter().find(denied) {
-            None => Ok(()),
-            Some(check) => {
-                tracing::debug!(action = %check.action, "request denied after a settings change");
-                Err(Code::AccessDenied.into())
-            }
-        }
+        access.refresh_and_reauthorize().await
     }
 }
 
