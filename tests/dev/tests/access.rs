@@ -1,6 +1,7 @@
 //! Access control among several users, and the settings that affect it.
 
 mod condition_keys;
+mod etag_conditions;
 mod grants;
 mod policy_documents;
 

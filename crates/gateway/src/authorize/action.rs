@@ -102,6 +102,22 @@ pub(super) fn header_actions(operation: Operation, headers: &HeaderMap) -> Vec<H
     actions
 }
 
+/// Whether a write or a deletion is conditional on a particular ETag, not only on the existence of the object.
+pub(super) fn compares_etag(operation: Operation, headers: &HeaderMap) -> bool {
+    let changes_object = matches!(
+        operation,
+        Operation::PutObject
+            | Operation::CopyObject
+            | Operation::CreateMultipartUpload
+            | Operation::CompleteMultipartUpload
+            | Operation::DeleteObject
+    );
+    let mut values = ["if-match", "if-none-match"]
+        .into_iter()
+        .flat_map(|name| headers.get_all(name));
+    changes_object && values.any(|value| value.as_bytes().trim_ascii() != b"*")
+}
+
 /// Action required to delete a version under retention in governance mode, or to shorten the retention.
 pub(crate) const BYPASS_GOVERNANCE: Action = Action::new("s3:BypassGovernanceRetention");
 

@@ -22,7 +22,9 @@ use cairn_types::settings::ObjectSettings;
 use cairn_types::version::NamedVersion;
 use http::HeaderMap;
 
-use super::action::{BYPASS_GOVERNANCE, HeaderAction, header_actions, versioned_action};
+use super::action::{
+    BYPASS_GOVERNANCE, HeaderAction, compares_etag, header_actions, versioned_action,
+};
 use super::permission_check::{ObjectAttributes, PermissionCheck};
 use super::{Authorizer, RequestCaller};
 use crate::acl::RequestedSettings;
@@ -30,6 +32,7 @@ use crate::api_error::{ApiError, UnavailableReason};
 use crate::request_engine::RequestEngine;
 use crate::rules::BucketRules;
 
+const GET_OBJECT: Action = Action::new("s3:GetObject");
 const LIST_BUCKET: Action = Action::new("s3:ListBucket");
 
 /// Maximum number of retries of one metadata call because the bucket's settings have changed.
@@ -195,7 +198,54 @@ impl BucketAccess {
         if bypasses_governance {
             self.authorize(check(BYPASS_GOVERNANCE, None)).await?;
         }
+        if let Some(key) = route.target.key()
+            && compares_etag(route.operation, headers)
+        {
+            // Only deletions compare the ETag of a named version, and they reject a malformed id.
+            let version = (route.query.get("versionId"))
+                .filter(|_| route.operation == Operation::DeleteObject)
+                .and_then(|id| NamedVersion::parse(id).ok());
+            // Boxed, so that the look-up does not enlarge the future of every request.
+            Box::pin(self.authorize_etag_comparison(key, version, &Context::new())).await?;
+        }
         Ok(())
+    }
+
+    /// Authorizes a write or a deletion to compare the ETag of the named version, or else of the current one.
+    /// The caller must be allowed to read that version, because the result confirms a guess of its content.
+    /// A missing version counts as one that the caller has written.
+    ///
+    /// Cost: one look-up, unless the caller is the root identity or the bucket owner and there is no policy.
+    ///
+    /// # Errors
+    /// `AccessDenied`, or errors of the look-up.
+    ///
+    /// Source: AWS, "How to perform conditional deletes"; "How to prevent object overwrites with conditional
+    /// writes".
+    pub(crate) async fn authorize_etag_comparison(
+        &self,
+        key: &ObjectKey,
+        version: Option<NamedVersion>,
+        conditions: &Context,
+    ) -> Result<(), ApiError> {
+        let mut check =
+            PermissionCheck::on_object(versioned_action(GET_OBJECT, version.is_some()), key)
+                .with_version(version)
+                .with_conditions(conditions);
+        // Policies may depend on the object's tags, and ACLs belong to the object.
+        if self.rules().settings.policy.is_some() || !self.decide(&check).0.is_allowed() {
+            let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
+                Ok(engine.objects().head(&bucket, key, version).await?)
+            };
+            check.object = Some(match self.retry_on_settings_change(look_up).await {
+                Ok(object) => ObjectAttributes::of_version(&object.value, &self.rules().owner),
+                Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => {
+                    ObjectAttributes::private(&self.new_object_owner())
+                }
+                Err(error) => return Err(error),
+            });
+        }
+        self.authorize(check).await.map(drop)
     }
 
     /// Looks up the named version, or else the current one, and authorizes `action` on it. For a named

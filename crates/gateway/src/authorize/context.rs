@@ -10,6 +10,7 @@ use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_s3::xml::lock::{hold_name, mode_name};
 use cairn_types::lock::{LegalHold, Retention};
+use cairn_types::namespace::data::ETagCondition;
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 use http::request::Parts;
@@ -91,6 +92,10 @@ pub(super) fn request_conditions(
     ) {
         add_object_settings(&mut context, &parts.headers, environment.now);
     }
+    if operation == Operation::DeleteObjects {
+        // The header has no effect here: see `delete_entry_conditions`.
+        context.remove("s3:if-match");
+    }
     let creates_object = matches!(
         operation,
         Operation::PutObject | Operation::CopyObject | Operation::CompleteMultipartUpload
@@ -122,6 +127,17 @@ pub(crate) fn retention_conditions(retention: Option<Retention>, now: Timestamp)
 pub(crate) fn legal_hold_conditions(hold: LegalHold) -> Context {
     let mut context = Context::new();
     context.add_text("s3:object-lock-legal-hold", hold_name(hold));
+    context
+}
+
+/// Returns the condition key for an entry of `DeleteObjects`, whose `ETag` takes the place of `If-Match`.
+pub(crate) fn delete_entry_conditions(etag: Option<&ETagCondition>) -> Context {
+    let mut context = Context::new();
+    match etag {
+        Some(ETagCondition::Any) => context.add_text("s3:if-match", "*"),
+        Some(ETagCondition::Is(etag)) => context.add_text("s3:if-match", &format!("\"{etag}\"")),
+        None => {}
+    }
     context
 }
 

@@ -7,13 +7,14 @@ use cairn_s3::code::Code;
 use cairn_s3::input::{DeleteEntry, DeleteObjectsInput};
 use cairn_s3::output::{DeleteObjectsOutput, DeletedEntry};
 use cairn_s3::xml::delete_objects::{DeleteLine, parse_delete};
-use cairn_types::namespace::data::{DeleteTarget, Deleted};
+use cairn_types::namespace::data::{DeleteTarget, Deleted, ETagCondition};
 use cairn_types::namespace::root::BucketEntry;
 
 use super::delete_object::check_outcome;
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
 use crate::authorize::action::{BYPASS_GOVERNANCE, versioned_action};
+use crate::authorize::context::delete_entry_conditions;
 use crate::authorize::{BucketAccess, PermissionCheck};
 use crate::request_body::RequestBody;
 
@@ -66,17 +67,27 @@ async fn authorize_entry(
     let requests_bypass = names_version && target.bypass_governance;
     let action = versioned_action(context.action(), names_version);
     let bypass = requests_bypass.then_some(BYPASS_GOVERNANCE);
-    for action in std::iter::once(action).chain(bypass) {
-        match access
-            .authorize(PermissionCheck::on_object(action, &target.key).with_version(target.version))
-            .await
-        {
-            Ok(_) => {}
-            Err(error) if error.code() == Code::AccessDenied => {
-                return Ok(DeleteEntry::Refused(line(&target), error.s3_error));
-            }
-            Err(error) => return Err(error),
+    let conditions = delete_entry_conditions(target.condition.etag.as_ref());
+    let authorizing = async {
+        for action in std::iter::once(action).chain(bypass) {
+            let check = PermissionCheck::on_object(action, &target.key)
+                .with_version(target.version)
+                .with_conditions(&conditions);
+            access.authorize(check).await?;
         }
+        if matches!(target.condition.etag, Some(ETagCondition::Is(_))) {
+            access
+                .authorize_etag_comparison(&target.key, target.version, &conditions)
+                .await?;
+        }
+        Ok::<(), ApiError>(())
+    };
+    match Box::pin(authorizing).await {
+        Ok(()) => {}
+        Err(error) if error.code() == Code::AccessDenied => {
+            return Ok(DeleteEntry::Refused(line(&target), error.s3_error));
+        }
+        Err(error) => return Err(error),
     }
     target.bypass_governance = requests_bypass;
     target.marker_owner = access.delete_marker_owner();
