@@ -253,9 +253,11 @@ impl ClusterManager {
                 Err(ChangeError::Refused(reason))
             }
             Err(error @ MutateError::Refused(_)) => Err(ChangeError::Refused(error.to_string())),
-            Err(error @ (MutateError::Unavailable { .. } | MutateError::OtherGroup { .. })) => {
-                Err(ChangeError::Unavailable(error.to_string()))
-            }
+            Err(
+                error @ (MutateError::Unavailable { .. }
+                | MutateError::Damaged { .. }
+                | MutateError::OtherGroup { .. }),
+            ) => Err(ChangeError::Unavailable(error.to_string())),
             Err(error @ MutateError::Unknown { .. }) => {
                 Err(ChangeError::Incomplete(error.to_string()))
             }

@@ -381,9 +381,9 @@ impl Users {
         let changed = self.accounts.change(change).await;
         changed.map_err(|error| match error {
             MutateError::Refused(refusal) => refused(refusal.to_string()),
-            MutateError::Unavailable { .. } | MutateError::OtherGroup { .. } => {
-                ChangeError::Unavailable(error.to_string())
-            }
+            MutateError::Unavailable { .. }
+            | MutateError::Damaged { .. }
+            | MutateError::OtherGroup { .. } => ChangeError::Unavailable(error.to_string()),
             MutateError::Unknown { .. } => ChangeError::Incomplete(error.to_string()),
         })
     }

@@ -341,9 +341,11 @@ impl MetaClient {
                 Err(status) => attempts.record_failure(status),
             }
         }
-        Err(QueryError::Unavailable {
-            group,
-            reason: attempts.reason(),
+        let reason = attempts.reason();
+        Err(if attempts.has_found_damage() {
+            QueryError::Damaged { group, reason }
+        } else {
+            QueryError::Unavailable { group, reason }
         })
     }
 }

@@ -85,6 +85,8 @@ pub enum UnavailableReason {
     SealedSecret,
     /// The disk of a metadata node is full, so no new data is accepted.
     MetadataDiskFull,
+    /// Stored metadata that the request needs is damaged, and no intact copy has taken over.
+    MetadataDamaged,
 }
 
 impl UnavailableReason {
@@ -101,6 +103,7 @@ impl UnavailableReason {
             Self::Stopping => "stopping",
             Self::SealedSecret => "sealed-secret",
             Self::MetadataDiskFull => "metadata-disk-full",
+            Self::MetadataDamaged => "metadata-damaged",
         }
     }
 }
@@ -135,6 +138,13 @@ impl ApiError {
         );
         let message =
             "The server's metadata disk is full. Objects can be read and deleted, but not added.";
+        error.s3_error = error.s3_error.replace_message(message);
+        error
+    }
+
+    fn metadata_damaged(cause: &impl ToString) -> Self {
+        let mut error = Self::unavailable(UnavailableReason::MetadataDamaged, cause);
+        let message = "The server's metadata for this request is damaged. Its log names the place and the remedy.";
         error.s3_error = error.s3_error.replace_message(message);
         error
     }
@@ -325,6 +335,7 @@ impl From<MutateError> for ApiError {
             MutateError::OtherGroup { .. } => {
                 Self::unavailable(UnavailableReason::Overtaken, &error)
             }
+            MutateError::Damaged { .. } => Self::metadata_damaged(&error),
             MutateError::Unknown { .. } => Self::unknown_outcome(&error),
         }
     }
@@ -337,6 +348,7 @@ impl From<QueryError> for ApiError {
             QueryError::Unavailable { .. } => {
                 Self::unavailable(UnavailableReason::NoMetadataLeader, &error)
             }
+            QueryError::Damaged { .. } => Self::metadata_damaged(&error),
             QueryError::Malformed { .. } => Self::internal(error.to_string()),
         }
     }

@@ -5,7 +5,8 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_dev_tests::inline::{InlineObjects, damage, flip};
+use cairn_dev_tests::inline::{BUCKET, InlineObjects, damage, flip};
+use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server, binary, run_until_exit};
 use cairn_dev_tests::tool::{self, ToolOutput};
@@ -124,6 +125,18 @@ fn intact_copies_take_over_wherever_one_of_three_is_damaged() {
 }
 
 #[test]
+fn flipped_bit_in_the_bookkeeping_of_one_of_three_copies_loses_nothing() {
+    let store = Store::create(3);
+    let end_of_log = store.file(".log");
+    flip(&end_of_log, end_of_log.metadata().unwrap().len() - 10, 1);
+    store.check();
+    flip(&store.meta(0).join("WATERMARK"), 10, 1);
+    store.check();
+    flip(&store.file("MANIFEST"), 100, 1);
+    assert!(store.check().contains("MANIFEST"));
+}
+
+#[test]
 fn unsynced_end_of_the_log_with_a_missing_page_is_no_damage() {
     let store = Store::create(1);
     let mut log = fs::File::options()
@@ -194,7 +207,16 @@ fn single_copy_serves_intact_rows_and_gets_the_others_back_from_its_log() {
     damage(&store.meta(0), "blob", 0, 255);
     let server = Server::start(&store.options);
     let objects = InlineObjects::new(server.client());
-    assert!(objects.get(0) >= 500);
+    let refused = objects.send(Request::key("GET", BUCKET, "0"));
+    assert_eq!(
+        (refused.status, refused.header("x-cairn-reason")),
+        (503, Some("metadata-damaged"))
+    );
+    let log = server.log();
+    assert!(
+        log.contains("metadata-damaged") && !log.contains("no-metadata-leader"),
+        "{log}"
+    );
     objects.check(1..OBJECTS);
     assert!(
         server

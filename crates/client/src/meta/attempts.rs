@@ -122,7 +122,17 @@ impl<'a> Attempts<'a> {
         }
         // If the request reached the wrong node, the status does not show how the right node would reply.
         self.has_final_status = is_final(status.code()) && !status::is_misdirected(&status);
-        self.last_status = Some(status);
+        // Damage is retried only if there is another node, whose intact copy may take over.
+        self.has_final_status |= status.code() == Code::DataLoss && self.nodes.len() == 1;
+        // Damage remains the reason, even if later attempts reach followers or run out of time.
+        if !self.has_found_damage() {
+            self.last_status = Some(status);
+        }
+    }
+
+    /// Returns whether a node has reported that the requested rows are damaged.
+    pub(super) fn has_found_damage(&self) -> bool {
+        (self.last_status.as_ref()).is_some_and(|status| status.code() == Code::DataLoss)
     }
 
     /// Returns the last failure as text.

@@ -27,6 +27,14 @@ pub enum MutateError {
         /// Group that holds the key now.
         group: GroupId,
     },
+    /// The mutation was never proposed, because a query before it failed with [`QueryError::Damaged`].
+    #[error("the metadata of {group:?} is damaged: {reason}")]
+    Damaged {
+        /// Group of the query.
+        group: GroupId,
+        /// Damage that a node found.
+        reason: String,
+    },
     /// The mutation may already be applied, or may still be applied later. It is never applied in part or
     /// twice.
     #[error("{group:?} may or may not have applied the mutation: {reason}")]
@@ -42,9 +50,10 @@ impl MutateError {
     /// Returns whether the mutation certainly had no effect.
     pub fn outcome(&self) -> Outcome {
         match self {
-            Self::Refused(_) | Self::Unavailable { .. } | Self::OtherGroup { .. } => {
-                Outcome::Refused
-            }
+            Self::Refused(_)
+            | Self::Unavailable { .. }
+            | Self::Damaged { .. }
+            | Self::OtherGroup { .. } => Outcome::Refused,
             Self::Unknown { .. } => Outcome::Unknown,
         }
     }
@@ -53,7 +62,10 @@ impl MutateError {
     pub fn refusal(&self) -> Option<&Refusal> {
         match self {
             Self::Refused(refusal) => Some(refusal),
-            Self::Unavailable { .. } | Self::OtherGroup { .. } | Self::Unknown { .. } => None,
+            Self::Unavailable { .. }
+            | Self::Damaged { .. }
+            | Self::OtherGroup { .. }
+            | Self::Unknown { .. } => None,
         }
     }
 
@@ -62,12 +74,13 @@ impl MutateError {
     pub(crate) fn after_effect(self, group: GroupId) -> Self {
         match self {
             Self::Unknown { .. } => self,
-            Self::Refused(_) | Self::Unavailable { .. } | Self::OtherGroup { .. } => {
-                Self::Unknown {
-                    group,
-                    reason: self.to_string(),
-                }
-            }
+            Self::Refused(_)
+            | Self::Unavailable { .. }
+            | Self::Damaged { .. }
+            | Self::OtherGroup { .. } => Self::Unknown {
+                group,
+                reason: self.to_string(),
+            },
         }
     }
 
@@ -87,6 +100,7 @@ impl From<QueryError> for MutateError {
         match error {
             QueryError::Refused(refusal) => Self::Refused(refusal),
             QueryError::Unavailable { group, reason } => Self::Unavailable { group, reason },
+            QueryError::Damaged { group, reason } => Self::Damaged { group, reason },
             QueryError::Malformed { reason } => Self::Unavailable {
                 group: GroupId::ROOT,
                 reason,
@@ -109,6 +123,14 @@ pub enum QueryError {
         /// Last failure of a node, or description of the changes.
         reason: String,
     },
+    /// A node could not read the stored rows, and no other node replied in time.
+    #[error("the metadata of {group:?} is damaged: {reason}")]
+    Damaged {
+        /// Group of the query.
+        group: GroupId,
+        /// Damage that the node found.
+        reason: String,
+    },
     /// The reply violates the protocol.
     #[error("malformed reply: {reason}")]
     Malformed {
@@ -122,7 +144,7 @@ impl QueryError {
     pub fn refusal(&self) -> Option<&Refusal> {
         match self {
             Self::Refused(refusal) => Some(refusal),
-            Self::Unavailable { .. } | Self::Malformed { .. } => None,
+            Self::Unavailable { .. } | Self::Damaged { .. } | Self::Malformed { .. } => None,
         }
     }
 
