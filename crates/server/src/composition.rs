@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use cairn_admin::Admin;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{Accounts, MetaClient, Peers, TopologyCache};
@@ -68,6 +68,8 @@ impl Roles {
         let topology = tokio::select! {
             topology = registering => topology?,
             failure = replicas.failed() => return Err(failure),
+            // The replicas close on a stop, so a call to them would run into its timeout.
+            () = context.tasks.stopped() => bail!("the start was interrupted"),
         };
 
         let clients = Clients::new(meta, topology, peers, context, &client_tasks);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use cairn_admin::users::UserSpec;
 use cairn_admin::{Admin, Console, Readiness};
 use cairn_gateway::listen::{self, ConnectionSlots};
@@ -206,7 +206,12 @@ async fn start(
         provisioning::apply(&admin.users, users).await?;
         anyhow::Ok(admin)
     };
-    match opening.await {
+    let opened = tokio::select! {
+        opened = opening => opened,
+        // The replicas close on a stop, so a call to them would run into its timeout.
+        () = context.tasks.stopped() => Err(anyhow!("the start was interrupted")),
+    };
+    match opened {
         Ok(admin) => Ok((roles, admin)),
         Err(error) => {
             roles.stop().await;

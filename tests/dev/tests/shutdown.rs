@@ -1,5 +1,7 @@
 //! Orderly shutdown after `SIGTERM`: the server completes requests in flight.
 
+use std::fmt::Write as _;
+use std::fs;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -117,13 +119,38 @@ fn starting_server_reports_starting_and_exits_on_sigterm() {
             connection::fetch(options.console, "/-/ready", TIMEOUT).ok()
         });
         let response = response.unwrap_or_else(|| panic!("{}", server.log()));
-        // A metadata call of the interrupted start may run into its timeout of 10 s.
-        let ended = server.terminate(3 * TIMEOUT);
+        let ended = server.terminate(TIMEOUT);
         assert_eq!(ended.code(), Some(0), "{ended}");
         assert!(Server::start(&options).terminate(TIMEOUT).success());
         response.status == 503 && response.text().contains("starting")
     });
     assert!(was_starting);
+}
+
+#[test]
+fn interrupted_start_does_not_wait_for_its_metadata_calls() {
+    // So many users take long enough to provision that the signal always interrupts the start.
+    let mut users = String::new();
+    for id in 0..500 {
+        writeln!(users, "[[user]]\nid = 'user{id}'\naccess_key = 'KEY{id}'").unwrap();
+        writeln!(users, "secret_key = 'secret-{id}'").unwrap();
+    }
+    for (step, count) in [("opened disk", 6), ("provisioned a user", 1)] {
+        let (scratch, options) = six_disks("interrupted");
+        let file = scratch.path().join("users.toml");
+        fs::write(&file, &users).unwrap();
+        let provisioning = options
+            .clone()
+            .args(&["--provision", file.to_str().unwrap()]);
+        let server = Server::spawn(&provisioning).unwrap();
+        let has_reached = wait::until(6 * TIMEOUT, || server.log().matches(step).count() >= count);
+        assert!(has_reached, "{}", server.log_tail());
+        // A metadata call has a timeout of 10 s.
+        assert_eq!(server.terminate(TIMEOUT / 2).code(), Some(0), "{step}");
+        let again = Server::start(&options);
+        assert!(again.log().contains("stopping during startup"), "{step}");
+        assert_eq!(again.error_lines(), Vec::<String>::new());
+    }
 }
 
 /// Sends the head of a small `PUT` without its body.
