@@ -3,7 +3,7 @@
 
 # Data directory of `make run`.
 DATA ?= .cairn
-# Additional arguments of `make run`, `make bench`, `make conformance`, `make model` and `make clients`.
+# Additional arguments of `make run`, `make bench`, `make conformance`, `make endurance`, `make model` and `make clients`.
 ARGS ?=
 # `make install` writes $(DESTDIR)$(PREFIX)/bin/cairn.
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
@@ -14,7 +14,7 @@ SEED ?=
 CARGO := . .ci/environment && cargo
 
 .DEFAULT_GOAL := help
-.PHONY: help setup setup-test build install uninstall run test bench races fuzz conformance model clients fmt lint deny
+.PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 20
@@ -51,6 +51,9 @@ bench: build ## run the benchmark suite against a new server (ARGS=--help)
 
 races: build ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
 	export CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED -p cairn-cluster-tests --test cluster races -- --nocapture
+
+endurance: build ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
+	$(CARGO) test --release $$LOCKED -p cairn-cluster-tests --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
 
 fuzz: setup ## fuzz the parsers; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
 	. .ci/environment; tests/fuzz/run $(or $(TARGET),all) $(or $(SECONDS),60)

@@ -182,6 +182,19 @@ pub fn separate(description: &Description, name: &str, others: &[String]) -> Iso
     Isolation::insert(&rules.collect::<Vec<_>>())
 }
 
+/// Drops the packets that others send to a process, while its own packets still arrive. Call this in the
+/// namespace.
+///
+/// # Panics
+/// If `iptables` rejects a rule, or no process has this name.
+pub fn drop_incoming(description: &Description, name: &str) -> Isolation {
+    let (group, port) = (group_of(name), description.process(name).address.port());
+    Isolation::insert(&[
+        format!("OUTPUT -p tcp --dport {port} -j DROP"),
+        format!("OUTPUT -p tcp -m connmark --mark {group} -m conntrack --ctdir REPLY -j DROP"),
+    ])
+}
+
 impl Isolation {
     fn insert(rules: &[String]) -> Self {
         let rules: Vec<Vec<String>> = rules.iter().map(|rule| words(rule)).collect();

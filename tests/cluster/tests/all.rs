@@ -19,6 +19,7 @@ mod traffic;
 mod aborted_downloads;
 mod conformance;
 mod degraded;
+mod endurance;
 mod growth;
 mod handover;
 mod keys;

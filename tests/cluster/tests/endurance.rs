@@ -1,0 +1,6 @@
+//! Tests that need minutes, gigabytes or loop devices. `make test` skips them; `make endurance` runs them.
+
+mod capacity;
+mod disturbances;
+mod power_cut;
+mod small_objects;
