@@ -85,6 +85,9 @@ fn last_metadata_node_logs_the_loss_and_the_return_of_its_peers() {
 
     cluster.kill(&peers);
     wait_for_line(&["WARN", "groups have no leader"]);
+    cluster.wait_for_status("the lost majority is reported", |status| {
+        status.reports("has no reachable leader")
+    });
     for peer in peers {
         wait_for_line(&["WARN", "is unreachable", peer]);
     }

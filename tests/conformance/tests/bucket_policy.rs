@@ -269,7 +269,7 @@ fn conditions_match_source_address_and_headers() {
         ),
         (
             "\"Bool\": {\"aws:SecureTransport\": \"true\"}".to_owned(),
-            get(),
+            get().header("x-forwarded-proto", "https"),
             403,
         ),
         (

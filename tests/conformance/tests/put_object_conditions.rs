@@ -123,3 +123,14 @@ async fn concurrent_conditional_increments_lose_no_update() {
     }
     assert_eq!(bucket.get("counter").await, b"40");
 }
+
+#[tokio::test]
+async fn lock_file_in_versioned_bucket_can_be_taken_again_after_its_deletion() {
+    let bucket = Bucket::versioned().await;
+    let take = || bucket.put_object("lock").if_none_match("*").send();
+    for _ in 0..2 {
+        take().await.unwrap();
+        assert_refused(take().await, 412, "PreconditionFailed");
+        bucket.delete_object("lock").send().await.unwrap();
+    }
+}

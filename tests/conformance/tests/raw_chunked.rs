@@ -474,3 +474,30 @@ fn unsigned_trailer_may_end_as_minio_go_ends_it() {
     }
     assert_stored(&bucket, b"content");
 }
+
+#[test]
+fn streamed_key_that_resembles_a_bucket_is_an_object_in_virtual_hosted_style() {
+    let bucket = Bucket::create_blocking();
+    let (key, algorithm) = (cairn_conformance::unique_name(), Algorithm::Crc32);
+    let body = with_trailer(&[b"body"], algorithm.header(), &algorithm.value(b"body"));
+    let put = Request::new("PUT", format!("/{key}"))
+        .payload(STREAMING_UNSIGNED_TRAILER)
+        .header("content-encoding", "aws-chunked")
+        .header("x-amz-decoded-content-length", "4")
+        .header("x-amz-trailer", algorithm.header())
+        .body(body)
+        .signed(&endpoint().signer, &format!("{}.localhost", bucket.name()));
+    assert_eq!(endpoint().connect().exchange(&put).status, 200);
+    let get = endpoint().exchange(Request::key("GET", bucket.name(), &key));
+    assert_eq!(get.body, b"body");
+}
+
+#[test]
+fn chunks_below_8_kib_are_accepted() {
+    let bucket = Bucket::create_blocking();
+    let upload = Upload::new(put(&bucket), STREAMING, 4);
+    let (mut framed, _) = signed_chunks(&upload, &[b"b", b"od", b"y"]);
+    framed.extend(b"\r\n");
+    assert_eq!(upload.send(framed).status, 200);
+    assert_stored(&bucket, b"body");
+}

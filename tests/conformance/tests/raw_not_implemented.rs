@@ -13,7 +13,7 @@ const HEADERS: [(&str, &str); 4] = [
     ("x-amz-server-side-encryption-customer-algorithm", "AES256"),
 ];
 
-const BUCKET_RESOURCES: [&str; 8] = [
+const BUCKET_RESOURCES: [&str; 9] = [
     "analytics",
     "encryption",
     "intelligent-tiering",
@@ -22,6 +22,7 @@ const BUCKET_RESOURCES: [&str; 8] = [
     "metrics",
     "notification",
     "replication",
+    "website",
 ];
 
 const OBJECT_RESOURCES: [&str; 1] = ["torrent"];
@@ -203,6 +204,30 @@ fn unsupported_object_subresources_are_rejected() {
             not_implemented(),
             "POST ?{resource}"
         );
+    }
+    assert_untouched(&bucket);
+}
+
+#[test]
+fn operations_of_other_missing_features_are_rejected() {
+    let bucket = bucket_with_key();
+    let on_bucket = |method| Request::new(method, format!("/{}", bucket.name()));
+    let on_key = |method| Request::key(method, bucket.name(), "key");
+    let annotation = |method| on_key(method).query("annotation", "");
+    for request in [
+        Request::new("GET", "/").query("x-id", "ListDirectoryBuckets"),
+        on_bucket("GET").query("session", ""),
+        on_bucket("PUT").query("abac", ""),
+        on_bucket("PUT").query("inventory", "").query("id", "first"),
+        on_bucket("POST").query("metadataTable", ""),
+        annotation("GET"),
+        annotation("PUT").query("annotationName", "note"),
+        annotation("DELETE").query("annotationName", "note"),
+        on_key("PUT").query("renameObject", ""),
+    ] {
+        let name = format!("{} {}", request.method, request.target());
+        let response = endpoint().exchange(request);
+        assert_eq!(response.status_and_code(), not_implemented(), "{name}");
     }
     assert_untouched(&bucket);
 }

@@ -18,6 +18,7 @@ mod collect;
 mod crash;
 mod damage;
 mod fixture;
+mod install;
 mod master_key;
 mod metadata_damage;
 mod metadata_full;

@@ -39,6 +39,23 @@ def write_file(name, length):
     return path
 
 
+def check_default_presigning(body: bytes) -> None:
+    """Uses URLs and a form from a client without options, which signs them with Signature Version 2."""
+    s3 = boto3.client("s3", endpoint_url=ENDPOINT, region_name="us-east-1")
+    form = s3.generate_presigned_post(BUCKET, "posted")
+    parts = [(f'name="{name}"', value.encode()) for name, value in form["fields"].items()]
+    parts.append(('name="file"; filename="posted"', body))
+    data = b"".join(
+        f"--cut\r\nContent-Disposition: form-data; {names}\r\n\r\n".encode() + value + b"\r\n" for names, value in parts
+    )
+    headers = {"Content-Type": "multipart/form-data; boundary=cut"}
+    with urllib.request.urlopen(urllib.request.Request(form["url"], data + b"--cut--\r\n", headers)) as answer:
+        check(answer.status == 204, "default presigned post")
+    url = s3.generate_presigned_url("get_object", Params={"Bucket": BUCKET, "Key": "posted"})
+    with urllib.request.urlopen(url) as answer:
+        check(answer.read() == body, "default presigned get differs")
+
+
 def main():
     s3 = boto3.client(
         "s3",
@@ -107,6 +124,7 @@ def main():
     with urllib.request.urlopen(urllib.request.Request(url, data=b"put by url", method="PUT")) as answer:
         check(answer.status == 200, "presigned put")
     check(s3.get_object(Bucket=BUCKET, Key="presigned")["Body"].read() == b"put by url", "presigned put differs")
+    check_default_presigning(body)
 
     # Conditional requests.
     refused(lambda: s3.put_object(Bucket=BUCKET, Key="memory", Body=b"", IfNoneMatch="*"), 412, "PreconditionFailed")

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cairn_dev_tests::client::S3Client;
+use cairn_dev_tests::inline::flip;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::server::Server;
 use cairn_dev_tests::wait::until;
@@ -123,6 +124,53 @@ fn running_server_never_returns_damaged_data() {
         runtime.block_on(check_all(&server.client(), &test_objects));
     }
     assert_healthy(&server);
+}
+
+#[test]
+fn damaged_data_header_and_hashes_each_cost_one_shard() {
+    let (_scratch, options) = six_disks("damaged-records");
+    let (runtime, server) = (runtime(), Server::start(&options));
+    let mut objects = test_objects();
+    objects.retain(|object| object.pattern.len_bytes() == 100 * KIB);
+    runtime.block_on(write_all(&server.client(), &objects));
+
+    // A record has a header of 64 bytes, then 16 bytes of hash for each frame, then the data.
+    for (disk, offset) in [(0, 1_000), (1, 24)] {
+        assert_eq!(flip_in_records(&options.disks[disk], offset), objects.len());
+        runtime.block_on(check_all(&server.client(), &objects));
+    }
+    let is_reported = || {
+        let status = server.admin(&["status"]);
+        status.status.code() == Some(2) && status.stdout.matches("reads found").count() == 2
+    };
+    assert!(
+        until(EXIT_TIMEOUT, is_reported),
+        "{}",
+        server.admin_status()
+    );
+
+    flip_in_records(&options.disks[2], 64);
+    let get = runtime.block_on(server.client().get(BUCKET, &objects[0].key));
+    let get = get.unwrap();
+    assert_eq!(
+        (get.status, get.header("x-cairn-reason")),
+        (503, Some("too-few-shards"))
+    );
+}
+
+/// Flips a bit at this offset of each record on a disk. Returns the number of records.
+fn flip_in_records(disk: &Path, offset: u64) -> usize {
+    let mut count = 0;
+    for segment in segments(&disk.join("disk/segments")) {
+        let bytes = fs::read(&segment).unwrap();
+        for (start, block) in (0..).step_by(64).zip(bytes.chunks(64)) {
+            if block.starts_with(b"CRec") {
+                flip(&segment, start + offset, 1);
+                count += 1;
+            }
+        }
+    }
+    count
 }
 
 /// Asserts that the server is ready and has not panicked.

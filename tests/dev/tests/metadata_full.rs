@@ -86,19 +86,29 @@ fn server_restarts_on_a_disk_that_another_program_has_filled() {
 }
 
 #[test]
-fn shards_leave_room_for_the_metadata() {
+fn shards_leave_room_for_the_metadata_and_deletions_make_room_for_shards() {
     let Some((_disk, _scratch, options)) = small_server(34 * MIB) else {
         return;
     };
-    let server = Server::start(&options);
+    let server = Server::start(&options.env("CAIRN_STORAGE_READ_GRACE_MS", "500"));
     let objects = InlineObjects::create(server.client(), 0);
-    let put =
-        |number| Request::key("PUT", BUCKET, &format!("large-{number}")).body(vec![1; 200_000]);
-    let refused = (0..1_000)
-        .map(|number| objects.send(put(number)))
-        .find(|response| response.status != 200);
-    assert_eq!(refused.unwrap().status, 503);
+    let large = |method, number| Request::key(method, BUCKET, &format!("large-{number}"));
+    let put = |number| objects.send(large("PUT", number).body(vec![1; 200_000]));
+    let (count, refused) = (0..1_000)
+        .map(|number| (number, put(number)))
+        .find(|(_, response)| response.status != 200)
+        .unwrap();
+    assert_eq!(
+        (refused.status, refused.header("x-cairn-effect")),
+        (503, Some("none"))
+    );
     assert!((0..20).all(|number| objects.try_put(number)));
+
+    for number in 0..count {
+        assert!(objects.send(large("GET", number)).body == vec![1; 200_000]);
+        assert_eq!(objects.send(large("DELETE", number)).status, 204);
+    }
+    assert!(until(TIMEOUT, || put(count).status == 200));
 }
 
 #[test]

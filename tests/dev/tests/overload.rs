@@ -8,6 +8,7 @@ use cairn_dev_tests::connection::{Connection, Response};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
+use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::fixture::{BUCKET, MIB, six_disks};
 
@@ -169,4 +170,29 @@ fn hundred_uploads_at_once_need_less_than_512_mib() {
         .scrape()
         .count("process_peak_resident_memory_bytes", &[]);
     assert!((1..LIMIT_BYTES).contains(&peak), "{} MiB", peak / MIB);
+}
+
+#[test]
+fn two_thousand_idle_connections_need_little_memory_and_hinder_nobody() {
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files).unwrap();
+    let (_scratch, options) = six_disks("idle-connections");
+    let server = start(options, SMALLEST_BUDGET_BYTES);
+    let metric = |name| server.scrape().count(name, &[]);
+    let before = metric("process_resident_memory_bytes");
+
+    let mut idle = Vec::new();
+    for _ in 0..20 {
+        // In batches that fit into the backlog, because the kernel retries other connections after a second.
+        idle.extend((0..100).map(|_| Connection::connect(server.options().s3)));
+        let are_accepted = || metric("cairn_http_connections") >= idle.len() as u64;
+        assert!(wait::until(TIMEOUT, are_accepted), "{}", idle.len());
+    }
+
+    let grown = metric("process_resident_memory_bytes").saturating_sub(before);
+    assert!(grown < 128 * MIB, "{} MiB", grown / MIB);
+    let body = Pattern::of("key", 0, MIB).bytes();
+    assert_eq!(exchange(&server, put("key", &body)).status, 200);
+    assert!(exchange(&server, get("key")).body == body);
 }
