@@ -75,9 +75,9 @@ impl From<MutateError> for ChangeError {
     fn from(error: MutateError) -> Self {
         match error {
             MutateError::Refused(refusal) => Self::Refused(refusal.to_string()),
-            MutateError::Unavailable { .. } | MutateError::OtherGroup { .. } => {
-                Self::Unavailable(error.to_string())
-            }
+            MutateError::Unavailable { .. }
+            | MutateError::Damaged { .. }
+            | MutateError::OtherGroup { .. } => Self::Unavailable(error.to_string()),
             MutateError::Unknown { .. } => Self::Incomplete(error.to_string()),
         }
     }
@@ -265,9 +265,11 @@ impl ClusterManager {
                 Err(ChangeError::Refused(reason))
             }
             Err(error @ MutateError::Refused(_)) => Err(ChangeError::Refused(error.to_string())),
-            Err(error @ (MutateError::Unavailable { .. } | MutateError::OtherGroup { .. })) => {
-                Err(ChangeError::Unavailable(error.to_string()))
-            }
+            Err(
+                error @ (MutateError::Unavailable { .. }
+                | MutateError::Damaged { .. }
+                | MutateError::OtherGroup { .. }),
+            ) => Err(ChangeError::Unavailable(error.to_string())),
             Err(error @ MutateError::Unknown { .. }) => {
                 Err(ChangeError::Incomplete(error.to_string()))
             }

@@ -20,6 +20,7 @@ mod aborted_downloads;
 mod cached_rules;
 mod conformance;
 mod degraded;
+mod endurance;
 mod growth;
 mod handover;
 mod keys;

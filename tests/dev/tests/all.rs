@@ -21,6 +21,7 @@ mod drop_in;
 mod faults;
 mod fixture;
 mod in_memory;
+mod install;
 mod master_key;
 mod metadata_damage;
 mod metadata_full;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use cairn_admin::console::Probe;
 use cairn_admin::{Admin, Console, Readiness};
 use cairn_gateway::faults::Faults;
@@ -311,7 +311,12 @@ async fn start(
         roles.start_watching(&admin, context).await?;
         anyhow::Ok(admin)
     };
-    match opening.await {
+    let opened = tokio::select! {
+        opened = opening => opened,
+        // The replicas close when the server stops, so a call to them would run into its timeout.
+        () = context.tasks.stopped() => Err(anyhow!("the start was interrupted")),
+    };
+    match opened {
         Ok(admin) => Ok((roles, admin)),
         Err(error) => {
             roles.stop().await;
