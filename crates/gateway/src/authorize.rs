@@ -210,12 +210,13 @@ impl Authorizer {
         }
     }
 
-    /// Runs the authorization checks that need neither the object nor the request's body. Also checks the
-    /// bucket's tenant and expected owner, and that the caller accepts the charges of a requester-pays
-    /// bucket.
+    /// Runs the authorization checks that precede the operation (see `AuthorizationStage`). Never reads the
+    /// request's body, and looks up the object only for an ETag condition. Also checks the bucket's tenant
+    /// and expected owner, and that the caller accepts the charges of a requester-pays bucket.
     ///
     /// # Errors
-    /// `AccessDenied`, `NoSuchBucket`, or the metadata is unavailable.
+    /// `AccessDenied`, `NoSuchBucket`, the metadata is unavailable, or another error of
+    /// `BucketAccess::authorize_operation`.
     pub(crate) async fn authorize(
         &self,
         caller: RequestCaller,

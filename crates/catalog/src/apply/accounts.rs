@@ -128,7 +128,8 @@ fn delete<S: Store>(context: &mut CommandContext<'_, S>, id: &CanonicalId) -> Re
     Ok(())
 }
 
-/// Adds an access key to an account, or replaces the key with the same id.
+/// Adds an access key to an account, or replaces that account's key with the same id. Refused if the id
+/// belongs to another account.
 fn put_key<S: Store>(
     context: &mut CommandContext<'_, S>,
     account: &CanonicalId,

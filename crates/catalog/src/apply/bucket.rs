@@ -128,8 +128,9 @@ pub(super) fn unfence<S: Store>(
     Ok(DataReply::Done)
 }
 
-/// Removes at most `limit` versions, uploads and parts of a fenced bucket, and the bucket itself once none
-/// are left. For `opened_below`, see `record_drained`.
+/// Removes at most `limit` versions, open uploads and parts of open uploads from a fenced bucket, and the
+/// bucket itself once none are left. The parts of a removed multipart version do not count toward `limit`:
+/// see `upload::remove_completed_upload`. For `opened_below`, see `record_drained`.
 ///
 /// Cost: one seek to find the uploads, and one per upload to find its parts. The first seek may have to
 /// skip many deleted rows.

@@ -105,8 +105,9 @@ impl Download {
 }
 
 impl Delivery {
-    /// Returns the next bytes in a buffer that the client may hold indefinitely: the original buffer if the
-    /// limit on lent memory allows it, otherwise a copy of one frame. Cancel safe.
+    /// Returns the next bytes in a buffer that the client may hold indefinitely: the original buffer if it is
+    /// longer than a frame and the limit on lent memory allows it, otherwise a copy of at most one frame.
+    /// Cancel safe.
     async fn lend_or_copy(&mut self) -> Result<Option<Bytes>, ReadError> {
         if self.rest.is_empty() {
             let Some(bytes) = self.reader.next_undelivered().await? else {

@@ -243,8 +243,9 @@ impl<'a> StripeReader<'a> {
         self.request_substitutes();
     }
 
-    /// Treats all cells in flight as late: reports their disks as slow, and requests other cells instead.
-    /// Requests nothing if memory or hedge tokens are short.
+    /// Treats all cells in flight as late, and requests other cells instead. Requests nothing if memory or
+    /// hedge tokens are short. Reports a late read for the disks of the late cells; a disk counts as slow
+    /// only after several late reads in a row.
     fn hedge(&mut self) {
         let late: Vec<usize> = (0..self.cells.len())
             .filter(|shard| self.is_in_flight(*shard))

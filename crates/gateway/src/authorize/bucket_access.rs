@@ -166,12 +166,12 @@ impl BucketAccess {
         }
     }
 
-    /// Authorizes an operation whose permissions depend only on the bucket's rules and the request's head.
-    /// Also checks the extra permissions that headers require, including the one to bypass governance
-    /// retention in `DeleteObject`.
+    /// Authorizes an operation from the request's head. Also checks the extra permissions that headers
+    /// require, including the one to bypass governance retention in `DeleteObject`. For an ETag condition,
+    /// may look up the object: see `authorize_etag_comparison`.
     ///
     /// # Errors
-    /// `AccessDenied`, or the metadata is unavailable.
+    /// Those of `authorize` and of `authorize_etag_comparison`.
     pub(super) async fn authorize_operation(
         &self,
         route: &Route,
@@ -217,7 +217,7 @@ impl BucketAccess {
     /// current version if that is `None`. The caller must be allowed to read that version, because a match
     /// confirms a guess of its content. If it does not exist, it is treated as an object of the caller.
     ///
-    /// Cost: one look-up, unless the caller is the root identity or the bucket owner and there is no policy.
+    /// Cost: one look-up. If the bucket has no policy, the root identity and the bucket owner need none.
     ///
     /// # Errors
     /// `AccessDenied`, or errors of the look-up.
