@@ -65,6 +65,15 @@ pub(crate) struct SettingsRetries {
     count: usize,
 }
 
+impl AccessState {
+    fn guard(&self) -> SettingsGuard {
+        SettingsGuard {
+            bucket: self.entry.bucket,
+            settings: self.rules.epoch(),
+        }
+    }
+}
+
 impl BucketAccess {
     /// Creates a permission checker from a bucket's entry and rules. `is_fresh` is true if the rules were
     /// fetched after the request began.
@@ -112,11 +121,7 @@ impl BucketAccess {
     /// fetched.
     pub(crate) fn guarded_engine(&self) -> (Engine, Arc<BucketEntry>) {
         let state = self.lock();
-        let guard = SettingsGuard {
-            bucket: state.entry.bucket,
-            settings: state.rules.epoch(),
-        };
-        let engine = self.engine.get().guarded(guard);
+        let engine = self.engine.get().guarded(state.guard());
         (engine, Arc::clone(&state.entry))
     }
 
@@ -143,8 +148,37 @@ impl BucketAccess {
         }
     }
 
+    /// Runs `authorize_all`, which authorizes each item of a request and tolerates denials. If the rules in
+    /// use change meanwhile, forgets all granted permissions and runs it again, so that one version of the
+    /// rules decides about all items.
+    ///
+    /// # Errors
+    /// Those of `authorize_all` and `check_payer`; or the bucket's settings change too often.
+    pub(crate) async fn authorize_by_same_rules<T, F>(
+        &self,
+        authorize_all: impl Fn() -> F,
+    ) -> Result<T, ApiError>
+    where
+        F: Future<Output = Result<T, ApiError>>,
+    {
+        for _ in 0..=SETTINGS_RETRIES_MAX {
+            let guard = self.lock().guard();
+            let items = authorize_all().await?;
+            if self.lock().guard() == guard {
+                return Ok(items);
+            }
+            self.lock().granted.clear();
+            self.check_payer().await?;
+        }
+        let cause = "the bucket's settings keep changing";
+        Err(ApiError::unavailable(
+            UnavailableReason::SettingsChanged,
+            &cause,
+        ))
+    }
+
     /// Checks a permission, and remembers it for `SettingsRetries::reauthorize` if it is granted. If cached
-    /// rules deny it, fetches the current rules and decides again.
+    /// rules deny it, fetches the current rules and decides again, also about the permissions granted before.
     ///
     /// # Errors
     /// `AccessDenied`, `MethodNotAllowed` for a granted action that is reserved for the bucket owner, or the
@@ -152,7 +186,7 @@ impl BucketAccess {
     pub(crate) async fn authorize(&self, check: PermissionCheck) -> Result<AllowReason, ApiError> {
         let (mut decision, is_fresh) = self.decide(&check);
         if !decision.is_allowed() && !is_fresh {
-            self.refresh_rules().await?;
+            self.refresh_and_reauthorize().await?;
             decision = self.decide(&check).0;
         }
         tracing::debug!(action = %check.action, %decision, "authorization decided");
@@ -373,8 +407,6 @@ impl BucketAccess {
         let is_fresh = self.lock().is_fresh;
         let mut accepted = owner_and_acl();
         if accepted.is_err() && !is_fresh {
-            // The settings guard will then accept the commit, so it can no longer reveal that the
-            // permissions were granted by outdated rules.
             self.refresh_and_reauthorize().await?;
             accepted = owner_and_acl();
         }
@@ -478,6 +510,8 @@ impl BucketAccess {
     }
 
     /// Fetches the current rules of the bucket, and checks the payment and all granted permissions again.
+    /// The settings guard accepts the request after a refresh, so it can no longer reveal that outdated rules
+    /// granted a permission.
     async fn refresh_and_reauthorize(&self) -> Result<(), ApiError> {
         self.refresh_rules().await?;
         if !self.has_payer() {

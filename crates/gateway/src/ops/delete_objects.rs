@@ -28,10 +28,8 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         .read_document(body, declaration, parse_delete)
         .await?;
     let input = DeleteObjectsInput::parse(&context.request(), document)?;
-    let mut entries = Vec::with_capacity(input.entries.len());
-    for entry in input.entries {
-        entries.push(authorize_entry(context, access, entry).await?);
-    }
+    let authorize_all = || authorize_entries(context, access, &input.entries);
+    let entries = access.authorize_by_same_rules(authorize_all).await?;
     let targets = entries.iter().filter_map(|entry| match entry {
         DeleteEntry::Target(target) => Some(target.clone()),
         DeleteEntry::Refused(..) => None,
@@ -51,6 +49,18 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         entries: results(entries, outcomes),
     };
     Ok(with_index(index, output.to_response()))
+}
+
+async fn authorize_entries(
+    context: OperationContext<'_>,
+    access: &BucketAccess,
+    requested: &[DeleteEntry],
+) -> Result<Vec<DeleteEntry>, ApiError> {
+    let mut entries = Vec::with_capacity(requested.len());
+    for entry in requested {
+        entries.push(authorize_entry(context, access, entry.clone()).await?);
+    }
+    Ok(entries)
 }
 
 /// Authorizes the deletion of one entry. An entry that the caller may not delete is marked as refused; the
