@@ -30,14 +30,25 @@ pub(super) fn translate(
     let mut rest = VecDeque::from(words);
     let started_as = rest.pop_front().unwrap_or_default();
     let started_as = Path::new(&started_as).file_name().map(OsStr::to_owned);
+    // A path such as `/data/minio` is a data directory, unless `server` follows it.
+    let precedes_server = rest.get(1).is_some_and(|word| word == "server");
     let program = rest
-        .pop_front_if(|word| is_other_program(word))
+        .pop_front_if(|word| is_other_program(word) || (precedes_server && is_program_name(word)))
         .or_else(|| started_as.filter(|name| is_other_program(name)));
     let has_server_word = rest.pop_front_if(|word| word == "server").is_some();
     let mut translated = vec![OsString::from("cairn")];
     if !has_server_word && !starts_server(&rest, is_container || program.is_some()) {
         translated.extend(rest);
         return (translated, None);
+    }
+    // MinIO also accepts options before `server`, which must not become a data directory then.
+    if !has_server_word
+        && rest
+            .front()
+            .is_some_and(|word| word.as_encoded_bytes().starts_with(b"-"))
+        && let Some(position) = rest.iter().position(|word| word == "server")
+    {
+        rest.remove(position);
     }
     translated.push("dev".into());
     let mut command = ForeignCommand {
@@ -124,6 +135,13 @@ mod tests {
                 "/data --address :1 []",
             ),
             ("rustfs", "[]"),
+            (
+                "cairn --certs-dir /c server /data",
+                "/data [--certs-dir=/c]",
+            ),
+            ("minio --quiet server /data", "/data [--quiet=true]"),
+            ("cairn /usr/local/bin/minio server /data", "/data []"),
+            ("cairn /data/minio", "/data/minio []"),
             (
                 "cairn --address :1 --console-enable /data",
                 "--address :1 /data [--console-enable=true]",
