@@ -21,6 +21,7 @@ use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, process};
 use cairn_s3::auth::{Authenticator, Caller};
 use cairn_s3::query::Query;
+use cairn_types::account::AccessKeyId;
 use cairn_types::cluster::Profile;
 use cairn_types::id::ClusterId;
 use cairn_workers::{IsResponsible, Planner, Workers, WorkersConfig};
@@ -171,10 +172,19 @@ impl Clients {
             secrets.root.primary.access_key.clone(),
         )
         .replacing_lost_key(config.cluster.replace_lost_master_key);
+        let (identities, primary_key) = (
+            self.identities.clone(),
+            secrets.root.primary.access_key.clone(),
+        );
         Admin {
             authenticate: Arc::new(move |parts| {
                 let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
-                let look_up = |key: &str| credentials.get(key).cloned();
+                // As in S3 requests, an additional root key stops working when a stored user has the same key.
+                let look_up = |key: &str| {
+                    let is_taken =
+                        key != primary_key && is_key_of_user(&identities.last_known(), key);
+                    credentials.get(key).filter(|_| !is_taken).cloned()
+                };
                 let verified = authenticator
                     .verify(parts, &query, clock.now(), look_up)
                     .map_err(|error| error.to_string())?;
@@ -255,6 +265,11 @@ fn root_credential(credentials: &RootCredentials, cluster: ClusterId) -> Credent
         secret: SecretKey::new(credentials.secret_key.expose()),
         identity,
     }
+}
+
+/// Whether an access key belongs to a stored user, even if the key is inactive.
+pub(crate) fn is_key_of_user(users: &cairn_client::Identities, access_key: &str) -> bool {
+    AccessKeyId::parse(access_key).is_ok_and(|id| users.key(&id).is_some())
 }
 
 /// Binds a listener. The error names the address and its setting.

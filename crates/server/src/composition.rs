@@ -96,6 +96,15 @@ impl Roles {
         let clients = &self.clients;
         let identities = Accounts::new(clients.meta.clone()).fetch().await;
         let identities = identities.context("read the access keys")?;
+        // An application's environment may hold a user's keys under the name of an alias.
+        let root = &secrets.root.primary;
+        if let Some(alias) = root.alias()
+            && clients::is_key_of_user(&identities, &root.access_key)
+        {
+            bail!(
+                "{alias} and its access key would make a stored user the root user: unset both, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY"
+            );
+        }
         // The order matters. The key is checked before it is stored, so that a missing key file is never
         // replaced by a wrong key. It is stored before the admin API exists, so that it is durable before it
         // encrypts anything.

@@ -57,6 +57,11 @@ impl RootCredentials {
         self.secret_key.expose() == key && (key == DEV_KEY || OTHER_DEFAULT_KEYS.contains(&key))
     }
 
+    /// Returns the name of the alias that set the secret key, or `None` if no alias set it.
+    pub(crate) fn alias(&self) -> Option<&'static str> {
+        self.source.filter(|name| *name != OWN_NAMES.secret_key)
+    }
+
     fn well_known(key: &str) -> Self {
         Self {
             access_key: key.to_owned(),

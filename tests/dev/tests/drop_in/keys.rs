@@ -131,6 +131,33 @@ fn variables_of_clients_do_not_disturb_a_server_outside_drop_in_mode() {
 }
 
 #[test]
+fn keys_of_a_stored_user_in_an_alias_never_sign_as_root() {
+    let (_scratch, options) = only_with(&[]);
+    let users = "users: [{id: alice, access_key: alice-key, secret_key: canary-0123}]";
+    fs::write(options.home.join("users.yaml"), users).unwrap();
+    let with_keys = |access_key, secret_key| {
+        let variables = [(access_key, "alice-key"), (secret_key, "canary-0123")];
+        with_variables(options.clone(), &variables)
+    };
+    let of_client = with_keys("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY");
+    let server = Server::start(&of_client.args(&["--provision", "users.yaml"]));
+    let configure = |command: &mut Command| {
+        server::remove_server_variables(command);
+        command
+            .args(["admin", "user", "list", "--console-address"])
+            .arg(options.console.to_string())
+            .env("CAIRN_ROOT_ACCESS_KEY", "alice-key")
+            .env("CAIRN_ROOT_SECRET_KEY", "canary-0123");
+    };
+    let listed = tool::run(&server::binary().unwrap(), configure, TIMEOUT);
+    assert_contains(&listed.stderr, &["403"]);
+    server.kill();
+
+    let refused = refusal(&with_keys("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"));
+    assert_contains(&refused, &["MINIO_SECRET_KEY", "stored user"]);
+}
+
+#[test]
 fn cluster_role_in_a_container_refuses_well_known_keys_and_reads_no_aliases() {
     let file = "[node]\nname = 'one'\n[cluster]\nmembers = ['meta=127.0.0.1:1']\n\
         [s3]\naddress = '127.0.0.1:0'\n[console]\naddress = '127.0.0.1:0'\n[dev]\ncontainer = true";
