@@ -44,6 +44,7 @@ pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let aliases = Aliases::of_process(arguments.foreign.as_ref())?;
     let mut config = configure::load(arguments, &environment, &aliases)?;
+    config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
     let root = RootKeys::of_dev(&config, &environment, &aliases)?;
     let secrets = Secrets::configured(root, &config, &environment)?;
     let setup = Setup::read(&config)?;

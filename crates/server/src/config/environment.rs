@@ -181,7 +181,12 @@ fn advice(short: &str) -> Option<String> {
         .find(|(synonyms, _)| synonyms.iter().any(|word| words.contains(word)));
     let meant = toml_file::closest(short, ROOT_KEYS.into_iter().chain([MASTER_KEY]))
         .map(|key| format!("CAIRN_{key}"))
-        .or_else(|| Setting::closest(short).map(Setting::variable))
+        .or_else(|| {
+            let setting = Setting::closest(short);
+            setting
+                .filter(|setting| !was_accepted(short, setting))
+                .map(Setting::variable)
+        })
         .or_else(|| synonym.map(|&(_, variable)| variable.to_owned()));
     if let Some(meant) = meant {
         return Some(format!("did you mean {meant}?"));
@@ -200,6 +205,17 @@ fn advice(short: &str) -> Option<String> {
             (!variables.is_empty()).then(|| format!("related variables: {}", variables.join(", ")))
         }
     }
+}
+
+/// Whether earlier releases started with a variable that resembles `setting`, because they did not have that
+/// setting. Such a variable, for example `CAIRN_PUBLIC_URL`, must not stop the start now. `short` is its name
+/// without `CAIRN_`.
+fn was_accepted(short: &str, setting: &Setting) -> bool {
+    let is_newer = match setting.section.as_str() {
+        "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
+        _ => setting.name == "log.output",
+    };
+    is_newer && !short.starts_with(&format!("{}_", setting.section.to_ascii_uppercase()))
 }
 
 /// Whether a variable is valid even though it is not a setting. `short` is its name without `CAIRN_`.
@@ -259,7 +275,14 @@ mod tests {
             let refused = environment.assignments().unwrap_err().to_string();
             assert!(refused.contains(name), "{refused}");
         }
-        for name in ["CAIRN_ROOT_ACCESS_KEY", "CAIRN_CACHE", "CAIRN_TEST_SEED"] {
+        for name in [
+            "CAIRN_ROOT_ACCESS_KEY",
+            "CAIRN_CACHE",
+            "CAIRN_TEST_SEED",
+            "CAIRN_PUBLIC_URL",
+            "CAIRN_CONTAINER",
+            "CAIRN_OUTPUT",
+        ] {
             let environment = Environment::from_pairs(&[(name, "x")]);
             assert!(environment.assignments().unwrap().is_empty());
         }

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use super::ellipsis;
 use crate::arguments::DevArguments;
 use crate::config::{Aliases, Config, Environment};
 
@@ -28,7 +27,6 @@ pub(super) fn load(
             .directories
             .push(PathBuf::from(DEFAULT_DIRECTORY));
     }
-    config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
     if config.is_drop_in
         && !config.is_set("s3.region")
         && let Some(region) = aliases.region_of_new_store()
