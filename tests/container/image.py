@@ -135,6 +135,10 @@ class Running(unittest.TestCase):
         container.shell("wget -q --spider http://localhost:9000/health")
         container.shell("timeout 5s bash -c ':> /dev/tcp/127.0.0.1/9000'")
 
+    def test_health_check_finds_a_moved_console_of_a_server_that_a_shell_started(self) -> None:
+        container = self.start("--entrypoint=sh", "--", "-c", "minio server /data --console-address :9090 & wait")
+        self.assertTrue(container.succeeds("cairn", "healthcheck"))
+
     def test_health_check_fails_without_a_server(self) -> None:
         container = Container(self, "--entrypoint=sleep", "--", "600")
         self.assertTrue(container.succeeds("cairn", "--version"))

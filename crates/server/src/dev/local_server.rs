@@ -67,17 +67,28 @@ impl LocalServer {
     }
 }
 
-/// Returns the command with which the container was started, or `None` if it does not run this program. The
-/// command may follow an init program, as with `docker run --init`.
+/// Returns the command of the container's server, or `None` if no server runs. The server is not process 1 if a
+/// shell or an init program has started it.
 fn command_of_container() -> Option<Command> {
-    let line = fs::read("/proc/1/cmdline").ok()?;
-    let words = line
-        .strip_suffix(b"\0")?
-        .split(|byte| *byte == 0)
-        .map(OsStr::from_bytes);
+    let entries = fs::read_dir("/proc").ok()?.flatten();
+    let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    ids.filter_map(command_of_process).find(|command| {
+        matches!(
+            command,
+            Command::Dev(_) | Command::Gateway(_) | Command::Meta(_) | Command::Storage(_)
+        )
+    })
+}
+
+/// Returns the command of a process, or `None` if the process does not run this program.
+fn command_of_process(id: u32) -> Option<Command> {
+    let line = fs::read(format!("/proc/{id}/cmdline")).ok()?;
+    let words = line.strip_suffix(b"\0")?.split(|byte| *byte == 0);
     let words: Vec<OsString> = words
-        .skip_while(|word| !is_program_name(word))
-        .map(OsStr::to_owned)
+        .map(|word| OsStr::from_bytes(word).to_owned())
         .collect();
+    if !is_program_name(words.first()?) {
+        return None;
+    }
     Some(Arguments::of_words(words, true).ok()?.command)
 }
