@@ -1,7 +1,9 @@
 //! Reset, the calls that set fault rules, and the pages of the console.
 
-use std::net::SocketAddr;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::thread;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +11,7 @@ use bytes::Bytes;
 use cairn_dev_tests::client::S3Client;
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::request::Request;
-use cairn_dev_tests::server::{ACCESS_KEY, Options, SECRET_KEY};
+use cairn_dev_tests::server::{ACCESS_KEY, Options, SECRET_KEY, Server};
 use cairn_dev_tests::sign::Signer;
 use serde_json::{Value, json};
 
@@ -213,4 +215,19 @@ fn console_serves_the_health_paths_of_compose_files_and_a_page_for_browsers() {
     assert_eq!(page.status, 200);
     let port = format!("port {}", options.s3.port());
     assert_contains(&page.text(), &["no web interface", &port]);
+}
+
+#[test]
+fn console_ends_a_request_whose_body_never_arrives() {
+    let (_scratch, options) = one_disk();
+    let _server = Server::start(&options);
+    let mut stream = TcpStream::connect(options.console).unwrap();
+    stream
+        .set_read_timeout(Some(Duration::from_mins(1)))
+        .unwrap();
+    let head = format!("POST {RESET} HTTP/1.1\r\nhost: h\r\ncontent-length: 1\r\n\r\n");
+    stream.write_all(head.as_bytes()).unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 408"), "{response}");
 }
