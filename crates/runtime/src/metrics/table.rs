@@ -71,6 +71,16 @@ pub const TABLE: &[MetricRow] = &[
         "Expiry time of the S3 endpoint's TLS certificate, in seconds since 1970",
     ),
     row(
+        "cairn_rpc_certificate_expiry_time_seconds",
+        MetricKind::Gauge,
+        "Expiry time of the certificate for TLS between roles, in seconds since 1970",
+    ),
+    row(
+        "cairn_provisioning_failed",
+        MetricKind::Gauge,
+        "1 if the last attempt to apply `cluster.provision_file` failed; else 0",
+    ),
+    row(
         "cairn_bucket_objects",
         MetricKind::Gauge,
         "Current objects, by bucket",
