@@ -17,6 +17,7 @@ mod load;
 mod log;
 mod settings;
 mod store;
+mod tls;
 pub(crate) mod values;
 
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,7 @@ use load::Origins;
 use log::LogSection;
 pub(crate) use log::{LogFormatName, LogOutputName};
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
+pub(crate) use tls::TlsSection;
 
 /// Minimum of `engine.budget_bytes`, enough for the bodies of a few requests with the widest erasure profile.
 pub(crate) const BUDGET_BYTES_MIN: u64 = 32 * 1024 * 1024;
@@ -62,6 +64,8 @@ pub(crate) struct Config {
     pub(crate) node: NodeSection,
     /// Settings that all processes of a cluster share.
     pub(crate) cluster: ClusterSection,
+    /// TLS between the processes of a cluster.
+    pub(crate) tls: TlsSection,
     /// Pool for new objects of a cluster.
     pub(crate) pool: PoolSection,
     #[serde(skip)]
@@ -201,6 +205,9 @@ mod tests {
             ("[dev]\nprofile = '5+3'", &[], "dev.profile"),
             ("[s3]\ndialect = 'minio'", &[], "minio"),
             ("[s3]\ntls_key_file = 'k'", &[], "s3.tls_key_file"),
+            ("[tls]\nkey_file = 'k'", &[], "tls.ca_file is missing"),
+            ("[s3]\ntrusted_proxies = 'lb'", &[], "10.0.0.0/8"),
+            ("[s3]\nproxy_protocol = true", &[], "s3.trusted_proxies"),
             ("[engine]\ninline_limit_bytes = 65537", &[], "65536"),
             ("[engine]\nbudget_bytes = 1000", &[], "engine.budget_bytes"),
             (

@@ -2,7 +2,7 @@
 
 use cairn_types::cluster::Profile;
 use serde::{Deserialize, Serialize};
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 use tokio::runtime::Runtime;
@@ -40,6 +40,8 @@ pub(crate) struct ClusterSection {
     pub(crate) master_key_file: PathBuf,
     /// Whether the process may start even if its master key decrypts none of the stored access keys.
     pub(crate) replace_lost_master_key: bool,
+    /// Provisioning file that gateways apply after their start, and whenever its content changes.
+    pub(crate) provision_file: PathBuf,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
@@ -141,8 +143,16 @@ impl Config {
         self.pool_profile()?;
         let members = self.members()?;
         if role != Role::Gateway {
-            check_address("node.address", &self.node.address)?;
-            check_address("node.advertise", &self.node.advertised())?;
+            for (setting, address) in [
+                ("node.address", &self.node.address),
+                ("node.advertise", &self.node.advertised()),
+            ] {
+                check_address(setting, address)?;
+                if !self.tls.is_enabled() {
+                    check_loopback(setting, address)?;
+                }
+            }
+            check_reachable(&self.node)?;
         }
         match role {
             Role::Meta if self.meta.directory.as_os_str().is_empty() => {
@@ -204,15 +214,34 @@ fn is_address(text: &str) -> bool {
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<NonZeroU16>().is_ok())
 }
 
-/// Rejects addresses other than loopback, because connections between roles are not encrypted or
-/// authenticated yet.
 fn check_address(setting: &'static str, address: &str) -> Result<(), ConfigError> {
-    if !is_address(address) {
+    if is_address(address) {
+        return Ok(());
+    }
+    Err(ConfigError::Value {
+        setting,
+        reason: format!("must be host:port, not {address:?}"),
+    })
+}
+
+/// Rejects a node that would register "all interfaces" as its address, which leads other machines to
+/// themselves.
+fn check_reachable(node: &NodeSection) -> Result<(), ConfigError> {
+    let address = node.advertised();
+    let parsed = address.parse::<SocketAddr>();
+    if parsed.is_ok_and(|parsed| parsed.ip().is_unspecified()) {
         return Err(ConfigError::Value {
-            setting,
-            reason: format!("must be host:port, not {address:?}"),
+            setting: "node.advertise",
+            reason: format!(
+                "must be the host:port at which other processes reach this node, not {address}"
+            ),
         });
     }
+    Ok(())
+}
+
+/// Rejects addresses other than loopback, for connections that are neither encrypted nor authenticated.
+fn check_loopback(setting: &'static str, address: &str) -> Result<(), ConfigError> {
     let is_loopback = address
         .to_socket_addrs()
         .is_ok_and(|mut found| found.all(|found| is_loopback(found.ip())));
@@ -222,7 +251,8 @@ fn check_address(setting: &'static str, address: &str) -> Result<(), ConfigError
     Err(ConfigError::Value {
         setting,
         reason: format!(
-            "must be a loopback address, not {address}: connections between roles are not encrypted yet"
+            "must be a loopback address, not {address}, unless connections between roles use TLS: set \
+             tls.ca_file, tls.certificate_file and tls.key_file (see `cairn admin ca --help`)"
         ),
     })
 }
@@ -309,5 +339,15 @@ mod tests {
         let mut open = config(&["meta-1=0.0.0.0:7001"]);
         open.node.address = "0.0.0.0:7001".to_owned();
         assert!(refusal(&open).contains("loopback"));
+    }
+
+    #[test]
+    fn node_with_tls_listens_anywhere_but_must_advertise_a_host() {
+        let mut open = config(&["meta-1=meta-1.invalid:7001"]);
+        open.tls.certificate_file = PathBuf::from("tls.crt");
+        open.node.address = "0.0.0.0:7001".to_owned();
+        assert!(refusal(&open).contains("node.advertise must be"));
+        open.node.advertise = "meta-1.invalid:7001".to_owned();
+        open.check_role(Role::Meta).unwrap();
     }
 }

@@ -213,7 +213,11 @@ fn advice(short: &str) -> Option<String> {
 fn was_accepted(short: &str, setting: &Setting) -> bool {
     let is_newer = match setting.section.as_str() {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
-        _ => setting.name == "log.output",
+        "tls" => true,
+        _ => matches!(
+            setting.name.as_str(),
+            "log.output" | "cluster.provision_file" | "s3.trusted_proxies" | "s3.proxy_protocol"
+        ),
     };
     is_newer && !short.starts_with(&format!("{}_", setting.section.to_ascii_uppercase()))
 }

@@ -6,9 +6,10 @@ use std::path::PathBuf;
 
 use cairn_gateway::Signatures;
 use cairn_s3::dialect::Dialect;
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigError, Switch};
+use super::{ConfigError, Switch, values};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -57,6 +58,10 @@ pub(crate) struct S3Section {
     /// Time in milliseconds for which new connections are still accepted after SIGTERM. Meanwhile `/-/ready`
     /// returns 503, so that load balancers stop sending requests to this process.
     pub(crate) drain_delay_ms: u64,
+    /// Addresses and networks of the proxies that may report the address and the protocol of a client.
+    pub(crate) trusted_proxies: Vec<String>,
+    /// Whether connections from `s3.trusted_proxies` begin with a PROXY header.
+    pub(crate) proxy_protocol: bool,
 }
 
 impl S3Section {
@@ -72,6 +77,24 @@ impl S3Section {
             setting,
             reason: format!("is set, but {missing} is missing: HTTPS needs both"),
         })
+    }
+
+    pub(super) fn check_proxies(&self) -> Result<(), ConfigError> {
+        if self.proxy_protocol && self.trusted_proxies.is_empty() {
+            return Err(ConfigError::Value {
+                setting: "s3.proxy_protocol",
+                reason: "is on, but s3.trusted_proxies is empty: list the addresses of the proxies"
+                    .to_owned(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the networks of `s3.trusted_proxies`. A single address is a network of one.
+    pub(crate) fn trusted_proxies(&self) -> Vec<IpNet> {
+        let networks = self.trusted_proxies.iter();
+        // Invalid entries were refused when the setting was read.
+        networks.flat_map(|text| values::network(text)).collect()
     }
 
     /// Returns the URL of the S3 API at `address`, which has the form `host:port`.
@@ -114,6 +137,8 @@ impl Default for S3Section {
             max_connections: 10_000,
             idle_timeout_ms: 30_000,
             drain_delay_ms: 0,
+            trusted_proxies: Vec::new(),
+            proxy_protocol: false,
         }
     }
 }

@@ -70,6 +70,8 @@ impl Config {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.profile()?;
         self.s3.check_tls()?;
+        self.s3.check_proxies()?;
+        self.tls.check()?;
         match self.ranges().into_iter().find(|(holds, _, _)| !holds) {
             None => Ok(()),
             Some((_, setting, allowed)) => {

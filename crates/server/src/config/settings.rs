@@ -67,6 +67,7 @@ enum Kind {
     Domains,
     Ports,
     Buckets,
+    Networks,
     Texts,
 }
 
@@ -81,6 +82,7 @@ impl Kind {
             Value::Array(_) if key == "domains" => Self::Domains,
             Value::Array(_) if key.ends_with("_ports") => Self::Ports,
             Value::Array(_) if key.ends_with("_buckets") => Self::Buckets,
+            Value::Array(_) if key.ends_with("_proxies") => Self::Networks,
             Value::Array(_) => Self::Texts,
             Value::String(text) if text.parse::<SocketAddr>().is_ok() => Self::Address,
             _ if key.ends_with("_file") || key.ends_with("directory") => Self::Path,
@@ -103,7 +105,7 @@ impl Kind {
             Self::Path => values::path(typed).into(),
             Self::Text => plain.into(),
             Self::Paths => values::paths(typed).into(),
-            Self::Domains | Self::Ports | Self::Buckets | Self::Texts => {
+            Self::Domains | Self::Ports | Self::Buckets | Self::Networks | Self::Texts => {
                 self.read_list(&[typed.to_owned()])?
             }
         })
@@ -131,6 +133,11 @@ impl Kind {
                 let buckets = typed.flat_map(values::words);
                 let buckets = buckets.map(|bucket| values::default_bucket(bucket).map(|_| bucket));
                 Ok(buckets.collect::<Parsed<Vec<_>>>()?.into())
+            }
+            Self::Networks => {
+                let networks = typed.flat_map(values::words);
+                let networks = networks.map(|network| values::network(network).map(|_| network));
+                Ok(networks.collect::<Parsed<Vec<_>>>()?.into())
             }
             _ => Err("a single value"),
         }

@@ -6,6 +6,7 @@ use std::path::Path;
 use cairn_admin::buckets::CannedPolicy;
 use cairn_runtime::text;
 use cairn_types::name::BucketName;
+use ipnet::IpNet;
 use jiff::{Span, SpanRelativeTo};
 
 use crate::provisioning::DefaultBucket;
@@ -72,6 +73,18 @@ pub(crate) fn address(typed: &str) -> Parsed<SocketAddr> {
 pub(super) fn port(typed: &str) -> Parsed<u16> {
     let port = typed.parse().ok().filter(|port| *port != 0);
     port.ok_or("a port from 1 to 65535")
+}
+
+/// Parses a network such as `10.0.0.0/8`, or a single address.
+pub(super) fn network(typed: &str) -> Parsed<IpNet> {
+    let single = || {
+        typed
+            .parse::<IpAddr>()
+            .ok()
+            .map(|ip| ip.to_canonical().into())
+    };
+    let network = typed.parse().ok().or_else(single);
+    network.ok_or("a list of IP addresses and networks such as [\"192.168.1.5\", \"10.0.0.0/8\"]")
 }
 
 /// Parses `name` or `name:policy`.
