@@ -1,0 +1,17 @@
+apiVersion: v2
+name: cairn
+description: An S3-compatible distributed object store
+type: application
+version: 0.1.0
+appVersion: 0.1.0
+kubeVersion: ">=1.27.0-0"
+home: https://github.com/cairn-store/cairn
+sources:
+  - https://github.com/cairn-store/cairn
+keywords:
+  - s3
+  - object-storage
+  - erasure-coding
+annotations:
+  artifacthub.io/category: storage
+  artifacthub.io/license: Apache-2.0

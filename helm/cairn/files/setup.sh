@@ -1,0 +1,106 @@
+#!/bin/bash
+# Runs before each installation, upgrade and rollback. Refuses changes that would lose data, and creates the
+# Secrets that are missing. It never replaces the root keys, the master key or the CA.
+#
+# WORKLOADS                            one line per StatefulSet: NAME REPLICAS VOLUMES
+# ROOT_SECRET, MASTER_KEY_SECRET       Secrets to generate, if set
+# MASTER_KEY_ENTRY                     entry of the master key
+# ACCESS_KEY_ENTRY, SECRET_KEY_ENTRY   entries of the root keys
+# EXISTING_ROOT_SECRET                 Secret that must not contain one of WELL_KNOWN_KEYS, if set
+# CLUSTER_NAME                         name for a new CA, if the CA is to be generated
+# CANNOT_REMOVE, CANNOT_SHRINK, CANNOT_CHANGE   reasons for the refusals
+#
+# secrets.sh lists further variables.
+set -euo pipefail
+shopt -s inherit_errexit
+# shellcheck source=secrets.sh
+. "$(dirname "$0")/secrets.sh"
+
+# The Job does not retry after this exit code.
+refuse() {
+    echo "refused: $*" >&2
+    exit 2
+}
+
+# Usage: check_statefulset NAME
+# Compares the StatefulSet in `response` with its line in WORKLOADS.
+check_statefulset() {
+    local name replicas volumes old_volumes pattern='"spec":\{"replicas":([0-9]+)'
+    old_volumes=$(field annotations cairn/volumes)
+    [ -n "$old_volumes" ] || return 0
+    [[ $response =~ $pattern ]] || fail "cannot read the replicas of the StatefulSet $1"
+    local old_replicas=${BASH_REMATCH[1]}
+    while read -r name replicas volumes; do
+        [ "$name" = "$1" ] || continue
+        ((replicas >= old_replicas)) || refuse "$1 would shrink from $old_replicas to $replicas replicas. $CANNOT_SHRINK"
+        [ "$volumes" = "$old_volumes" ] ||
+            refuse "the volumes of $1 would change from $old_volumes to $volumes. $CANNOT_CHANGE"
+        return
+    done <<<"$WORKLOADS"
+    refuse "$1 would be removed. $CANNOT_REMOVE"
+}
+
+check_statefulsets() {
+    local path=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets names name
+    get "$path?labelSelector=app.kubernetes.io/name%3Dcairn,app.kubernetes.io/instance%3D$INSTANCE" ||
+        fail "cannot list the StatefulSets"
+    # In this list, only the StatefulSets themselves have a namespace after their name.
+    names=$(grep -o '"metadata":{"name":"[^"]*","namespace"' <<<"$response" | cut -d '"' -f 6) || true
+    for name in $names; do
+        if get "$path/$name"; then
+            check_statefulset "$name"
+        fi
+    done
+}
+
+check_root_keys() {
+    if ! get "$secrets/$EXISTING_ROOT_SECRET"; then
+        # An operator may create the Secret from another object of the release.
+        echo "the Secret $EXISTING_ROOT_SECRET does not exist yet: the pods will wait for it"
+        return
+    fi
+    local name
+    for name in "$ACCESS_KEY_ENTRY" "$SECRET_KEY_ENTRY"; do
+        [ -n "$(field data "$name")" ] || refuse "the Secret $EXISTING_ROOT_SECRET has no entry $name"
+    done
+    [[ " $WELL_KNOWN_KEYS " != *" $(entry "$SECRET_KEY_ENTRY") "* ]] ||
+        refuse "the Secret $EXISTING_ROOT_SECRET has a well-known secret key: choose a random one"
+}
+
+# Prints this many random bytes as hexadecimal digits.
+random_hex() {
+    head -c "$1" /dev/urandom | od -A n -v -t x1 | tr -d ' \n'
+}
+
+generate_root_keys() {
+    random_hex 10 >"$1/$ACCESS_KEY_ENTRY"
+    random_hex 20 >"$1/$SECRET_KEY_ENTRY"
+}
+
+generate_master_key() {
+    { random_hex 32 && echo; } >"$1/$MASTER_KEY_ENTRY"
+}
+
+generate_ca() {
+    cairn admin ca init --directory "$1" --name "$CLUSTER_NAME" >/dev/null
+}
+
+# Usage: ensure_secret NAME FUNCTION
+# Creates a missing Secret from the files that FUNCTION writes into the directory that it is given.
+ensure_secret() {
+    if get "$secrets/$1"; then
+        echo "kept the Secret $1"
+    else
+        mkdir "$scratch/$1"
+        "$2" "$scratch/$1"
+        create_secret "$1" "$scratch/$1"
+    fi
+}
+
+check_statefulsets
+[ -z "${EXISTING_ROOT_SECRET:-}" ] || check_root_keys
+[ -z "${ROOT_SECRET:-}" ] || ensure_secret "$ROOT_SECRET" generate_root_keys
+[ -z "${MASTER_KEY_SECRET:-}" ] || ensure_secret "$MASTER_KEY_SECRET" generate_master_key
+[ -z "${CLUSTER_NAME:-}" ] || ensure_secret "$CA_SECRET" generate_ca
+# Certificates can be old if the release was uninstalled for a while, because the CronJob did not run then.
+[ -z "${CERTIFICATES:-}" ] || certify $((CERTIFICATE_DAYS * 86400 / 2))

@@ -1,0 +1,150 @@
+{{/* Reasons for refusing an upgrade, which the setup hook prints too. */}}
+{{- define "cairn.refusals" -}}
+CANNOT_REMOVE: >-
+  Its pods hold data, which Cairn cannot move to other nodes yet. Keep every entry of storage.groups under its
+  name, and do not change dev.enabled or fullnameOverride; to replace the store, install a second release.
+CANNOT_SHRINK: >-
+  Cairn cannot move data away from storage nodes yet, and metadata nodes that are stopped still count for the
+  majority. Keep the number, or see "Scaling" in docs/kubernetes.md.
+CANNOT_CHANGE: >-
+  Kubernetes cannot change the volumes of a StatefulSet. Keep drives, size and storageClass, and add an entry to
+  storage.groups or enlarge the PersistentVolumeClaims: see "Scaling" in docs/kubernetes.md.
+{{- end }}
+
+{{/* Default secret keys of Cairn and of other S3 servers. */}}
+{{- define "cairn.wellKnownKeys" -}}
+cairnadmin minioadmin rustfsadmin test minio123 password changeme
+{{- end }}
+
+{{/* Number of bytes in a quantity of Kubernetes or a size of Cairn. */}}
+{{- define "cairn.bytes" -}}
+{{- $text := kindIs "string" . | ternary . (toJson .) | replace "_" "" | lower -}}
+{{- $units := dict "k" 1e3 "m" 1e6 "g" 1e9 "t" 1e12 "ki" 1024 "mi" 1048576 "gi" 1073741824 "ti" 1099511627776 -}}
+{{- mulf (regexFind "^[0-9.]+" $text) (get $units (regexFind "[kmgt]i?" $text) | default 1) | int64 -}}
+{{- end }}
+
+{{- define "cairn.checkStorage" -}}
+{{- $profile := .Values.storage.profile -}}
+{{- if eq $profile "1+0" -}}
+  {{- fail "storage.profile 1+0 has no parity: every restart of a pod would make objects unreadable, and a lost volume would lose them. Use 2+2, or dev.enabled for a store without redundancy." -}}
+{{- end -}}
+{{- $replicas := 0 -}}
+{{- $names := list -}}
+{{- range .Values.storage.groups -}}
+  {{- if has .name $names }}{{ fail (printf "storage.groups has two entries with the name %s." .name) }}{{ end -}}
+  {{- $names = append $names .name -}}
+  {{- $replicas = add $replicas .replicas -}}
+{{- end -}}
+{{- $width := add (splitList "+" $profile | first) (splitList "+" $profile | last) -}}
+{{- if lt (int $replicas) 3 -}}
+  {{- fail (printf "storage.groups has %d replicas in all, but needs at least 3: a write needs two storage nodes, so writes would fail whenever a pod restarts. Add replicas, or use dev.enabled." $replicas) -}}
+{{- else if lt (int $replicas) (int $width) -}}
+  {{- fail (printf "storage.profile %s needs at least %d storage replicas, but storage.groups has %d: a pod would hold several shards of an object, and its restart would cost more than the disruption budget assumes. Add replicas, or choose a narrower profile." $profile $width $replicas) -}}
+{{- end -}}
+{{- end }}
+
+{{- define "cairn.checkCluster" -}}
+{{- if not (has (int .Values.meta.replicas) (list 3 5)) -}}
+  {{- fail (printf "meta.replicas must be 3 or 5, not %d: fewer than 3 lose their majority whenever a pod restarts, and an even number survives no more failures than the odd one below it. For a single pod, use dev.enabled." (int .Values.meta.replicas)) -}}
+{{- end -}}
+{{- include "cairn.checkStorage" . -}}
+{{- include "cairn.checkTLS" . -}}
+{{- with .Values.gateway.autoscaling -}}
+  {{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) -}}
+    {{- fail "gateway.autoscaling.minReplicas is greater than maxReplicas." -}}
+  {{- end -}}
+{{- end -}}
+{{- if or (has .Values.rootKeys.secretKey (include "cairn.wellKnownKeys" . | splitList " ")) (eq .Values.rootKeys.accessKey "cairnadmin") -}}
+  {{- fail "rootKeys has a well-known key, so anybody could use the store. Choose random ones, or leave both keys empty to have them generated." -}}
+{{- end -}}
+{{- end }}
+
+{{- define "cairn.checkTLS" -}}
+{{- $tls := .Values.tls -}}
+{{- range $role, $secret := $tls.existing -}}
+  {{- if ne (eq $tls.mode "existing") (not (empty $secret)) -}}
+    {{- fail (printf "tls.existing.%s must name a Secret if tls.mode is existing, and only then." $role) -}}
+  {{- end -}}
+{{- end -}}
+{{- if and (ne $tls.mode "certManager") (or $tls.certManager.issuerRef $tls.certManager.csiDriver) -}}
+  {{- fail "tls.certManager has no effect unless tls.mode is certManager." -}}
+{{- end -}}
+{{- if and (ne $tls.mode "builtin") $tls.builtin.existingCASecret -}}
+  {{- fail "tls.builtin.existingCASecret has no effect unless tls.mode is builtin." -}}
+{{- end -}}
+{{- end }}
+
+{{- define "cairn.checkSecrets" -}}
+{{- with .Values.rootKeys -}}
+  {{- if ne (empty .accessKey) (empty .secretKey) }}{{ fail "Set both rootKeys.accessKey and rootKeys.secretKey, or neither." }}{{ end -}}
+  {{- if and .accessKey .existingSecret }}{{ fail "Set either rootKeys.existingSecret or the keys themselves, not both." }}{{ end -}}
+{{- end -}}
+{{- with .Values.provisioning -}}
+  {{- if and .existingSecret (or .users .buckets) -}}
+    {{- fail "provisioning.existingSecret replaces provisioning.users and provisioning.buckets: move them into its file." -}}
+  {{- end -}}
+{{- end -}}
+{{- with .Values.s3.tls -}}
+  {{- if and .existingSecret .issuerRef }}{{ fail "Set either s3.tls.existingSecret or s3.tls.issuerRef, not both." }}{{ end -}}
+  {{- if and .dnsNames (not .issuerRef) }}{{ fail "s3.tls.dnsNames has no effect without s3.tls.issuerRef." }}{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{- define "cairn.checkExposure" -}}
+{{- range $kind := list "ingress" "httpRoute" -}}
+  {{- $both := get $.Values $kind -}}
+  {{- range $name, $route := $both -}}
+    {{- if and .enabled (not .hosts) }}{{ fail (printf "%s.%s.hosts must list at least one host." $kind $name) }}{{ end -}}
+    {{- if and .enabled (eq $kind "httpRoute") (not .parentRefs) -}}
+      {{- fail (printf "httpRoute.%s.parentRefs must name a Gateway." $name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- if and .Values.s3.proxyProtocol (not .Values.s3.trustedProxies) -}}
+  {{- fail "s3.proxyProtocol needs the addresses of the proxies in s3.trustedProxies." -}}
+{{- end -}}
+{{- with .Values.service -}}
+  {{- if and (eq .type "ClusterIP") (or .nodePort .externalTrafficPolicy) -}}
+    {{- fail "service.nodePort and service.externalTrafficPolicy need service.type NodePort or LoadBalancer." -}}
+  {{- end -}}
+  {{- if and (ne .type "LoadBalancer") (or .loadBalancerClass .loadBalancerSourceRanges) -}}
+    {{- fail "service.loadBalancerClass and service.loadBalancerSourceRanges need service.type LoadBalancer." -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Checks the memory limit of a workload, which is the argument. */}}
+{{- define "cairn.checkMemory" -}}
+{{- $limit := dig "resources" "limits" "memory" "" . -}}
+{{- if $limit -}}
+  {{- $bytes := include "cairn.bytes" $limit | int64 -}}
+  {{- if lt $bytes 268435456 -}}
+    {{- fail (printf "The memory limit of %s is %v, but it needs at least 256Mi: it would be killed under load." .name $limit) -}}
+  {{- end -}}
+  {{- $budget := dig "settings" "engine" "budget_bytes" 0 . -}}
+  {{- if and (has .role (list "gateway" "dev")) (gt (mul 2 (include "cairn.bytes" $budget)) $bytes) -}}
+    {{- fail (printf "engine.budget_bytes of %s is more than half of its memory limit of %v: it would be killed under load. Raise the limit, or remove the setting." .name $limit) -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Compares the values with the running StatefulSets. Without a cluster, only the setup hook can do this. */}}
+{{- define "cairn.checkUpgrade" -}}
+{{- $refusals := include "cairn.refusals" . | fromYaml -}}
+{{- $wanted := dict -}}
+{{- range include "cairn.workloads" . | fromJsonArray }}{{ $_ := set $wanted .name . }}{{ end -}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+  {{- $name := .metadata.name -}}
+  {{- $volumes := dig "metadata" "annotations" "cairn/volumes" "" . -}}
+  {{- if and $volumes (eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $.Release.Name) -}}
+    {{- $new := get $wanted $name -}}
+    {{- if not $new -}}
+      {{- fail (printf "%s would be removed. %s" $name $refusals.CANNOT_REMOVE) -}}
+    {{- else if lt (int $new.replicas) (int .spec.replicas) -}}
+      {{- fail (printf "%s would shrink from %d to %d replicas. %s" $name (int .spec.replicas) (int $new.replicas) $refusals.CANNOT_SHRINK) -}}
+    {{- else if ne $new.volumes $volumes -}}
+      {{- fail (printf "The volumes of %s would change from %s to %s. %s" $name $volumes $new.volumes $refusals.CANNOT_CHANGE) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}

@@ -1,0 +1,81 @@
+{{/*
+The release's StatefulSets and its Deployment as a JSON list. An item has the values of its role, merged over
+`common`, and:
+
+name       name of the object
+role       meta, storage, gateway or dev
+group      name of the storage group, if any
+claims     names of the volume claims of a pod
+volumes    description of these claims, by which upgrades detect a change; empty for the Deployment
+readsZone  whether its pods read the zone of their Kubernetes node
+tlsSecret  Secret with its certificates, unless the CSI driver provides them
+*/}}
+{{- define "cairn.workloads" -}}
+{{- $name := include "cairn.name" . -}}
+{{- $roles := list (dict "role" "dev" "values" (list .Values.dev (dict "replicas" 1))) -}}
+{{- if not .Values.dev.enabled -}}
+  {{- $roles = list (dict "role" "meta" "values" (list .Values.meta)) -}}
+  {{- range .Values.storage.groups -}}
+    {{- $roles = append $roles (dict "role" "storage" "group" .name "values" (list (omit $.Values.storage "groups") .)) -}}
+  {{- end -}}
+  {{- $roles = append $roles (dict "role" "gateway" "values" (list .Values.gateway)) -}}
+{{- end -}}
+{{- $workloads := list -}}
+{{- range $roles -}}
+  {{- $workload := deepCopy $.Values.common -}}
+  {{- range get . "values" }}{{ $workload = mergeOverwrite $workload (deepCopy .) }}{{ end -}}
+  {{- $_ := set $workload "role" .role -}}
+  {{- $_ = set $workload "group" (.group | default "") -}}
+  {{- $_ = set $workload "name" (list $name .role .group | compact | join "-") -}}
+  {{- $_ = set $workload "readsZone" (and (eq .role "storage") $.Values.zones.readNodeLabel (not $workload.zone)) -}}
+
+  {{- $claims := list -}}
+  {{- if eq .role "storage" -}}
+    {{- range until (int ($workload.drives | default 1)) }}{{ $claims = append $claims (printf "drive-%d" .) }}{{ end -}}
+  {{- else if and (ne .role "gateway") (not $workload.inMemory) -}}
+    {{- $claims = list "data" -}}
+  {{- end -}}
+  {{- $_ = set $workload "claims" $claims -}}
+  {{- if $claims -}}
+    {{- $_ = set $workload "volumes" (printf "%d x %s (class %s)" (len $claims) $workload.size ($workload.storageClass | default "not set")) -}}
+  {{- else if eq .role "dev" -}}
+    {{- $_ = set $workload "volumes" "none" -}}
+  {{- end -}}
+
+  {{- if eq $.Values.tls.mode "existing" -}}
+    {{- $_ = set $workload "tlsSecret" (get $.Values.tls.existing .role) -}}
+  {{- else if eq $.Values.tls.mode "builtin" -}}
+    {{- $_ = set $workload "tlsSecret" (printf "%s-tls" $workload.name) -}}
+  {{- else if not $.Values.tls.certManager.csiDriver -}}
+    {{- $_ = set $workload "tlsSecret" (printf "%s-certificate" $workload.name) -}}
+  {{- end -}}
+  {{- $workloads = append $workloads $workload -}}
+{{- end -}}
+{{- toJson $workloads -}}
+{{- end }}
+
+{{/* "true" if some pods read the zone of their Kubernetes node. */}}
+{{- define "cairn.readsZones" -}}
+{{- $reads := "" -}}
+{{- range include "cairn.workloads" . | fromJsonArray }}{{ if .readsZone }}{{ $reads = "true" }}{{ end }}{{ end -}}
+{{- $reads -}}
+{{- end }}
+
+{{/* "true" if the built-in CA issues the certificates. */}}
+{{- define "cairn.hasBuiltinCA" -}}
+{{ if and (not .Values.dev.enabled) (eq .Values.tls.mode "builtin") }}true{{ end }}
+{{- end }}
+
+{{/*
+Number of storage pods that may be stopped at once. A write needs data+1 shards, so it survives parity-1 stopped
+pods. But the shards that it leaves out are not rebuilt, and the object must still be readable while as many other
+pods are stopped: this allows half the parity. With one parity shard, writes go to other pods and leave out nothing.
+*/}}
+{{- define "cairn.storageDisruptions" -}}
+{{ max 1 (div (splitList "+" .Values.storage.profile | last | int) 2) }}
+{{- end }}
+
+{{/* Content of the provisioning file. */}}
+{{- define "cairn.provisioning" -}}
+{{ pick .Values.provisioning "users" "buckets" | toPrettyJson }}
+{{- end }}

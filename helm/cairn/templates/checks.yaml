@@ -1,0 +1,6 @@
+{{- /* Refuses values that are unsafe or contradict each other. Renders nothing. */ -}}
+{{- include "cairn.checkUpgrade" . -}}
+{{- if not .Values.dev.enabled }}{{ include "cairn.checkCluster" . }}{{ end -}}
+{{- include "cairn.checkSecrets" . -}}
+{{- include "cairn.checkExposure" . -}}
+{{- range include "cairn.workloads" . | fromJsonArray }}{{ include "cairn.checkMemory" . }}{{ end -}}

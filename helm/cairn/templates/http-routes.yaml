@@ -1,0 +1,33 @@
+{{- $name := include "cairn.name" . }}
+{{- range $port, $route := .Values.httpRoute }}
+{{- if .enabled }}
+{{- $isS3 := eq $port "s3" }}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata:
+  {{- include "cairn.metadata" (list $ $port $port) | nindent 2 }}
+  {{- with .annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  parentRefs:
+    {{- toYaml .parentRefs | nindent 4 }}
+  hostnames: {{ toJson .hosts }}
+  rules:
+    - matches:
+        {{- range ternary (list "/") $.Values.console.exposedPaths $isS3 }}
+        - path: {type: PathPrefix, value: {{ quote . }}}
+        {{- end }}
+      backendRefs:
+        - group: ""
+          kind: Service
+          name: {{ $name }}{{ if not $isS3 }}-console{{ end }}
+          port: {{ ternary (int $.Values.service.port) 9001 $isS3 }}
+          weight: 1
+      {{- with .timeout }}
+      timeouts: {request: {{ . }}}
+      {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,101 @@
+{{- /* The setup hook runs before the release's own objects exist, so all that it needs are hooks too. */}}
+{{- $name := include "cairn.name" . }}
+{{- $metadata := print (include "cairn.metadata" (list . "setup" "setup")) "\n" (include "cairn.hook" -1) }}
+
+{{- $variables := merge (include "cairn.secretsVariables" . | fromYaml) (include "cairn.refusals" . | fromYaml) }}
+{{- $lines := list }}
+{{- range include "cairn.workloads" . | fromJsonArray }}
+  {{- if .volumes }}{{ $lines = append $lines (printf "%s %d %s" .name (int .replicas) .volumes) }}{{ end }}
+{{- end }}
+{{- $_ := set $variables "WORKLOADS" (join "\n" $lines) }}
+{{- with .Values.rootKeys }}
+  {{- $_ = merge $variables (dict "ACCESS_KEY_ENTRY" .accessKeyEntry "SECRET_KEY_ENTRY" .secretKeyEntry) }}
+  {{- if not (or .existingSecret .accessKey) }}
+    {{- $_ = set $variables "ROOT_SECRET" (include "cairn.rootSecret" $) }}
+  {{- else if and .existingSecret (not $.Values.dev.enabled) }}
+    {{- $_ = merge $variables (dict "EXISTING_ROOT_SECRET" .existingSecret "WELL_KNOWN_KEYS" (include "cairn.wellKnownKeys" $)) }}
+  {{- end }}
+{{- end }}
+{{- if not (or .Values.masterKey.existingSecret .Values.dev.enabled) }}
+  {{- $_ = merge $variables (dict "MASTER_KEY_SECRET" (include "cairn.masterKeySecret" .) "MASTER_KEY_ENTRY" .Values.masterKey.entry) }}
+{{- end }}
+{{- if and (include "cairn.hasBuiltinCA" .) (not .Values.tls.builtin.existingCASecret) }}
+  {{- $_ = set $variables "CLUSTER_NAME" (include "cairn.clusterName" .) }}
+{{- end }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- $metadata | nindent 2 }}
+automountServiceAccountToken: false
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- $metadata | nindent 2 }}
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    verbs: [get, list]
+  {{- with list $variables.ROOT_SECRET $variables.EXISTING_ROOT_SECRET $variables.MASTER_KEY_SECRET | compact }}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: {{ toJson . }}
+    verbs: [get]
+  {{- end }}
+  {{- if or $variables.ROOT_SECRET $variables.MASTER_KEY_SECRET $variables.CERTIFICATES }}
+  {{- /* Kubernetes cannot restrict this verb to names. */}}
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
+  {{- end }}
+  {{- if $variables.CERTIFICATES }}
+  {{- include "cairn.renewalRules" . | nindent 2 }}
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- include "cairn.metadata" (list . "setup" "setup") | nindent 2 }}
+  {{- /* After the Role: without the verb `bind`, a user may only bind a Role that exists. */}}
+  {{- include "cairn.hook" 0 | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-setup}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-setup, namespace: {{ quote .Release.Namespace }}}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- $metadata | nindent 2 }}
+data:
+  {{- (.Files.Glob "files/{api,secrets,setup}.sh").AsConfig | nindent 2 }}
+{{- if .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- $metadata | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "cairn.selector" (list . "setup") | nindent 6 }}
+  policyTypes: [Ingress, Egress]
+  egress:
+    {{- include "cairn.dnsEgress" . | nindent 4 }}
+    {{- include "cairn.apiEgress" . | nindent 4 }}
+{{- end }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "cairn.metadata" (list . "setup" "setup") | nindent 2 }}
+  {{- include "cairn.hook" 1 | nindent 2 }}
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 2
+  ttlSecondsAfterFinished: 3600
+  podFailurePolicy:
+    rules:
+      - action: FailJob
+        onExitCodes: {operator: In, values: [2]}
+  template:
+    {{- include "cairn.jobPod" (dict "root" . "component" "setup" "scripts" "setup" "usesAPI" true "env" (include "cairn.variables" $variables)) | nindent 4 }}

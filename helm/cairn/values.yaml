@@ -1,0 +1,316 @@
+# Reference of all values. docs/kubernetes.md in Cairn's repository is the manual.
+
+# No image is published yet: build one and push it to your registry, or load it into kind or minikube.
+image:
+  repository: localhost/cairn
+  tag: latest
+  # Such as sha256:0123…; replaces the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets with the credentials of the registry.
+  pullSecrets: []
+
+# Prefix of the names of all objects, at most 27 characters. By default RELEASE-cairn, or RELEASE if that
+# contains "cairn". It cannot be changed later.
+fullnameOverride: ""
+# DNS domain of the Kubernetes cluster.
+clusterDomain: cluster.local
+# Listen on IPv6 as well. Required if the first address of pods is an IPv6 address.
+ipv6: false
+
+# Keys of the root user. By default they are generated once, in the Secret NAME-root.
+rootKeys:
+  # Your own Secret, and the names of its two entries. Restart the pods after you change it.
+  existingSecret: ""
+  accessKeyEntry: access-key
+  secretKeyEntry: secret-key
+  # The keys themselves. Well-known ones such as minioadmin are refused, except with dev.enabled.
+  accessKey: ""
+  secretKey: ""
+
+# Key that encrypts the secrets of users. By default it is generated once, in the Secret NAME-master-key.
+masterKey:
+  # Your own Secret, and the name of its entry: one key per line (`openssl rand -hex 32`), newest first.
+  existingSecret: ""
+  entry: master.key
+
+# Metadata nodes: one StatefulSet. Also accepts all keys of `common`.
+meta:
+  # 3 survive the loss of one, 5 of two. The number can be raised later, but not lowered.
+  replicas: 3
+  # Volume of each node, which also holds all objects of up to 16 KiB. Choose a class with fast syncs; "" is
+  # the default class. Both are fixed after the installation, but the volumes can be enlarged.
+  size: 10Gi
+  storageClass: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 2Gi}
+
+# Storage nodes. Also accepts all keys of `common`, for all groups.
+storage:
+  # Erasure profile of new objects, as data+parity: 1+1, 2+1, 2+2, 4+2 or 8+4. All groups together need at
+  # least data+parity replicas, and at least 3. It also determines the disruption budget.
+  profile: 2+2
+  # One StatefulSet per entry. To add capacity, raise `replicas` or add an entry. Entries cannot be removed or
+  # renamed, `replicas` cannot be lowered, and `drives`, `size` and `storageClass` are fixed. An entry also
+  # accepts all keys of `common`, such as nodeSelector.
+  groups:
+    - name: main  # at most 16 characters
+      replicas: 4
+      # Volumes per pod, and the size and class of each; "" is the default class.
+      drives: 1
+      size: 10Gi
+      storageClass: ""
+      # Failure domain of all pods of the group; keep them there with a nodeSelector. If it is "", each pod
+      # has the zone of its Kubernetes node.
+      zone: ""
+  # Lets pods that start from now on take an empty volume in place of a lost one. Changing it restarts nothing.
+  replaceLost: false
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 1Gi}
+
+zones:
+  # Label of Kubernetes nodes that names their zone. Pods and the shards of objects are spread by it.
+  nodeLabel: topology.kubernetes.io/zone
+  # Whether storage pods of groups without a `zone` read this label. They need a ClusterRole that may get
+  # nodes. Set it to false if you may not create one.
+  readNodeLabel: true
+
+# Gateways, which serve the S3 API: one Deployment. Also accepts all keys of `common`.
+gateway:
+  replicas: 2
+  # A HorizontalPodAutoscaler in place of `replicas`.
+  autoscaling:
+    enabled: false
+    minReplicas: 2
+    maxReplicas: 10
+    # In percent of the CPU request. Raise the request to what a busy gateway should use.
+    targetCPUUtilization: 80
+  # Time for which a stopping gateway still accepts connections, so that load balancers can take it out.
+  drainDelaySeconds: 5
+  # Limit of the temporary volume for slow uploads, which take up to 8 MiB each.
+  spoolSize: 2Gi
+  spread: {host: ScheduleAnyway}
+  # A quarter of the memory limit, at most 512 MiB, is the budget for object data in flight.
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 1Gi}
+
+# One pod with all roles in place of the cluster, for development and tests. The values under meta, storage,
+# zones, gateway and tls are not used then. Also accepts all keys of `common`.
+dev:
+  enabled: false
+  # Keep all data in memory, within the memory limit, and use no volume. A restart loses it.
+  inMemory: false
+  size: 10Gi
+  storageClass: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 1Gi}
+
+# Options of all server pods. Each can be repeated under meta, storage, an entry of storage.groups, gateway or
+# dev: maps are then merged, and lists are replaced.
+common:
+  # Settings of docs/configuration.md, as section: {key: value}. Those that the chart determines are refused.
+  settings:
+    log: {format: json}
+  # Time for which a stopping metadata or storage pod waits while another one of its role is down. The grace
+  # period is longer by 75 s.
+  stopTimeoutSeconds: 300
+  # Spread over zones and machines: DoNotSchedule or ScheduleAnyway. With DoNotSchedule, all nodes must have
+  # the label. One machine is enough for both, but survives no failure of that machine.
+  spread: {zone: ScheduleAnyway, host: DoNotSchedule}
+  # Replaces `spread`.
+  topologySpreadConstraints: []
+  resources: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  runtimeClassName: ""
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
+  extraEnvFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  initContainers: []
+  sidecars: []
+
+# Pods of the setup hook, of the renewal of certificates and of `helm test`. They inherit nodeSelector, tolerations,
+# affinity, priorityClassName, runtimeClassName, podLabels and podAnnotations from `common`; repeat these here
+# to change them.
+jobs:
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 256Mi}
+
+# Security contexts of all pods and containers. The defaults meet the Pod Security Standard "restricted".
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  # Otherwise each start would visit all files of the volumes.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+# Leaves out runAsUser, runAsGroup and fsGroup, which OpenShift assigns: true, false, or auto to detect it.
+openshift: auto
+
+# Budgets that keep the draining of nodes from stopping more pods than reads and writes survive.
+podDisruptionBudgets:
+  enabled: true
+
+# Mutual TLS between the roles. Pods load renewed certificates without a restart.
+tls:
+  # Source of the certificates: builtin, certManager or existing.
+  mode: builtin
+  # Name of the cluster in new certificates. By default NAME.NAMESPACE.
+  clusterName: ""
+  # Lifetime of the certificates of builtin and certManager.
+  days: 90
+  # A hook creates a CA in the Secret NAME-ca, and issues certificates. A CronJob renews them.
+  builtin:
+    # Your own Secret with the ca.crt and ca.key of `cairn admin ca init`.
+    existingCASecret: ""
+    renewSchedule: "17 3 * * 1"
+  certManager:
+    # Issuer that allows URI names and fills in ca.crt, such as {name: internal, kind: ClusterIssuer}. By
+    # default the chart creates a CA and its Issuer.
+    issuerRef: {}
+    # Give each pod its own key through cert-manager's CSI driver, which must be installed.
+    csiDriver: false
+  # Your own Secrets with ca.crt, tls.crt and tls.key, from `cairn admin ca issue --role ROLE --node 'NAME-*'`.
+  existing:
+    meta: ""
+    storage: ""
+    gateway: ""
+
+s3:
+  # Fixed after the installation.
+  region: us-east-1
+  # Domains for virtual-hosted requests (bucket.DOMAIN). A host *.DOMAIN of the Ingress or the HTTPRoute adds
+  # its domain by itself.
+  domains: []
+  # Addresses and networks of proxies whose X-Forwarded-For and X-Forwarded-Proto count.
+  trustedProxies: []
+  # Whether these proxies begin each connection with a PROXY header. They must then not include other clients.
+  proxyProtocol: false
+  # HTTPS in the pods, with your own Secret of the type kubernetes.io/tls, or with a certificate from this
+  # issuer of cert-manager. dnsNames defaults to the names of the Service.
+  tls:
+    existingSecret: ""
+    issuerRef: {}
+    dnsNames: []
+
+# Users and buckets that must exist, as in docs/provisioning.md. The gateways apply changes without a restart.
+# Nothing is deleted unless its entry has `absent: true`.
+provisioning:
+  users: []
+  #  - {id: app, access_key: app-key, secret_key: choose-a-long-secret}
+  buckets: []
+  #  - {name: photos, owner: app, versioning: true, quota: 10GiB}
+  # Your own Secret with a whole provisioning file, which keeps secret keys out of the values.
+  existingSecret: ""
+  entry: provisioning.yaml
+
+# Service of the S3 API. The console has its own, NAME-console, which is always of the type ClusterIP.
+service:
+  type: ClusterIP
+  port: 9000
+  annotations: {}
+  # For the types NodePort and LoadBalancer. 0 selects a free port. The policy Local keeps the addresses of
+  # clients.
+  nodePort: 0
+  externalTrafficPolicy: ""
+  # For the type LoadBalancer.
+  loadBalancerClass: ""
+  loadBalancerSourceRanges: []
+
+ingress:
+  s3:
+    enabled: false
+    className: ""
+    # Such as [s3.example.com, "*.s3.example.com"].
+    hosts: []
+    # Secret with the certificate of these hosts. With cert-manager's annotation, cert-manager creates it.
+    tlsSecret: ""
+    # Without these, ingress-nginx refuses bodies above 1 MiB and buffers whole objects. Others ignore them.
+    annotations:
+      nginx.ingress.kubernetes.io/proxy-body-size: "0"
+      nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
+      nginx.ingress.kubernetes.io/proxy-buffering: "off"
+  console:
+    enabled: false
+    className: ""
+    hosts: []
+    tlsSecret: ""
+    annotations: {}
+
+# Routes of the Gateway API.
+httpRoute:
+  s3:
+    enabled: false
+    # Such as [{name: public, namespace: gateways, sectionName: https}].
+    parentRefs: []
+    hosts: []
+    annotations: {}
+    # Limit for a whole request. 0s means none; "" leaves it to the implementation, which may allow only 15 s.
+    timeout: 0s
+  console:
+    enabled: false
+    parentRefs: []
+    hosts: []
+    annotations: {}
+
+console:
+  # Path prefixes that the console's Ingress and HTTPRoute expose. The admin API requires the root keys.
+  # /metrics requires none and shows the names of buckets, so add it only behind authentication.
+  exposedPaths: [/admin/v1, /-/writable]
+
+# Metadata and storage nodes accept calls only from the pods of this release. Server pods may connect only to
+# each other, to DNS, and for their zone to the Kubernetes API.
+networkPolicy:
+  enabled: true
+  # Peers that may use the S3 API, including your ingress controller. If the list is empty, all may. With an
+  # Ingress or an HTTPRoute for the console, these peers may also use the console of the gateways.
+  s3From: []
+  # Peers that may use the console of every pod: by default this namespace, and Prometheus in any namespace.
+  consoleFrom:
+    - podSelector: {}
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels: {app.kubernetes.io/name: prometheus}
+  # Ports of the Kubernetes API behind its Service: `kubectl get endpointslice kubernetes -n default`.
+  apiServerPorts: [443, 6443, 8443, 16443]
+  # Further egress rules of server pods, for example for sidecars.
+  extraEgress: []
+
+monitoring:
+  # For the Prometheus Operator. `labels` must match the selectors of your Prometheus, such as
+  # {release: kube-prometheus-stack}.
+  serviceMonitor:
+    enabled: false
+    labels: {}
+    interval: 30s
+  # Alerts for the series that the ServiceMonitor collects.
+  prometheusRule:
+    enabled: false
+    labels: {}
+  # ConfigMap with a dashboard, for the sidecar of Grafana's chart.
+  dashboard:
+    enabled: false
+    labels: {grafana_dashboard: "1"}
+    annotations: {}
+
+test:
+  # URLs that `helm test` checks besides the Service, such as that of the Ingress.
+  extraEndpoints: []
+
+# Further objects of the release. They may contain templates.
+extraManifests: []
