@@ -91,7 +91,6 @@ gateway:
   drainDelaySeconds: 5
   # Limit of the temporary volume for slow uploads, which take up to 8 MiB each.
   spoolSize: 2Gi
-  spread: {host: ScheduleAnyway}
   # A quarter of the memory limit, at most 512 MiB, is the budget for object data in flight.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
@@ -118,14 +117,16 @@ common:
   # Time for which a stopping metadata or storage pod waits while another one of its role is down. The grace
   # period is longer by 75 s.
   stopTimeoutSeconds: 300
-  # Spread over zones and machines: DoNotSchedule or ScheduleAnyway. With DoNotSchedule, all nodes must have
-  # the label. One machine is enough for both, but survives no failure of that machine.
-  spread: {zone: ScheduleAnyway, host: DoNotSchedule}
+  # Spread over zones and machines: ScheduleAnyway or DoNotSchedule. The latter guarantees an even spread, but
+  # all nodes must have the label, and a pod that its volume ties to a shared machine or zone stays Pending
+  # after a restart if an empty one has been added since.
+  spread: {zone: ScheduleAnyway, host: ScheduleAnyway}
   # Replaces `spread`.
   topologySpreadConstraints: []
   resources: {}
   nodeSelector: {}
   tolerations: []
+  # Without a podAntiAffinity here, pods prefer machines that have no other pod of their role.
   affinity: {}
   priorityClassName: ""
   runtimeClassName: ""

@@ -4,6 +4,7 @@ import fcntl
 import os
 import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 
 CACHE = Path(os.environ.get("CAIRN_CACHE", Path.home() / ".cache/cairn"))
@@ -47,3 +48,23 @@ def install(program: str, package: str) -> Path:
 def helm() -> Path:
     """Returns the path of Helm: the one on PATH, or else Helm 4."""
     return find("helm", "kubernetes-helm=4")
+
+
+def promtool() -> Path:
+    """Returns the path of promtool: the one on PATH, or else the one in Debian's package `prometheus`.
+
+    conda-forge does not have it. The package is only unpacked, because its installation would start a server.
+    """
+    path = Path(shutil.which("promtool") or CACHE / "promtool")
+    if path.exists():
+        return path
+    if not shutil.which("apt-get"):
+        raise MissingProgram("promtool is missing: install Prometheus")
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
+        script = "apt-get download prometheus && dpkg-deb --extract prometheus_*.deb ."
+        result = subprocess.run(["sh", "-c", script], cwd=scratch, capture_output=True, text=True, check=False)
+        if result.returncode != 0:
+            raise MissingProgram(f"cannot download promtool; run `apt-get update` first:\n{result.stderr}")
+        Path(scratch, "usr/bin/promtool").replace(path)
+    return path

@@ -16,12 +16,6 @@ shopt -s inherit_errexit
 # shellcheck source=secrets.sh
 . "$(dirname "$0")/secrets.sh"
 
-# The Job does not retry after this exit code.
-refuse() {
-    echo "refused: $*" >&2
-    exit 2
-}
-
 # Usage: check_statefulset NAME
 # Compares the StatefulSet in `response` with its line in WORKLOADS.
 check_statefulset() {
@@ -32,12 +26,12 @@ check_statefulset() {
     local old_replicas=${BASH_REMATCH[1]}
     while read -r name replicas volumes; do
         [ "$name" = "$1" ] || continue
-        ((replicas >= old_replicas)) || refuse "$1 would shrink from $old_replicas to $replicas replicas. $CANNOT_SHRINK"
+        ((replicas >= old_replicas)) || fail "$1 would shrink from $old_replicas to $replicas replicas. $CANNOT_SHRINK"
         [ "$volumes" = "$old_volumes" ] ||
-            refuse "the volumes of $1 would change from $old_volumes to $volumes. $CANNOT_CHANGE"
+            fail "the volumes of $1 would change from $old_volumes to $volumes. $CANNOT_CHANGE"
         return
     done <<<"$WORKLOADS"
-    refuse "$1 would be removed. $CANNOT_REMOVE"
+    fail "$1 would be removed. $CANNOT_REMOVE"
 }
 
 check_statefulsets() {
@@ -61,10 +55,10 @@ check_root_keys() {
     fi
     local name
     for name in "$ACCESS_KEY_ENTRY" "$SECRET_KEY_ENTRY"; do
-        [ -n "$(field data "$name")" ] || refuse "the Secret $EXISTING_ROOT_SECRET has no entry $name"
+        [ -n "$(field data "$name")" ] || fail "the Secret $EXISTING_ROOT_SECRET has no entry $name"
     done
     [[ " $WELL_KNOWN_KEYS " != *" $(entry "$SECRET_KEY_ENTRY") "* ]] ||
-        refuse "the Secret $EXISTING_ROOT_SECRET has a well-known secret key: choose a random one"
+        fail "the Secret $EXISTING_ROOT_SECRET has a well-known secret key: choose a random one"
 }
 
 # Prints this many random bytes as hexadecimal digits.

@@ -99,6 +99,23 @@ resources:
 {{- end }}
 {{- end }}
 
+{{/* Affinity of a workload's pods. Arguments: the root context and the workload. */}}
+{{- define "cairn.affinity" -}}
+{{- $workload := last . -}}
+{{- with $workload.affinity }}{{ toYaml . }}{{ end }}
+{{- if not (dig "affinity" "podAntiAffinity" "" $workload) }}
+{{- /* The spread alone is outweighed by other preferences of the scheduler, such as free memory. */}}
+podAntiAffinity:
+  preferredDuringSchedulingIgnoredDuringExecution:
+    - weight: 100
+      podAffinityTerm:
+        topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels:
+            {{- include "cairn.selector" (list (first .) $workload.role) | nindent 12 }}
+{{- end }}
+{{- end }}
+
 {{/* Pod template of a server. Arguments: the root context and the workload. */}}
 {{- define "cairn.serverPod" -}}
 {{- $root := first . -}}
@@ -128,7 +145,7 @@ metadata:
     {{- toYaml $annotations | nindent 4 }}
 spec:
   serviceAccountName: {{ $name }}{{ if $workload.readsZone }}-zone{{ end }}
-  {{- include "cairn.podFields" . | nindent 2 }}
+  {{- include "cairn.podFields" (list $root (set (deepCopy $workload) "affinity" (include "cairn.affinity" . | fromYaml))) | nindent 2 }}
   terminationGracePeriodSeconds: {{ add $workload.stopTimeoutSeconds ($workload.drainDelaySeconds | default 0) 75 }}
   {{- if $workload.topologySpreadConstraints }}
   topologySpreadConstraints:

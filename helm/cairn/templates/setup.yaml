@@ -91,11 +91,8 @@ metadata:
   {{- include "cairn.hook" 1 | nindent 2 }}
     helm.sh/hook-output-log-policy: hook-failed
 spec:
-  backoffLimit: 2
+  {{- /* The script retries its requests, and a refusal is final. */}}
+  backoffLimit: 0
   ttlSecondsAfterFinished: 3600
-  podFailurePolicy:
-    rules:
-      - action: FailJob
-        onExitCodes: {operator: In, values: [2]}
   template:
     {{- include "cairn.jobPod" (dict "root" . "component" "setup" "scripts" "setup" "usesAPI" true "env" (include "cairn.variables" $variables)) | nindent 4 }}

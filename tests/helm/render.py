@@ -1,0 +1,424 @@
+"""Tests of the Helm chart that need no Kubernetes. Arguments are those of unittest."""
+
+import json
+import re
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+import schemas
+import tools
+import yaml
+from fake_api import self_signed
+from processes import Namespace, Pod, files_in
+from releases import CHART, NAMESPACE, REPOSITORY, VALUES, Object, Refused, Release, matrix, pod_of, render, variables
+
+
+def storage(profile: str = "2+2", **groups: int | Object) -> Object:
+    """Returns values with storage groups, each given as its replicas or as the fields that differ."""
+    fields = {name: {"replicas": group} if isinstance(group, int) else group for name, group in groups.items()}
+    entries = [{"name": name, "replicas": 4, "size": "10Gi"} | group for name, group in fields.items()]
+    return {"storage": {"profile": profile, "groups": entries}}
+
+
+def selects(selector: Object, labels: dict[str, str]) -> bool:
+    return selector.items() <= labels.items()
+
+
+class Case(unittest.TestCase):
+    def succeeds(self, *command: str | Path, directory: Path | None = None) -> None:
+        result = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+
+    def directory(self) -> Path:
+        return Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def namespace(self) -> Namespace:
+        namespace = Namespace(self.directory())
+        self.addCleanup(namespace.api.close)
+        return namespace
+
+
+class Objects(Case):
+    def test_helm_3_and_4_accept_the_chart_and_render_the_same(self) -> None:
+        for version in (3, 4):
+            helm = tools.install("helm", f"kubernetes-helm={version}")
+            for path in VALUES:
+                with self.subTest(helm=version, values=path.stem):
+                    self.succeeds(helm, "lint", "--strict", CHART, "--values", path)
+                    self.assertCountEqual(render(path, helm=helm).objects, matrix()[path.stem].objects)
+
+    def test_all_objects_match_their_schemas(self) -> None:
+        objects = {json.dumps(item): item for release in matrix().values() for item in release.objects}
+        for item in objects.values():
+            with self.subTest(kind=item["kind"], name=item["metadata"]["name"]):
+                schemas.validate(item)
+
+    def test_scripts_pass_shellcheck(self) -> None:
+        scripts = sorted(CHART.glob("files/*.sh"))
+        self.succeeds(tools.find("shellcheck", "shellcheck"), "--external-sources", *scripts, directory=CHART / "files")
+
+    def test_defaults_are_nine_pods_that_request_less_than_2_gib(self) -> None:
+        replicas, mebibytes = {}, 0
+        for workload in matrix()["defaults"].of_kind("StatefulSet", "Deployment"):
+            spec = pod_of(workload)["spec"]
+            requests = [item["resources"]["requests"] for item in spec["containers"] + spec.get("initContainers", [])]
+            replicas[workload["metadata"]["name"]] = workload["spec"]["replicas"]
+            mebibytes += workload["spec"]["replicas"] * max(int(item["memory"].removesuffix("Mi")) for item in requests)
+        self.assertEqual(replicas, {"cairn-meta": 3, "cairn-storage-main": 4, "cairn-gateway": 2})
+        self.assertLess(mebibytes, 2048)
+
+    def test_all_pods_are_restricted_and_servers_have_no_token(self) -> None:
+        for name, release in matrix().items():
+            for owner, pod in release.pods():
+                with self.subTest(values=name, pod=owner["metadata"]["name"]):
+                    spec = pod["spec"]
+                    self.assertIs(spec["securityContext"]["runAsNonRoot"], True)
+                    self.assertEqual(spec["securityContext"]["seccompProfile"], {"type": "RuntimeDefault"})
+                    self.assertEqual((spec["automountServiceAccountToken"], spec["enableServiceLinks"]), (False, False))
+                    for container in spec["containers"] + spec.get("initContainers", []):
+                        restricted = {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True}
+                        self.assertEqual(container["securityContext"], restricted | {"capabilities": {"drop": ["ALL"]}})
+                        has_token = any(mount["name"] == "token" for mount in container.get("volumeMounts", []))
+                        self.assertEqual(has_token, container["name"] in ("setup", "renew", "zone"))
+
+    def test_every_pod_has_one_network_policy_and_an_existing_service_account(self) -> None:
+        for name, release in matrix().items():
+            policies = [item["spec"]["podSelector"]["matchLabels"] for item in release.of_kind("NetworkPolicy")]
+            for owner, pod in release.pods():
+                with self.subTest(values=name, pod=owner["metadata"]["name"]):
+                    count = sum(selects(policy, pod["metadata"]["labels"]) for policy in policies)
+                    self.assertEqual(count, 0 if name == "dev-in-memory" else 1)
+                    release.get("ServiceAccount", pod["spec"]["serviceAccountName"])
+
+    def test_roles_read_and_change_secrets_only_by_name(self) -> None:
+        rules = [rule for release in matrix().values() for role in release.of_kind("Role") for rule in role["rules"]]
+        unnamed = [rule for rule in rules if rule["resources"] == ["secrets"] and not rule.get("resourceNames")]
+        self.assertEqual({verb for rule in unnamed for verb in rule["verbs"]}, {"create"})
+        patchable = {name for rule in rules if "patch" in rule["verbs"] for name in rule["resourceNames"]}
+        self.assertEqual({name.rpartition("-")[2] for name in patchable}, {"tls"})
+
+    def test_existing_secrets_need_no_right_to_write_and_nothing_outside_the_namespace(self) -> None:
+        release = matrix()["existing-secrets"]
+        self.assertEqual(release.of_kind("Secret", "CronJob", "ClusterRole", "ClusterRoleBinding"), [])
+        verbs = {verb for role in release.of_kind("Role") for rule in role["rules"] for verb in rule["verbs"]}
+        self.assertEqual(verbs, {"get", "list"})
+
+    def test_openshift_assigns_the_user(self) -> None:
+        for _, pod in render({}, "--api-versions", "security.openshift.io/v1").pods():
+            self.assertFalse({"runAsUser", "runAsGroup", "fsGroup"} & pod["spec"]["securityContext"].keys())
+
+    def test_any_release_name_gives_valid_and_distinct_names(self) -> None:
+        seen: set[str] = set()
+        for name in ("a" * 52 + "1", "a" * 52 + "2", "1.2", "123", "my.store", "my-store", "true"):
+            for item in render(storage(**{"g" * 16: 4}), name=name).of_kind("StatefulSet", "CronJob", "Service"):
+                text = item["metadata"]["name"]
+                self.assertRegex(text, r"^[a-z][-a-z0-9]{0,50}[a-z0-9]$")
+                self.assertEqual(item["metadata"]["labels"]["app.kubernetes.io/instance"], name)
+                self.assertNotIn(f"{item['kind']}/{text}", seen)
+                seen.add(f"{item['kind']}/{text}")
+
+    def test_one_budget_covers_all_storage_groups_and_follows_the_profile(self) -> None:
+        for profile, allowed in {"1+1": 1, "2+1": 1, "2+2": 1, "4+2": 1, "8+4": 2}.items():
+            release = render(storage(profile, a=6, b=6))
+            budget = release.get("PodDisruptionBudget", "cairn-storage")["spec"]
+            self.assertEqual(budget["maxUnavailable"], allowed, profile)
+            selector = budget["selector"]["matchLabels"]
+            covered = [
+                item["metadata"]["name"] for item, pod in release.pods() if selects(selector, pod["metadata"]["labels"])
+            ]
+            self.assertEqual(covered, ["cairn-storage-a", "cairn-storage-b"])
+
+    def test_growth_provisioning_and_replacing_disks_restart_no_pod(self) -> None:
+        values = storage(main=6, more=2) | {"meta": {"replicas": 5}, "provisioning": {"buckets": ["new"]}}
+        values["storage"]["replaceLost"] = True
+        grown = render(values)
+        for before in matrix()["defaults"].of_kind("StatefulSet", "Deployment"):
+            self.assertEqual(pod_of(grown.get(before["kind"], before["metadata"]["name"])), pod_of(before))
+
+    def test_options_of_a_group_are_merged_over_those_of_its_role(self) -> None:
+        release = matrix()["production"]
+        self.assertEqual(
+            pod_of(release.get("StatefulSet", "cairn-storage-b"))["spec"]["nodeSelector"],
+            {"disks": "many", "room": "b"},
+        )
+        [container] = pod_of(release.get("StatefulSet", "cairn-storage-longest-name-yet"))["spec"]["containers"]
+        self.assertEqual(
+            container["resources"], {"limits": {"memory": "4Gi"}, "requests": {"cpu": "100m", "memory": "128Mi"}}
+        )
+
+    def test_wildcard_hosts_become_domains_and_metrics_stay_private(self) -> None:
+        for name, kind in (("production", "Ingress"), ("cert-manager", "HTTPRoute")):
+            release = matrix()[name]
+            [gateway] = pod_of(release.get("Deployment", "cairn-gateway"))["spec"]["containers"]
+            self.assertEqual(variables(gateway)["CAIRN_S3_DOMAINS"], "s3.example.com")
+            paths = re.findall(r'"(/[^"]*)"', json.dumps(release.get(kind, "cairn-console")["spec"]))
+            self.assertEqual(paths, ["/admin/v1", "/-/writable"])
+
+
+class Refusals(Case):
+    def refuses(self, *cases: tuple[Object, str]) -> None:
+        for values, reason in cases:
+            with self.subTest(values=values), self.assertRaisesRegex(Refused, reason):
+                render(values)
+
+    def test_unsafe_values_are_refused_with_the_reason(self) -> None:
+        self.refuses(
+            *[({"meta": {"replicas": count}}, "must be 3 or 5.*majority") for count in (0, 1, 2, 4)],
+            (storage("1+0", main=4), "no parity"),
+            (storage("1+1", main=2), "needs at least 3: a write needs two storage nodes"),
+            (storage("2+2", main={"replicas": 3, "drives": 4}), "needs at least 4 storage replicas.*several shards"),
+            (storage("8+4", a=6, b=5), "needs at least 12 storage replicas, but storage.groups has 11"),
+            ({"rootKeys": {"accessKey": "admin", "secretKey": "minioadmin"}}, "well-known key"),
+            ({"rootKeys": {"accessKey": "cairnadmin", "secretKey": "a-long-secret"}}, "well-known key"),
+            ({"gateway": {"resources": {"limits": {"memory": "128Mi"}}}}, "cairn-gateway is 128Mi.*at least 256Mi"),
+            ({"meta": {"resources": {"limits": {"memory": 200_000_000}}}}, "cairn-meta.*at least 256Mi"),
+            ({"gateway": {"settings": {"engine": {"budget_bytes": "0.6 GB"}}}}, "more than half of its memory limit"),
+            ({"common": {"settings": {"engine": {"budget_bytes": 2**30}}}}, "more than half of its memory limit"),
+        )
+
+    def test_contradictory_and_incomplete_values_are_refused(self) -> None:
+        twice = {"storage": {"groups": [{"name": "a", "replicas": 2, "size": "1Gi"}] * 2}}
+        self.refuses(
+            (twice, "two entries with the name a"),
+            ({"gateway": {"autoscaling": {"enabled": True, "minReplicas": 11}}}, "greater than maxReplicas"),
+            ({"rootKeys": {"accessKey": "admin"}}, "Set both"),
+            ({"rootKeys": {"existingSecret": "s", "accessKey": "admin", "secretKey": "a-long-secret"}}, "not both"),
+            ({"tls": {"mode": "existing", "existing": {"meta": "m", "gateway": "g"}}}, "tls.existing.storage"),
+            ({"tls": {"existing": {"meta": "m"}}}, "tls.existing.meta"),
+            ({"tls": {"certManager": {"csiDriver": True}}}, "unless tls.mode is certManager"),
+            ({"tls": {"mode": "certManager", "builtin": {"existingCASecret": "s"}}}, "unless tls.mode is builtin"),
+            ({"provisioning": {"existingSecret": "s", "buckets": ["photos"]}}, "move them into its file"),
+            ({"s3": {"tls": {"existingSecret": "s", "issuerRef": {"name": "i"}}}}, "not both"),
+            ({"s3": {"tls": {"dnsNames": ["s3.example.com"]}}}, "without s3.tls.issuerRef"),
+            ({"s3": {"proxyProtocol": True}}, "s3.trustedProxies"),
+            ({"ingress": {"s3": {"enabled": True}}}, "ingress.s3.hosts"),
+            ({"httpRoute": {"s3": {"enabled": True, "hosts": ["s3.example.com"]}}}, "must name a Gateway"),
+            ({"service": {"nodePort": 30000}}, "need service.type NodePort"),
+            ({"service": {"type": "NodePort", "loadBalancerClass": "c"}}, "need service.type LoadBalancer"),
+        )
+
+    def test_the_schema_refuses_unknown_keys_and_wrong_types(self) -> None:
+        self.refuses(
+            ({"replicaCount": 3}, "replicaCount"),
+            ({"meta": {"replica": 3}}, "replica"),
+            (storage(main={"disks": 2}), "disks"),
+            (storage(main={"size": "10GB"}), "size"),
+            (storage(Main=4), "name"),
+            (storage("3+1", main=4), "profile"),
+            ({"common": {"settings": {"log": {"level": "debug"}}}}, "level"),
+            ({"common": {"settings": {"node": {"name": "mine"}}}}, "name"),
+            ({"provisioning": {"buckets": [{"name": "photos", "versoning": True}]}}, "versoning"),
+            ({"provisioning": {"users": [{"id": "app"}]}}, "secret_key"),
+        )
+
+    def test_the_schema_allows_only_documented_settings(self) -> None:
+        sections = json.loads((CHART / "values.schema.json").read_text())["definitions"]["settings"]["properties"]
+        allowed = {f"{section}.{key}" for section, schema in sections.items() for key in schema["properties"]}
+        documented = re.findall(
+            r"^\| `(\w+\.\w+)` \|", (REPOSITORY / "docs/configuration.md").read_text(), re.MULTILINE
+        )
+        self.assertEqual(allowed - set(documented), set())
+
+
+class Monitoring(Case):
+    def rules(self) -> Object:
+        return matrix()["production"].get("PrometheusRule", "cairn")["spec"]
+
+    def queries(self) -> list[str]:
+        dashboard = json.loads(matrix()["production"].get("ConfigMap", "cairn-dashboard")["data"]["cairn.json"])
+        return [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
+
+    def test_promtool_accepts_the_alerts_and_the_queries_of_the_dashboard(self) -> None:
+        queries = [{"record": "query", "expr": text.replace("$__rate_interval", "5m")} for text in self.queries()]
+        file = self.directory() / "rules.yaml"
+        file.write_text(yaml.safe_dump({"groups": [*self.rules()["groups"], {"name": "dashboard", "rules": queries}]}))
+        self.succeeds(tools.promtool(), "check", "rules", "--lint=none", file)
+
+    def test_an_expiring_certificate_raises_an_alert_only_for_this_release(self) -> None:
+        series = [
+            {
+                "series": f'cairn_rpc_certificate_expiry_time_seconds{{job="cairn",namespace="{namespace}"}}',
+                "values": "86400",
+            }
+            for namespace in (NAMESPACE, "other")
+        ]
+        alerts = 'count by (namespace) (ALERTS{alertname="CairnNodeCertificateExpiring",alertstate="firing"})'
+        check = {
+            "expr": alerts,
+            "eval_time": "1m",
+            "exp_samples": [{"labels": f'{{namespace="{NAMESPACE}"}}', "value": 1}],
+        }
+        test = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
+        directory = self.directory()
+        (directory / "rules.yaml").write_text(yaml.safe_dump(self.rules()))
+        (directory / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": [test]}))
+        self.succeeds(tools.promtool(), "test", "rules", directory / "test.yaml")
+
+    def test_alerts_metrics_and_kinds_of_problems_agree_with_the_manual(self) -> None:
+        manual = (REPOSITORY / "docs/operations.md").read_text()
+        alerts = {rule["alert"]: rule["expr"] for group in self.rules()["groups"] for rule in group["rules"]}
+        self.assertEqual(set(re.findall(r"alert: (\w+)", manual)) - alerts.keys(), set())
+        text = " ".join([*alerts.values(), *self.queries()])
+        metrics = {name.removesuffix("_bucket") for name in re.findall(r"\b(?:cairn|process)_\w+", text)}
+        kinds = {kind for pattern in re.findall(r'kind[=!]~"([^"]+)"', text) for kind in pattern.split("|")}
+        self.assertTrue(metrics and kinds)
+        self.assertEqual([name for name in metrics | kinds if f"`{name}`" not in manual], [])
+
+
+class Scripts(Case):
+    """The scripts of the hook and of the CronJob, against a stand-in for the Kubernetes API."""
+
+    def setUp(self) -> None:
+        self.store = self.namespace()
+        self.api = self.store.api
+        self.release = matrix()["defaults"]
+
+    def secrets(self) -> dict[str, dict[str, bytes]]:
+        return {name: self.api.secret(name) for name in self.api.objects["secrets"]}
+
+    def changed_since(self, before: dict[str, dict[str, bytes]]) -> set[str]:
+        entries = ((name, key, value) for name, files in self.secrets().items() for key, value in files.items())
+        return {f"{name}/{key}" for name, key, value in entries if before.get(name, {}).get(key) != value}
+
+    def test_setup_adds_only_what_is_missing(self) -> None:
+        self.store.install(self.release)
+        before = self.secrets()
+        self.store.install(self.release)
+        self.assertEqual(self.changed_since(before), set())
+        self.store.install(render(storage(main=5)))
+        added = {f"cairn-storage-main-tls/cairn-storage-main-4.{kind}" for kind in ("crt", "key")}
+        self.assertEqual(self.changed_since(before), added)
+
+    def test_renewal_replaces_all_certificates_and_nothing_else(self) -> None:
+        self.store.install(self.release)
+        before = self.secrets()
+        renewal = self.store.run_job(self.release, "CronJob", "renew")
+        self.assertEqual(renewal.returncode, 0, renewal.stderr)
+        certificates = {
+            f"{name}/{key}" for name in before if name.endswith("-tls") for key in before[name] if key != "ca.crt"
+        }
+        self.assertEqual(len(certificates), 2 * (3 + 4 + 1))
+        self.assertEqual(self.changed_since(before), certificates)
+
+    def test_setup_replaces_certificates_that_are_old_or_of_another_ca(self) -> None:
+        self.store.install(self.release)
+        before = self.secrets()
+        self.api.objects["secrets"]["cairn-gateway-tls"]["metadata"]["annotations"]["cairn/issued"] = "1"
+        self.store.install(self.release)
+        self.assertEqual(self.changed_since(before), {"cairn-gateway-tls/tls.crt", "cairn-gateway-tls/tls.key"})
+        self.api.put_secret("cairn-ca", files_in(self.store.ca("other")))
+        self.store.install(self.release)
+        self.assertLessEqual({f"cairn-meta-tls/{key}" for key in before["cairn-meta-tls"]}, self.changed_since(before))
+
+    def test_setup_refuses_upgrades_that_would_stop_pods_with_data(self) -> None:
+        installed = storage(a=4, b=2) | {"meta": {"replicas": 5}}
+        self.store.install(render(installed))
+        # Tools store whole objects in annotations.
+        metadata = self.api.objects["statefulsets"]["cairn-storage-b"]["metadata"]
+        metadata["annotations"] = {"applied": json.dumps({"spec": {"replicas": 1}})} | metadata["annotations"]
+        before = self.secrets()
+        for change, reason in (
+            (storage(a=4, b=1, c=4), "cairn-storage-b would shrink from 2 to 1 replicas. Cairn cannot move data"),
+            (storage(a=4), "cairn-storage-b would be removed"),
+            (storage(a=4, c=2), "cairn-storage-b would be removed"),
+            (storage(a={"drives": 2}, b=2), "from 1 x 10Gi (class not set) to 2 x 10Gi"),
+            (storage(a={"size": "20Gi"}, b=2), "enlarge the PersistentVolumeClaims"),
+            (storage(a={"storageClass": "fast"}, b=2), "to 1 x 10Gi (class fast)"),
+            ({"meta": {"replicas": 3}}, "cairn-meta would shrink from 5 to 3"),
+            ({"dev": {"enabled": True}}, "cairn-meta would be removed"),
+            ({"fullnameOverride": "other"}, "cairn-meta would be removed"),
+        ):
+            with self.subTest(change=change):
+                setup = self.store.run_job(render(installed | change), "Job", "setup")
+                self.assertEqual(setup.returncode, 1, setup.stderr)
+                self.assertIn(reason, setup.stderr)
+        self.assertEqual(self.changed_since(before), set())
+
+    def test_setup_refuses_existing_root_keys_that_are_well_known_or_incomplete(self) -> None:
+        for files, reason in (
+            ({"user": b"admin", "password": b"minioadmin\n"}, "well-known secret key"),
+            ({"user": b"admin"}, "has no entry password"),
+        ):
+            self.api.put_secret("own-root", files)
+            setup = self.store.run_job(matrix()["existing-secrets"], "Job", "setup")
+            self.assertEqual(setup.returncode, 1, setup.stderr)
+            self.assertIn(reason, setup.stderr)
+
+    def test_the_zone_is_the_label_of_the_node(self) -> None:
+        self.store.install(self.release)
+        similar = {"topology-kubernetes.io/zone": "wrong", "x.topology.kubernetes.io/zone": "wrong"}
+        for labels, zone in ((similar | {"topology.kubernetes.io/zone": "east-1"}, "east-1"), (similar, "")):
+            self.store.label_node(labels)
+            pod = Pod(self.store, self.release, self.release.get("StatefulSet", "cairn-storage-main"))
+            self.assertEqual(pod.invocation("zone").run().returncode, 0)
+            self.assertEqual((pod.volumes["zone"] / "zone.toml").read_text(), f'[node]\nzone = "{zone}"\n')
+
+
+class Servers(Case):
+    """The rendered commands, variables, files and probes, with the real binary."""
+
+    def install(self, release: Release) -> Namespace:
+        """Installs a release, with the Secrets that its user or cert-manager would create."""
+        namespace = self.namespace()
+        api, https = namespace.api, namespace.new_directory()
+        self_signed(https)
+        api.put_secret("own-s3", files_in(https))
+        api.put_secret("own-root", {"user": b"admin", "password": b"a-long-secret"})
+        api.put_secret("own-master-key", {"master.key": b"0123456789abcdef" * 4})
+        api.put_secret("own-provisioning", {"provisioning.yaml": b"buckets: [photos]"})
+        api.put_secret("own-ca", files_in(namespace.ca("own")))
+        for role in ("meta", "storage", "gateway"):
+            api.put_secret(f"own-{role}", namespace.certificate(f"cairn://own/{role}/cairn-*"))
+        for spec in (item["spec"] for item in release.of_kind("Certificate")):
+            api.put_secret(
+                spec["secretName"], namespace.certificate(*spec["uris"]) if "uris" in spec else files_in(https)
+            )
+        namespace.install(release)
+        return namespace
+
+    def test_every_server_starts_and_answers_its_probes(self) -> None:
+        for name, release in matrix().items():
+            namespace = self.install(release)
+            for workload in release.of_kind("StatefulSet", "Deployment"):
+                with (
+                    self.subTest(values=name, pod=workload["metadata"]["name"]),
+                    Pod(namespace, release, workload).serve() as server,
+                ):
+                    server.wait_for("startupProbe", "live")
+                    server.wait_for("readinessProbe", "ready" if name.startswith("dev") else "no-cluster")
+                    server.wait_for("livenessProbe", "live")
+                    self.assertNotRegex(server.log.read_text(), r"WARN.*CAIRN_")
+                    if lifecycle := server.container.get("lifecycle"):
+                        stop = server.execute(*lifecycle["preStop"]["exec"]["command"])
+                        self.assertEqual(stop.returncode, 0, stop.stderr)
+
+    def test_helm_test_passes_against_a_provisioned_server_and_fails_with_wrong_keys(self) -> None:
+        for name, scheme, buckets in (("dev", "http", ["logs", "photos"]), ("dev-in-memory", "https", [])):
+            release = matrix()[name]
+            namespace = self.install(release)
+            client = Pod(namespace, release, release.get("Pod", "cairn-test")).invocation("test")
+            command = [re.sub(r"//[^:]+", "//127.0.0.1", word) for word in client.command]
+            with (
+                self.subTest(values=name),
+                Pod(namespace, release, release.get("StatefulSet", "cairn-dev")).serve() as server,
+            ):
+                server.wait_for("readinessProbe", "ready")
+                passed = server.execute(
+                    "env", *(f"{key}={value}" for key, value in client.environment.items()), *command
+                )
+                self.assertEqual(
+                    passed.stdout,
+                    f"passed: put, get, list and delete through {scheme}://127.0.0.1:9000\n",
+                    passed.stderr,
+                )
+                listed = json.loads(server.execute("cairn", "admin", "bucket", "list", "--json").stdout)
+                self.assertEqual([bucket["name"] for bucket in listed], buckets)
+                failed = server.execute("env", "CAIRN_ROOT_SECRET_KEY=another-secret", *command)
+                self.assertEqual(failed.returncode, 1)
+                self.assertIn("SignatureDoesNotMatch", failed.stderr)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
