@@ -2,12 +2,11 @@
 
 use std::net::IpAddr;
 
+use ipnet::IpNet;
+
 /// IP address range in CIDR notation: an address and the number of leading bits to compare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Network {
-    address: IpAddr,
-    prefix: u8,
-}
+pub(super) struct Network(IpNet);
 
 impl Network {
     /// Parses `203.0.113.0/24`, `2001:db8::/32`, or a single address. Bits after the prefix are ignored.
@@ -15,33 +14,21 @@ impl Network {
     /// Source: AWS, "IAM JSON policy elements: Condition operators", IP address operators; RFC 4632, RFC
     /// 4291.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let (address, prefix) = match text.split_once('/') {
-            Some((address, prefix)) => (address, Some(prefix)),
-            None => (text, None),
+        // The parser of `IpNet` accepts other texts, such as leading zeros in an address. Stored policies
+        // have to keep their meaning.
+        let Some((address, prefix)) = text.split_once('/') else {
+            return text.parse::<IpAddr>().ok().map(IpNet::from).map(Self);
         };
-        let address: IpAddr = address.parse().ok()?;
-        let bits = bits_of(address);
-        let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-        let prefix = match prefix {
-            Some(prefix) if is_number(prefix) => prefix.parse().ok()?,
-            Some(_) => return None,
-            None => bits,
-        };
-        (prefix <= bits).then_some(Self { address, prefix })
+        if !prefix.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+        let network = IpNet::new(address.parse().ok()?, prefix.parse().ok()?);
+        network.ok().map(Self)
     }
 
     /// Whether the range contains an address. An IPv6 range contains no IPv4 addresses, and vice versa.
     pub(super) fn contains(self, address: IpAddr) -> bool {
-        let (left, right) = match (self.address, address) {
-            (IpAddr::V4(left), IpAddr::V4(right)) => {
-                (u128::from(left.to_bits()), u128::from(right.to_bits()))
-            }
-            (IpAddr::V6(left), IpAddr::V6(right)) => (left.to_bits(), right.to_bits()),
-            _ => return false,
-        };
-        let ignored_bits = u32::from(bits_of(self.address) - self.prefix);
-        let prefix_of = |bits: u128| bits.checked_shr(ignored_bits).unwrap_or(0);
-        prefix_of(left) == prefix_of(right)
+        self.0.contains(&address)
     }
 
     /// Whether the range counts as public: a prefix of less than 8 bits for IPv4, or less than 32 bits for
@@ -49,17 +36,10 @@ impl Network {
     ///
     /// Source: AWS, "Blocking public access to your Amazon S3 storage", "The meaning of 'public'".
     pub(super) fn is_wide(self) -> bool {
-        match self.address {
-            IpAddr::V4(_) => self.prefix < 8,
-            IpAddr::V6(_) => self.prefix < 32,
+        match self.0 {
+            IpNet::V4(network) => network.prefix_len() < 8,
+            IpNet::V6(network) => network.prefix_len() < 32,
         }
-    }
-}
-
-const fn bits_of(address: IpAddr) -> u8 {
-    match address {
-        IpAddr::V4(_) => 32,
-        IpAddr::V6(_) => 128,
     }
 }
 
