@@ -3,27 +3,28 @@
 
 # Data directory of `make run`.
 DATA ?= .cairn
-# Additional arguments of `make run`, `make bench`, `make conformance`, `make endurance`, `make model`,
-# `make clients` and `make testcontainers`.
+# Additional arguments of the targets whose description in `make help` names ARGS.
 ARGS ?=
 # `make install` writes $(DESTDIR)$(PREFIX)/bin/cairn.
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # Number of calls of `make model`, and its random seed; a new seed by default.
 STEPS ?= 100000
 SEED ?=
-# Server binary for the image, the packages and `make testcontainers`. If it is set, they compile nothing.
+# Server binary for the image, the packages and the tests of deployments. If it is set, it is not compiled.
 CAIRN_BIN ?=
 
 CARGO := . .ci/environment && cargo
 BUILD_UNLESS_GIVEN := $(if $(CAIRN_BIN),,build)
 AS_ROOT := $(if $(filter 0,$(shell id -u)),,sudo)
+# Prefix of a test that needs root and the tools in the caller's cache.
+TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH=$$PATH")
 
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
-.PHONY: testcontainers image image-test package package-test
+.PHONY: testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
 
 help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 20
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
 
 setup: ## install what the build needs: packages, Rust, a prebuilt RocksDB
 	@.ci/setup
@@ -98,6 +99,23 @@ package-test: package ## test both in a container; with CARGO_INSTALL=1 also `ca
 	@.ci/setup release-test
 	$(AS_ROOT) tests/container/package.py
 	. .ci/environment; tests/container/cargo_install.py MissingTools $(if $(CARGO_INSTALL),FullBuild)
+
+helm-test: image ## check the Helm chart, and install it in a Kubernetes cluster on this machine
+	@.ci/setup helm-test
+	$(TEST_AS_ROOT) tests/helm/run
+
+deploy-test: package image ## run the commands of docs/deploy.md: machines with systemd in containers, and Compose
+	@.ci/setup deploy-test
+	$(TEST_AS_ROOT) tests/machines/run
+	$(TEST_AS_ROOT) tests/compose/run
+
+load-balancer-test: $(BUILD_UNLESS_GIVEN) ## test HAProxy and nginx in front of two gateways (ARGS=--help)
+	@.ci/setup load-balancer-test
+	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/load-balancers/run $(ARGS)
+
+upgrade-test: $(BUILD_UNLESS_GIVEN) ## restart a cluster under load, and upgrade one from the first release (ARGS=test name)
+	@.ci/setup upgrade-test
+	. .ci/environment; "$$CAIRN_TEST_PYTHON" tests/upgrade/run $(ARGS)
 
 fmt: setup-test ## format the code
 	$(CARGO) fmt --all
