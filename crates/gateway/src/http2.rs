@@ -1,6 +1,5 @@
 //! HTTP/2 connections, which serve many requests at a time.
 
-use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -17,17 +16,22 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Notify;
 use tokio::time::Instant;
-use tokio_rustls::server::TlsStream;
 
 use crate::Gateway;
 use crate::body_drain::DrainedBody;
 use crate::faults::Disconnect;
 use crate::listen::{HEAD_TIMEOUT, MAX_HEAD_LEN, ShutdownSignal};
+use crate::proxies::ConnectionSource;
 use crate::request_body::UnreadFlag;
 use crate::response_body::{ResponseBody, StreamError};
 use crate::slow_reader::PROGRESS_TIMEOUT;
-use crate::tls::EncryptedConnection;
+
+/// First bytes of every HTTP/2 connection. Without TLS, they are the only sign of the version.
+///
+/// Source: RFC 9113, sections 3.3 and 3.4.
+pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Maximum number of concurrent requests per connection. Clients queue further requests.
 const MAX_STREAMS: u32 = 100;
@@ -38,6 +42,10 @@ const STREAM_WINDOW: u32 = 256 * 1024;
 
 /// Flow control window in bytes that all request bodies on one connection share.
 const CONNECTION_WINDOW: u32 = 1024 * 1024;
+
+/// Shared window for a trusted proxy. Its requests come from different clients, so uploads that wait for the
+/// gateway must not use up the window of the others.
+const PROXY_CONNECTION_WINDOW: u32 = MAX_STREAMS * STREAM_WINDOW;
 
 /// Size in bytes of a response's send buffer.
 const SEND_BUFFER: usize = 256 * 1024;
@@ -58,6 +66,8 @@ struct ConnectionActivity {
     started: AtomicU64,
     finished: AtomicU64,
     responses: Mutex<Vec<Weak<ReadProgress>>>,
+    /// Signal that a response was produced while the gateway is draining.
+    last_response: Notify,
 }
 
 impl ConnectionActivity {
@@ -158,9 +168,9 @@ impl Body for WatchedBody {
 /// closes the connection if it stays idle for `HEAD_TIMEOUT`, as with HTTP/1.1, or if the client stops
 /// reading a response.
 pub(crate) async fn drive<S>(
-    stream: TlsStream<S>,
+    stream: S,
     gateway: Arc<Gateway>,
-    peer: SocketAddr,
+    source: ConnectionSource,
     tasks: &Tasks,
     mut shutdown: ShutdownSignal,
 ) -> hyper::Result<()>
@@ -168,18 +178,25 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let activity = Arc::new(ConnectionActivity::default());
-    let encryption = EncryptedConnection::of(&stream);
+    let connection_window = if source.is_proxy() {
+        PROXY_CONNECTION_WINDOW
+    } else {
+        CONNECTION_WINDOW
+    };
     let service = service_fn(|mut request: Request<Incoming>| {
         declare_body_length(&mut request);
         let (gateway, activity) = (Arc::clone(&gateway), Arc::clone(&activity));
         let active = ActiveRequest::start(&activity);
-        let mut request = request.map(|body| {
+        let request = request.map(|body| {
             let body = DrainedBody::new(body, tasks.clone());
             gateway.request_body(body, UnreadFlag::default())
         });
-        request.extensions_mut().insert(encryption);
+        let source = source.clone();
         async move {
-            let response = gateway.serve(request, peer).await?;
+            let response = gateway.serve(request, &source).await?;
+            if gateway.is_draining() {
+                activity.last_response.notify_one();
+            }
             let response = response.map(|body| activity.watch(body));
             drop(active);
             Ok::<_, Disconnect>(response)
@@ -194,7 +211,7 @@ where
         .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .max_header_list_size(MAX_HEAD_LEN)
         .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
+        .initial_connection_window_size(connection_window)
         .max_send_buf_size(SEND_BUFFER)
         .serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
@@ -205,6 +222,7 @@ where
         tokio::select! {
             served = connection.as_mut() => return served,
             _ = shutdown.changed(), if !is_closing => {}
+            () = activity.last_response.notified(), if !is_closing => {}
             () = tokio::time::sleep(HEAD_TIMEOUT) => {
                 let idle_count = activity.idle_request_count();
                 // Whether the connection was idle at the last check too, and has had no request since.

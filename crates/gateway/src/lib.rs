@@ -2,7 +2,8 @@
 //!
 //! `listen` accepts connections, `pipeline` takes every request from its head to its response, `authorize`
 //! decides about permissions, `ops` has one file per operation, and `api_error` maps all errors to S3 errors.
-//! A gateway is stateless: any gateway can serve any request.
+//! `proxies` finds the client behind a load balancer. A gateway is stateless: any gateway can serve any
+//! request.
 //!
 //! `dev` and `faults` contain the features that only `cairn dev` has.
 
@@ -22,8 +23,11 @@ mod header_case;
 mod http2;
 mod identities;
 pub mod listen;
+mod lookahead;
 mod ops;
+mod origin;
 mod pipeline;
+mod proxies;
 mod request_body;
 mod request_engine;
 mod request_id;
@@ -37,22 +41,26 @@ mod test_gateway;
 mod tls;
 mod upload_body;
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
 use cairn_engine::Engine;
 use cairn_engine::budget::Budget;
 use cairn_runtime::metrics::{Counter, Gauge};
-use cairn_runtime::{Metrics, SharedClock};
+use cairn_runtime::{Metrics, SharedClock, timer_now};
 use cairn_s3::auth::Authenticator;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::route::Addressing;
+use tokio::time::Instant;
 
 pub use api_error::{ApiError, UnavailableReason};
 use authorize::Authorizer;
 use body_drain::DrainedBody;
 pub use dev::{ControlHandler, DevOptions, is_reserved_bucket_name};
 pub use identities::Identities;
+pub use proxies::TrustedProxies;
 use request_body::{RequestBody, UnreadFlag};
 pub use response_body::{ResponseBody, StreamError};
 pub use tls::{Tls, TlsError};
@@ -113,6 +121,8 @@ pub struct Gateway {
     received_bytes: Counter,
     sent_bytes: Counter,
     connections: Gauge,
+    /// Start of the drain before a stop; `None` during normal operation.
+    draining_since: ArcSwapOption<Instant>,
 }
 
 impl Gateway {
@@ -137,10 +147,39 @@ impl Gateway {
             received_bytes: metrics.counter("cairn_http_received_bytes_total", &[]),
             sent_bytes: metrics.counter("cairn_http_sent_bytes_total", &[]),
             connections: metrics.gauge("cairn_http_connections", &[]),
+            draining_since: ArcSwapOption::empty(),
             config,
             clock,
             metrics,
         }
+    }
+
+    /// Makes clients leave their connections, because the process will stop. Each connection ends after its
+    /// next response, which announces that (`Connection: close`, or GOAWAY in HTTP/2). New connections are
+    /// still served, and idle ones stay open. Repeating the call has no effect.
+    pub fn begin_drain(&self) {
+        let earliest = |since: &Option<Arc<Instant>>| since.clone().or(Some(Arc::new(timer_now())));
+        self.draining_since.rcu(earliest);
+    }
+
+    /// Undoes `begin_drain`.
+    pub fn cancel_drain(&self) {
+        self.draining_since.store(None);
+    }
+
+    /// Returns the part of `drain_delay` that has not passed since `begin_drain`; all of it if no drain has
+    /// begun.
+    pub fn remaining_drain_delay(&self) -> Duration {
+        let since = self.draining_since.load_full();
+        let passed = since.map(|since| timer_now().saturating_duration_since(*since));
+        self.config
+            .drain_delay
+            .saturating_sub(passed.unwrap_or_default())
+    }
+
+    /// Whether connections have to end after their next response.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.draining_since.load().is_some()
     }
 
     /// Returns the gauge of open connections.

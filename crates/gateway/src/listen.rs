@@ -26,9 +26,12 @@ use tokio_rustls::server::TlsStream;
 
 use crate::body_drain::DrainedBody;
 use crate::faults::Disconnect;
+use crate::lookahead::Lookahead;
+use crate::origin::Encryption;
+use crate::proxies::{ConnectionSource, HeaderError, ProxyHeader, TrustedProxies};
 use crate::request_body::UnreadFlag;
 use crate::slow_reader::SlowReaderGuard;
-use crate::tls::{EncryptedConnection, Protocols, Tls, is_http_2};
+use crate::tls::{Protocols, Tls, encryption, is_http_2};
 use crate::{Gateway, framing, http2, pipeline};
 
 /// Maximum size of a request head in bytes. Larger ones are rejected with 431.
@@ -109,16 +112,27 @@ impl ConnectionSlots {
 pub struct Listener {
     socket: TcpListener,
     tls: Option<Arc<Tls>>,
+    proxies: TrustedProxies,
 }
 
 impl Listener {
     /// Creates a listener that serves HTTPS if `tls` is given, and plain HTTP otherwise.
-    pub const fn new(socket: TcpListener, tls: Option<Arc<Tls>>) -> Self {
-        Self { socket, tls }
+    pub fn new(socket: TcpListener, tls: Option<Arc<Tls>>) -> Self {
+        Self {
+            socket,
+            tls,
+            proxies: TrustedProxies::default(),
+        }
+    }
+
+    /// Lets `proxies` report their clients.
+    #[must_use]
+    pub fn with_proxies(self, proxies: TrustedProxies) -> Self {
+        Self { proxies, ..self }
     }
 }
 
-/// Accepts connections until `tasks` is stopped, and for the gateway's `drain_delay` after that. Each
+/// Accepts connections until `tasks` is stopped, and for the rest of the drain delay after that. Each
 /// connection runs as a task in `tasks`, and then closes once its requests in flight have finished. The
 /// caller that stops `tasks` has to allow time for both the delay and those requests.
 ///
@@ -130,12 +144,21 @@ pub async fn serve(
     limit: ConnectionSlots,
     tasks: Tasks,
 ) {
-    let drain_delay = gateway.config.drain_delay;
-    let Listener { socket, tls } = listener;
-    accept_all(socket, &limit, drain_delay, &tasks, |accepted, shutdown| {
+    let drained = async {
+        tasks.stopped().await;
+        gateway.begin_drain();
+        tokio::time::sleep(gateway.remaining_drain_delay()).await;
+    };
+    let Listener {
+        socket,
+        tls,
+        proxies,
+    } = listener;
+    accept_all(socket, &limit, drained, |accepted, shutdown| {
         let server = ConnectionServer {
             gateway: Arc::clone(&gateway),
             tls: tls.clone(),
+            proxies: proxies.clone(),
             tasks: tasks.clone(),
         };
         tasks.spawn_until_done("connection", server.serve(accepted, shutdown));
@@ -146,7 +169,6 @@ pub async fn serve(
 /// Accepts connections and responds to all requests with 503. For a process that has not joined its cluster
 /// yet. Never returns; dropping the future closes the connections. Cancel safe.
 pub async fn reject_all(listener: &Listener, limit: &ConnectionSlots) -> Infallible {
-    let tls = listener.tls.as_deref();
     let (_shutdown_sender, shutdown) = watch::channel(());
     let mut connections = FuturesUnordered::new();
     loop {
@@ -155,7 +177,7 @@ pub async fn reject_all(listener: &Listener, limit: &ConnectionSlots) -> Infalli
             Some(()) = connections.next() => continue,
         };
         match accepted {
-            Ok(accepted) => connections.push(reject_requests(accepted, tls, shutdown.clone())),
+            Ok(accepted) => connections.push(reject_requests(accepted, listener, shutdown.clone())),
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
@@ -164,7 +186,7 @@ pub async fn reject_all(listener: &Listener, limit: &ConnectionSlots) -> Infalli
     }
 }
 
-async fn reject_requests(accepted: Accepted, tls: Option<&Tls>, shutdown: ShutdownSignal) {
+async fn reject_requests(accepted: Accepted, listener: &Listener, mut shutdown: ShutdownSignal) {
     let unread = UnreadFlag::default();
     let service = service_fn(|request: Request<Incoming>| {
         let (parts, body) = request.into_parts();
@@ -174,8 +196,12 @@ async fn reject_requests(accepted: Accepted, tls: Option<&Tls>, shutdown: Shutdo
         response.headers_mut().insert(CONNECTION, close);
         std::future::ready(Ok::<_, Infallible>(response))
     });
-    let socket = guarded_socket(accepted.stream);
-    let served = match tls {
+    let (mut socket, peer) = (guarded_socket(accepted.stream), accepted.peer);
+    let opening = listener.proxies.read_header(&mut socket, peer);
+    if open(opening, peer, &mut shutdown).await.is_none() {
+        return;
+    }
+    let served = match &listener.tls {
         None => drive(socket, service, &unread, shutdown).await,
         Some(tls) => match tls_handshake(tls, socket, Protocols::Http1).await {
             Ok(stream) => drive(stream, service, &unread, shutdown).await,
@@ -183,7 +209,7 @@ async fn reject_requests(accepted: Accepted, tls: Option<&Tls>, shutdown: Shutdo
         },
     };
     if let Err(error) = served {
-        tracing::debug!(%error, peer = %accepted.peer, "connection failed");
+        tracing::debug!(%error, %peer, "connection failed");
     }
 }
 
@@ -198,21 +224,17 @@ struct Accepted {
 pub(crate) type ShutdownSignal = watch::Receiver<()>;
 
 /// Client socket whose writes fail if the client reads too slowly.
-type Socket = SlowReaderGuard<Pin<Box<TimeoutStream<TcpStream>>>>;
+type Socket = Lookahead<SlowReaderGuard<Pin<Box<TimeoutStream<TcpStream>>>>>;
 
 async fn accept_all(
     listener: TcpListener,
     limit: &ConnectionSlots,
-    drain_delay: Duration,
-    tasks: &Tasks,
+    drained: impl Future<Output = ()>,
     serve: impl Fn(Accepted, ShutdownSignal),
 ) {
     // Dropped when this function returns, which signals the shutdown to all connections.
     let (_shutdown_sender, shutdown) = watch::channel(());
-    let mut drained = pin!(async {
-        tasks.stopped().await;
-        tokio::time::sleep(drain_delay).await;
-    });
+    let mut drained = pin!(drained);
     loop {
         let accepted = tokio::select! {
             accepted = accept(&listener, limit) => accepted,
@@ -258,24 +280,32 @@ impl Drop for OpenConnection {
 struct ConnectionServer {
     gateway: Arc<Gateway>,
     tls: Option<Arc<Tls>>,
+    proxies: TrustedProxies,
     tasks: Tasks,
 }
 
 impl ConnectionServer {
-    async fn serve(self, accepted: Accepted, shutdown: ShutdownSignal) {
+    async fn serve(self, accepted: Accepted, mut shutdown: ShutdownSignal) {
         let _open = OpenConnection::new(self.gateway.connections());
-        let peer = accepted.peer;
-        let socket = guarded_socket(accepted.stream);
+        let (mut socket, peer) = (guarded_socket(accepted.stream), accepted.peer);
+        let opening = self.read_opening(&mut socket, peer);
+        let Some((header, has_preface)) = open(opening, peer, &mut shutdown).await else {
+            return;
+        };
         let served = match &self.tls {
-            None => self.serve_http_1(socket, None, peer, shutdown).await,
+            None => {
+                let source = self
+                    .proxies
+                    .connection_source(peer, header, Encryption::Plain);
+                self.serve_http(socket, has_preface, source, shutdown).await
+            }
             Some(tls) => match tls_handshake(tls, socket, Protocols::Both).await {
-                Ok(stream) if is_http_2(&stream) => {
-                    let gateway = Arc::clone(&self.gateway);
-                    http2::drive(stream, gateway, peer, &self.tasks, shutdown).await
-                }
                 Ok(stream) => {
-                    let encryption = Some(EncryptedConnection::of(&stream));
-                    self.serve_http_1(stream, encryption, peer, shutdown).await
+                    let source = self
+                        .proxies
+                        .connection_source(peer, header, encryption(&stream));
+                    let is_http_2 = is_http_2(&stream);
+                    self.serve_http(stream, is_http_2, source, shutdown).await
                 }
                 Err(error) => return tracing::debug!(%error, %peer, "TLS handshake failed"),
             },
@@ -286,11 +316,39 @@ impl ConnectionServer {
         }
     }
 
+    /// Reads the PROXY header, if one is required. Also returns whether HTTP/2 without TLS follows.
+    async fn read_opening(
+        &self,
+        socket: &mut Socket,
+        peer: SocketAddr,
+    ) -> Result<(Option<ProxyHeader>, bool), HeaderError> {
+        let header = self.proxies.read_header(socket, peer).await?;
+        let has_preface = self.tls.is_none() && socket.starts_with(http2::PREFACE).await?;
+        Ok((header, has_preface))
+    }
+
+    async fn serve_http<S>(
+        &self,
+        stream: S,
+        is_http_2: bool,
+        source: ConnectionSource,
+        shutdown: ShutdownSignal,
+    ) -> hyper::Result<()>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        if is_http_2 {
+            let gateway = Arc::clone(&self.gateway);
+            http2::drive(stream, gateway, source, &self.tasks, shutdown).await
+        } else {
+            self.serve_http_1(stream, &source, shutdown).await
+        }
+    }
+
     async fn serve_http_1<S>(
         &self,
         stream: S,
-        encryption: Option<EncryptedConnection>,
-        peer: SocketAddr,
+        source: &ConnectionSource,
         shutdown: ShutdownSignal,
     ) -> hyper::Result<()>
     where
@@ -304,19 +362,16 @@ impl ConnectionServer {
             if let Some(length) = dropped_lengths.next() {
                 request.headers_mut().append(CONTENT_LENGTH, length);
             }
-            let mut request = request.map(|body| {
+            let request = request.map(|body| {
                 let body = DrainedBody::without_drain(body);
                 gateway.request_body(body, unread.clone())
             });
-            if let Some(encryption) = encryption {
-                request.extensions_mut().insert(encryption);
-            }
             Box::pin(async move {
-                let served = gateway.serve(request, peer).await;
+                let served = gateway.serve(request, source).await;
                 // Draining the body only serves to deliver a response, so it is skipped if there is none.
                 let mut response = served.inspect_err(|_| unread.clear())?;
-                if unread.get() || is_last {
-                    // The unread rest of the body is still in the stream, so the connection cannot be reused.
+                if unread.get() || is_last || gateway.is_draining() {
+                    // The connection ends here, for example because the rest of the body is still in it.
                     // Without `Connection: close`, the client would send another request and treat the closed
                     // connection as a failure.
                     let close = HeaderValue::from_static("close");
@@ -348,7 +403,32 @@ fn guarded_socket(stream: TcpStream) -> Socket {
     }
     let mut stream = TimeoutStream::new(stream);
     stream.set_write_timeout(Some(WRITE_TIMEOUT));
-    SlowReaderGuard::new(Box::pin(stream))
+    Lookahead::new(SlowReaderGuard::new(Box::pin(stream)))
+}
+
+/// Waits for `opening`, which reads the first bytes of a connection, within the timeout for a request head.
+/// Returns `None` if the connection has to be closed.
+async fn open<T>(
+    opening: impl Future<Output = Result<T, HeaderError>>,
+    peer: SocketAddr,
+    shutdown: &mut ShutdownSignal,
+) -> Option<T> {
+    let opened = tokio::select! {
+        biased;
+        opened = tokio::time::timeout(HEAD_TIMEOUT, opening) => opened.ok()?,
+        _ = shutdown.changed() => return None,
+    };
+    match opened {
+        Ok(opened) => return Some(opened),
+        // Health checks often connect and disconnect without sending anything.
+        Err(HeaderError::Closed(error)) => tracing::debug!(%error, %peer, "connection failed"),
+        Err(error) => tracing::warn!(
+            %error,
+            %peer,
+            "rejected a connection of a trusted proxy, because s3.proxy_protocol is on"
+        ),
+    }
+    None
 }
 
 /// Performs the TLS handshake, within the timeout for a request head.
@@ -510,21 +590,18 @@ mod tests {
         let accepting = {
             let (accepted, ended, tasks) = (Arc::clone(&accepted), ended.clone(), tasks.clone());
             async move {
-                let delay = Duration::from_millis(500);
+                let drained = async {
+                    tasks.stopped().await;
+                    tokio::time::sleep(Duration::from_millis(500)).await;
+                };
                 let limit = ConnectionSlots::new(10);
-                accept_all(
-                    listener,
-                    &limit,
-                    delay,
-                    &tasks,
-                    |connection, mut shutdown| {
-                        accepted.fetch_add(1, Ordering::SeqCst);
-                        ended.spawn_until_done("connection", async move {
-                            let _ = shutdown.changed().await;
-                            drop(connection);
-                        });
-                    },
-                )
+                accept_all(listener, &limit, drained, |connection, mut shutdown| {
+                    accepted.fetch_add(1, Ordering::SeqCst);
+                    ended.spawn_until_done("connection", async move {
+                        let _ = shutdown.changed().await;
+                        drop(connection);
+                    });
+                })
                 .await;
             }
         };

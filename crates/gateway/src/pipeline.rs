@@ -9,7 +9,6 @@
 //!
 //! `cairn dev` adds some paths and steps of its own, which are in the module `dev`.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,12 +37,13 @@ use crate::dev::{DevEndpoint, DevRequest};
 use crate::faults::Disconnect;
 use crate::header_case;
 use crate::ops::{self, OperationContext, post_object};
+use crate::origin::Origin;
+use crate::proxies::ConnectionSource;
 use crate::request_body::RequestBody;
 use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
 use crate::request_metrics::RequestMetrics;
 use crate::response_body::ResponseBody;
-use crate::tls::EncryptedConnection;
 
 /// Value of `x-amz-id-2`, S3's extended request id. It is sent because clients expect and log it.
 const HOST_ID: &str = "cairn";
@@ -81,16 +81,19 @@ impl Gateway {
     pub(crate) async fn serve(
         &self,
         request: Request<RequestBody>,
-        peer: SocketAddr,
+        source: &ConnectionSource,
     ) -> Result<Response<ResponseBody>, Disconnect> {
         let received_at = self.clock.monotonic();
         let (mut parts, body) = request.into_parts();
+        let origin = source.origin_of(&parts.headers);
+        parts.extensions.insert(origin);
         if let Some(endpoint) = DevEndpoint::of(self, &parts).await {
             return Ok(Box::pin(endpoint.serve(parts, body)).await);
         }
         let engine = RequestEngine::new(&self.engine, &self.clock);
         let request_id = HttpRequestId::new();
-        let span = tracing::info_span!("request", %request_id, operation = Empty, %peer);
+        let (peer, client) = (origin.peer, origin.forwarded_client().map(display));
+        let span = tracing::info_span!("request", %request_id, operation = Empty, %peer, client);
         let mut record = RequestRecord {
             operation: UNKNOWN_OPERATION,
             dev: DevRequest::default(),
@@ -98,7 +101,7 @@ impl Gateway {
         // Boxed: the future holds the state of the largest operation, and would be moved together with the
         // connection's future.
         let processing =
-            Box::pin(self.process(&mut parts, body, &engine, (request_id, peer), &mut record));
+            Box::pin(self.process(&mut parts, body, &engine, (request_id, origin), &mut record));
         let mut response = match catch_panic(processing).instrument(span.clone()).await {
             Ok(response) => response,
             Err(error) => {
@@ -131,7 +134,7 @@ impl Gateway {
         parts: &mut Parts,
         body: RequestBody,
         engine: &RequestEngine,
-        (request_id, peer): (HttpRequestId, SocketAddr),
+        (request_id, origin): (HttpRequestId, Origin),
         record: &mut RequestRecord,
     ) -> Result<Response<ResponseBody>, ApiError> {
         let mut route = self.route(parts).await?;
@@ -167,8 +170,8 @@ impl Gateway {
         }
 
         let environment = RequestEnvironment {
-            peer: peer.ip(),
-            tls: parts.extensions.get::<EncryptedConnection>().copied(),
+            client: origin.client,
+            encryption: origin.encryption,
             region: &self.config.region,
             now: self.clock.now(),
         };

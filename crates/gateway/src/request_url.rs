@@ -2,12 +2,13 @@
 
 use http::request::Parts;
 
-use crate::tls::EncryptedConnection;
+use crate::origin::{Encryption, Origin};
 
-/// Returns the URL that the client addressed, without its query. `X-Forwarded-` headers are ignored, because
-/// any client can send them.
+/// Returns the URL that the client addressed, without its query. The host is the one in `Host`, which is
+/// signed, and never that of `X-Forwarded-Host`.
 pub(crate) fn request_url(parts: &Parts) -> String {
-    let is_encrypted = parts.extensions.get::<EncryptedConnection>().is_some();
+    let origin = parts.extensions.get::<Origin>();
+    let is_encrypted = origin.is_some_and(|origin| origin.encryption != Encryption::Plain);
     let scheme = if is_encrypted { "https" } else { "http" };
     let host = cairn_s3::route::host(parts).unwrap_or_default();
     format!("{scheme}://{host}{}", parts.uri.path())

@@ -11,6 +11,8 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{self, ServerConfig};
 use tokio_rustls::server::TlsStream;
 
+use crate::origin::Encryption;
+
 /// ALPN name of HTTP/2.
 const HTTP_2: &[u8] = b"h2";
 /// ALPN name of HTTP/1.1.
@@ -43,24 +45,6 @@ pub(crate) enum Protocols {
     Both,
     /// HTTP/1.1 only.
     Http1,
-}
-
-/// Request extension that marks a request on an encrypted connection.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct EncryptedConnection {
-    /// TLS version: `1.2` or `1.3`.
-    pub(crate) version: &'static str,
-}
-
-impl EncryptedConnection {
-    /// Describes a connection after its handshake.
-    pub(crate) fn of<S>(stream: &TlsStream<S>) -> Self {
-        let version = match stream.get_ref().1.protocol_version() {
-            Some(rustls::ProtocolVersion::TLSv1_3) => "1.3",
-            _ => "1.2",
-        };
-        Self { version }
-    }
 }
 
 struct ServerConfigs {
@@ -133,6 +117,15 @@ impl ServerConfigs {
             http_1: Arc::new(http_1),
         })
     }
+}
+
+/// Returns the encryption of a connection after its handshake.
+pub(crate) fn encryption<S>(stream: &TlsStream<S>) -> Encryption {
+    let version = match stream.get_ref().1.protocol_version() {
+        Some(rustls::ProtocolVersion::TLSv1_3) => "1.3",
+        _ => "1.2",
+    };
+    Encryption::Tls(Some(version))
 }
 
 /// Whether the handshake has selected HTTP/2.

@@ -655,8 +655,8 @@ mod tests {
             .verify(&parts, &route.query, clock.now(), |_| None)
             .unwrap();
         let environment = RequestEnvironment {
-            peer: [127, 0, 0, 1].into(),
-            tls: None,
+            client: Some([127, 0, 0, 1].into()),
+            encryption: crate::origin::Encryption::Plain,
             region: "us-east-1",
             now: clock.now(),
         };

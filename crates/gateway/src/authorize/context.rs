@@ -16,15 +16,15 @@ use cairn_types::time::Timestamp;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, header};
 
-use crate::tls::EncryptedConnection;
+use crate::origin::Encryption;
 
 /// Inputs for policy conditions that do not come from the request line or the headers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestEnvironment<'a> {
-    /// Client address of the connection. Headers such as `X-Forwarded-For` are ignored.
-    pub(crate) peer: IpAddr,
-    /// Encryption of the connection; `None` for plain HTTP.
-    pub(crate) tls: Option<EncryptedConnection>,
+    /// Address of the client; `None` if it is unknown.
+    pub(crate) client: Option<IpAddr>,
+    /// Encryption of the client's connection.
+    pub(crate) encryption: Encryption,
     /// Region of the server.
     pub(crate) region: &'a str,
     /// Time of the authorization.
@@ -144,13 +144,13 @@ pub(crate) fn delete_entry_conditions(etag: Option<&ETagCondition>) -> Context {
 
 fn add_environment(context: &mut Context, environment: RequestEnvironment<'_>) {
     let now = environment.now;
-    context.add("aws:SourceIp", Value::Address(environment.peer));
-    context.add(
-        "aws:SecureTransport",
-        Value::Flag(environment.tls.is_some()),
-    );
-    if let Some(tls) = environment.tls {
-        context.add_text("s3:TlsVersion", tls.version);
+    if let Some(client) = environment.client {
+        context.add("aws:SourceIp", Value::Address(client));
+    }
+    let is_encrypted = environment.encryption != Encryption::Plain;
+    context.add("aws:SecureTransport", Value::Flag(is_encrypted));
+    if let Encryption::Tls(Some(version)) = environment.encryption {
+        context.add_text("s3:TlsVersion", version);
     }
     context.add_text("aws:RequestedRegion", environment.region);
     context.add("aws:ViaAWSService", Value::Flag(false));
@@ -307,8 +307,8 @@ mod tests {
         let parts = request.body(()).unwrap().into_parts().0;
         let route = Addressing::default().route(&parts).unwrap();
         let environment = RequestEnvironment {
-            peer: IpAddr::from([192, 0, 2, 7]),
-            tls: None,
+            client: Some(IpAddr::from([192, 0, 2, 7])),
+            encryption: Encryption::Plain,
             region: "us-east-1",
             now: NOW,
         };

@@ -26,8 +26,8 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
         .unwrap();
     let mut route = gateway.addressing.route(&parts).unwrap();
     let environment = RequestEnvironment {
-        peer: [127, 0, 0, 1].into(),
-        tls: None,
+        client: Some([127, 0, 0, 1].into()),
+        encryption: crate::origin::Encryption::Plain,
         region: "us-east-1",
         now: clock.now(),
     };

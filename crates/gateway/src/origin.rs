@@ -1,0 +1,43 @@
+//! Address and encryption of a client, for policies, logs and URLs.
+
+use std::net::{IpAddr, SocketAddr};
+
+/// Source of a connection or a request. As a request extension, it describes that request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Origin {
+    /// Other end of the gateway's TCP connection: the client or a proxy.
+    pub(crate) peer: SocketAddr,
+    /// Address of the client, never IPv4-mapped. `None` if a trusted proxy has forwarded the request without
+    /// a valid address.
+    pub(crate) client: Option<IpAddr>,
+    /// Encryption of the client's own connection.
+    pub(crate) encryption: Encryption,
+}
+
+/// Encryption of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Encryption {
+    Plain,
+    /// TLS with its version, such as `1.3`. The version is `None` if a proxy has not reported it.
+    Tls(Option<&'static str>),
+}
+
+impl Origin {
+    /// Describes a client that is connected without a proxy.
+    pub(crate) const fn direct(peer: SocketAddr, encryption: Encryption) -> Self {
+        Self {
+            peer,
+            client: Some(peer.ip().to_canonical()),
+            encryption,
+        }
+    }
+
+    /// Returns the client's address for the log, or `None` if the client is the peer.
+    pub(crate) fn forwarded_client(&self) -> Option<String> {
+        match self.client {
+            Some(client) if client == self.peer.ip().to_canonical() => None,
+            Some(client) => Some(client.to_string()),
+            None => Some("unknown".to_owned()),
+        }
+    }
+}
