@@ -481,7 +481,7 @@ impl From<Refusal> for ApiError {
             Refusal::UpgradeIncomplete => {
                 return Self::with_message(
                     Code::NotImplemented,
-                    "This feature becomes available once all metadata nodes run the new release.",
+                    "This feature becomes available once all processes of the cluster run the new release.",
                 );
             }
             Refusal::MetadataDiskFull => {

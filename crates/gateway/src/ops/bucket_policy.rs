@@ -48,6 +48,8 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     if !request.dialect.accepts_lax_policies() {
         check_principals(&context.gateway.identities, &policy).await?;
     }
+    let engine = context.engine();
+    engine.buckets().require_format(policy.min_format()).await?;
     let index = bucket_settings::change(context, |rules| {
         let checked = rules.public_access.check_policy(&policy);
         checked.map_err(|_| ApiError::from(Code::AccessDenied))?;

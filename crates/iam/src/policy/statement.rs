@@ -88,6 +88,14 @@ impl<'a> Fields<'a> {
 }
 
 impl Statement {
+    /// Whether an action pattern matches some of `ACTIONS_OF_FORMAT_2` and no other action.
+    pub(super) fn needs_format_2(&self) -> bool {
+        let (Selection::Only(patterns) | Selection::AllExcept(patterns)) = &self.actions;
+        let is_new = |(name, _): &(&str, _)| vocabulary::ACTIONS_OF_FORMAT_2.contains(name);
+        let mut matched = patterns.iter().map(vocabulary::actions);
+        matched.any(|actions| !actions.is_empty() && actions.iter().all(is_new))
+    }
+
     /// Parses a statement.
     ///
     /// Source: AWS, "IAM JSON policy elements reference", "Grammar of the IAM JSON policy language".

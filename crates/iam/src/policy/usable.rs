@@ -41,6 +41,12 @@ const UNSUPPORTED_PREFIXES: [&str; 4] = [
 ];
 
 impl Policy {
+    /// Returns the oldest metadata format whose gateways can all read this bucket policy.
+    pub fn min_format(&self) -> u32 {
+        let needs_format_2 = self.statements.iter().any(Statement::needs_format_2);
+        if needs_format_2 { 2 } else { 1 }
+    }
+
     /// Checks that all keys in conditions and variables are supported. An unsupported key never has a value, so
     /// a denial that depends on it would apply to nobody or to everybody.
     ///

@@ -284,6 +284,13 @@ const KEYS: &[(&str, KeyScope)] = &[
     ),
 ];
 
+/// Actions that gateways of metadata format 1 lack. Those gateways cannot read a policy with an action
+/// pattern that matches only these.
+pub(super) const ACTIONS_OF_FORMAT_2: [&str; 2] = [
+    "GetBucketDefaultStorageClass",
+    "PutBucketDefaultStorageClass",
+];
+
 /// Returns the actions that a pattern such as `s3:Get*` or `*` matches, with the kind of their resource.
 pub(super) fn actions(pattern: &Pattern) -> Vec<(&'static str, ResourceKind)> {
     let context = Context::new();
