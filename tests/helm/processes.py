@@ -36,7 +36,7 @@ class Invocation:
 
 @dataclass(frozen=True)
 class Server:
-    """Process in a network namespace of its own, in which it reaches nothing else."""
+    """Process in namespaces of its own, in which it reaches no other server and sees no other process."""
 
     process: subprocess.Popen[bytes]
     container: Object
@@ -44,7 +44,8 @@ class Server:
     log: Path
 
     def execute(self, *command: str) -> subprocess.CompletedProcess[str]:
-        enter = ["nsenter", f"--target={self.process.pid}", "--user", "--net", "--preserve-credentials"]
+        enter = ["nsenter", f"--target={self.process.pid}", "--user", "--net", "--mount", "--preserve-credentials"]
+        enter.append(f"--pid=/proc/{self.process.pid}/ns/pid_for_children")
         return Invocation([*enter, *command], self.environment).run()
 
     def wait_for(self, probe: str, answer: str) -> None:
@@ -175,7 +176,8 @@ class Pod:
         invocation = self.invocation("cairn")
         log = self.namespace.new_directory() / "log"
         script = 'ip link set lo up && echo isolated && exec "$@"'
-        command = ["unshare", "--user", "--map-root-user", "--net", "sh", "-c", script, "sh", *invocation.command]
+        unshare = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
+        command = [*unshare, "sh", "-c", script, "sh", *invocation.command]
         with log.open("wb") as output:
             process = subprocess.Popen(command, env=invocation.environment, stdout=output, stderr=output)
         try:

@@ -336,6 +336,33 @@ class Scripts(Case):
                 self.assertIn(reason, setup.stderr)
         self.assertEqual(self.changed_since(before), set())
 
+    def test_setup_gives_a_running_cluster_no_new_master_key(self) -> None:
+        self.store.install(self.release)
+        del self.api.objects["secrets"]["cairn-master-key"]
+        self.api.objects["statefulsets"]["cairn-meta"] = self.release.get("StatefulSet", "cairn-meta") | {
+            "status": {"readyReplicas": 3}
+        }
+        setup = self.store.run_job(self.release, "Job", "setup")
+        self.assertEqual(setup.returncode, 1)
+        self.assertIn("Restore the Secret", setup.stderr)
+        self.assertNotIn("cairn-master-key", self.api.objects["secrets"])
+
+    def test_pods_trust_each_other_during_every_step_of_replacing_the_ca(self) -> None:
+        self.store.install(self.release)
+        old, new = self.api.secret("cairn-ca"), files_in(self.store.ca(f"cairn.{NAMESPACE}"))
+        both = {"ca.crt": old["ca.crt"] + new["ca.crt"]}
+        directory = self.directory()
+        for step in (old | both, new | both, new):
+            before = self.api.secret("cairn-gateway-tls")
+            self.api.put_secret("cairn-ca", step)
+            self.assertEqual(self.store.run_job(self.release, "CronJob", "renew").returncode, 0)
+            after = self.api.secret("cairn-gateway-tls")
+            self.assertEqual(after["ca.crt"], step["ca.crt"])
+            for verifier, peer in ((before, after), (after, before)):
+                (directory / "ca.crt").write_bytes(verifier["ca.crt"])
+                (directory / "tls.crt").write_bytes(peer["tls.crt"])
+                self.succeeds("openssl", "verify", "-CAfile", "ca.crt", "tls.crt", directory=directory)
+
     def test_setup_refuses_existing_root_keys_that_are_well_known_or_incomplete(self) -> None:
         for files, reason in (
             ({"user": b"admin", "password": b"minioadmin\n"}, "well-known secret key"),
@@ -389,7 +416,7 @@ class Servers(Case):
                     server.wait_for("startupProbe", "live")
                     server.wait_for("readinessProbe", "ready" if name.startswith("dev") else "no-cluster")
                     server.wait_for("livenessProbe", "live")
-                    self.assertNotRegex(server.log.read_text(), r"WARN.*CAIRN_")
+                    self.assertNotIn("ignored an environment variable", server.log.read_text())
                     if lifecycle := server.container.get("lifecycle"):
                         stop = server.execute(*lifecycle["preStop"]["exec"]["command"])
                         self.assertEqual(stop.returncode, 0, stop.stderr)
@@ -415,6 +442,12 @@ class Servers(Case):
                 )
                 listed = json.loads(server.execute("cairn", "admin", "bucket", "list", "--json").stdout)
                 self.assertEqual([bucket["name"] for bucket in listed], buckets)
+                # The admin API as it is used through an Ingress.
+                keys = "{CAIRN_ROOT_ACCESS_KEY}:{CAIRN_ROOT_SECRET_KEY}".format_map(client.environment)
+                signed = ["--aws-sigv4", f"aws:amz:{client.environment['CAIRN_S3_REGION']}:cairn-admin", "--user", keys]
+                signed += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "Host: console.example.com"]
+                status = server.execute("curl", "-s", *signed, "http://127.0.0.1:9001/admin/v1/status")
+                self.assertIn('"findings"', status.stdout)
                 failed = server.execute("env", "CAIRN_ROOT_SECRET_KEY=another-secret", *command)
                 self.assertEqual(failed.returncode, 1)
                 self.assertIn("SignatureDoesNotMatch", failed.stderr)

@@ -16,17 +16,21 @@ shopt -s inherit_errexit
 # shellcheck source=secrets.sh
 . "$(dirname "$0")/secrets.sh"
 
+is_running=false
+
 # Usage: check_statefulset NAME
-# Compares the StatefulSet in `response` with its line in WORKLOADS.
+# Compares the StatefulSet in `response` with its line in WORKLOADS, and sets is_running if a pod is ready.
 check_statefulset() {
     local name replicas volumes old_volumes pattern='"spec":\{"replicas":([0-9]+)'
     old_volumes=$(field annotations cairn/volumes)
     [ -n "$old_volumes" ] || return 0
+    [[ $response != *'"readyReplicas":'[1-9]* ]] || is_running=true
     [[ $response =~ $pattern ]] || fail "cannot read the replicas of the StatefulSet $1"
     local old_replicas=${BASH_REMATCH[1]}
     while read -r name replicas volumes; do
         [ "$name" = "$1" ] || continue
-        ((replicas >= old_replicas)) || fail "$1 would shrink from $old_replicas to $replicas replicas. $CANNOT_SHRINK"
+        ((replicas >= old_replicas)) ||
+            fail "$1 would shrink from $old_replicas to $replicas replicas. $CANNOT_SHRINK"
         [ "$volumes" = "$old_volumes" ] ||
             fail "the volumes of $1 would change from $old_volumes to $volumes. $CANNOT_CHANGE"
         return
@@ -72,6 +76,11 @@ generate_root_keys() {
 }
 
 generate_master_key() {
+    # A new key would replace the file in the running pods, which may be the last copy of the old one.
+    [ "$is_running" = false ] ||
+        fail "the cluster runs, but its Secret $MASTER_KEY_SECRET is missing, and a new master key could not decrypt" \
+            "the secrets of users. Restore the Secret from your backup or from /etc/cairn/master-key in a running" \
+            "pod, or set masterKey.existingSecret again."
     { random_hex 32 && echo; } >"$1/$MASTER_KEY_ENTRY"
 }
 
