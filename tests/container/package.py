@@ -14,6 +14,7 @@ from harness import REPOSITORY, S3, Container, run, serve_from_empty_directory, 
 OUTPUT = REPOSITORY / "target/package"
 KEYS_FILE = "/etc/cairn/root-keys.env"
 CONFIG_FILE = "/etc/cairn/cairn.toml"
+ROLE_UNITS = ("cairn-meta.service", "cairn-storage.service", "cairn-gateway.service")
 
 
 class TarArchive(unittest.TestCase):
@@ -62,11 +63,27 @@ class DebianPackage(unittest.TestCase):
     def test_lintian_reports_no_errors_or_warnings(self) -> None:
         run("lintian", "--allow-root", "--fail-on=error,warning", self.package)
 
-    def test_systemd_accepts_the_unit_file(self) -> None:
-        self.assertEqual(self.chroot("systemd-analyze verify cairn.service 2>&1"), "")
+    def test_systemd_accepts_the_unit_files(self) -> None:
+        self.assertEqual(self.chroot(f"systemd-analyze verify cairn.service {' '.join(ROLE_UNITS)} 2>&1"), "")
+
+    def test_roles_are_not_enabled_and_as_confined_as_the_single_server(self) -> None:
+        units = self.root / "lib/systemd/system"
+        single = (units / "cairn.service").read_text()
+        confinement = single[single.index("CapabilityBoundingSet=") :]
+        for unit in ROLE_UNITS:
+            self.assertIn(confinement, (units / unit).read_text())
+            self.assertEqual(self.chroot(f"systemctl is-enabled {unit} || :"), "disabled\n")
+
+    def test_installation_on_a_machine_of_a_cluster_starts_no_single_server(self) -> None:
+        system = self.boot()
+        self.client(system)
+        system.shell("dpkg --purge cairn; mkdir -p /etc/cairn/cluster; dpkg --install /cairn.deb")
+        states = system.shell("systemctl is-active cairn || systemctl is-enabled cairn || :")
+        self.assertEqual(states.split(), ["inactive", "disabled"])
 
     def test_man_pages_and_completions_are_usable(self) -> None:
         self.assertIn("--in-memory", self.chroot("man cairn-dev"))
+        self.assertIn("cairn-cluster join", self.chroot("man cairn-cluster"))
         self.chroot("bash -c '. /usr/share/bash-completion/completions/cairn && complete -p cairn'")
 
     def test_service_starts_at_boot_with_its_own_keys(self) -> None:
