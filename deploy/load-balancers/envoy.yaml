@@ -76,7 +76,7 @@ static_resources:
         - http_health_check: {path: /-/ready}
           interval: 1s
           no_traffic_interval: 1s
-          timeout: 2s
+          timeout: 5s
           unhealthy_threshold: 2
           healthy_threshold: 2
       load_assignment:
