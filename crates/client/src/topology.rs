@@ -1,6 +1,8 @@
 //! Cache of the cluster's topology: nodes, disks, pools and placement groups.
 
-use std::collections::HashMap;
+mod spread;
+
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -26,19 +28,23 @@ pub struct Layout {
     slots: HashMap<DiskId, usize>,
     pools: HashMap<PoolId, usize>,
     placement_groups: HashMap<PlacementGroupId, usize>,
+    crowded_groups: HashSet<PlacementGroupId>,
 }
 
 impl Layout {
     /// Creates the indexes, in time linear in the size of the topology.
     pub fn new(topology: Topology) -> Self {
-        Self {
+        let mut layout = Self {
             nodes: positions(topology.nodes.iter().map(|node| node.id)),
             disks: positions(topology.disks.iter().map(|disk| disk.id)),
             slots: slots(&topology.disks),
             pools: positions(topology.pools.iter().map(|pool| pool.id)),
             placement_groups: positions(topology.placement_groups.iter().map(|group| group.id)),
+            crowded_groups: HashSet::new(),
             topology,
-        }
+        };
+        layout.crowded_groups = spread::crowded_groups(&layout);
+        layout
     }
 
     /// Returns the topology without the indexes.
@@ -76,6 +82,12 @@ impl Layout {
         self.topology
             .placement_groups
             .get(*self.placement_groups.get(&id)?)
+    }
+
+    /// Whether the group's pool has groups that are spread better over nodes, hosts and zones. A crowded group
+    /// should get no new blobs.
+    pub fn is_crowded(&self, id: PlacementGroupId) -> bool {
+        self.crowded_groups.contains(&id)
     }
 }
 
@@ -231,6 +243,7 @@ async fn query_newer(meta: &MetaClient, known: Epoch) -> Result<Option<Topology>
 
 /// Updates the metadata client's addresses of the metadata nodes, which may have changed.
 fn update_metadata_nodes(meta: &MetaClient, topology: &Topology) {
+    meta.learn_names(topology);
     let nodes = topology.meta_nodes.iter();
     let nodes = nodes.filter(|node| !node.address.is_empty());
     let nodes: Vec<_> = nodes.map(|node| (node.id, node.address.clone())).collect();

@@ -64,10 +64,10 @@ impl DiskStates for cairn_client::ShardClient {
     }
 }
 
-/// Chooses a placement group for a new blob. The candidates are the write pool's groups with the most live
-/// members. Of two random candidates, the one with more free space is chosen. That spreads the load, evens
-/// out how full disks are, and keeps gateways from all making the same choice. `draw` returns a random index
-/// below its argument.
+/// Chooses a placement group for a new blob. Among the write pool's groups that are not crowded, the
+/// candidates are those with the most live members. Of two random candidates, the one with more free space is
+/// chosen. That spreads the load, evens out how full disks are, and keeps gateways from all making the same
+/// choice. `draw` returns a random index below its argument.
 ///
 /// If no group has a write quorum of live members, the result is an existing fallback group over live disks,
 /// or the disks for a new one.
@@ -87,6 +87,7 @@ pub(crate) fn choose(
         .pool(write_pool)
         .ok_or(NoPlacement::Pool(write_pool))?;
     let groups: Vec<_> = groups_of(layout, pool)
+        .filter(|group| !layout.is_crowded(group.id))
         .map(|group| (group, live_count(group, disks)))
         .collect();
     let most = groups.iter().map(|(_, live)| *live).max();
@@ -220,7 +221,7 @@ fn free_bytes(group: &PlacementGroup, disks: &impl DiskStates) -> u64 {
 mod tests {
     use std::collections::HashMap;
 
-    use cairn_types::cluster::{Disk, Topology};
+    use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
     use cairn_types::id::{ClusterId, Epoch, PlacementGroupId};
 
     use super::*;
@@ -303,6 +304,34 @@ mod tests {
         KnownStates {
             unavailable: disks.into_iter().collect(),
             free_bytes: HashMap::new(),
+        }
+    }
+
+    #[test]
+    fn groups_from_before_the_last_node_joined_get_no_blobs() {
+        // Four nodes with three disks each. Disks 1 to 3 are on node 1, and so on.
+        let groups = [[1, 2, 3, 4], [1, 2, 4, 7], [1, 4, 7, 10], [2, 5, 8, 11]];
+        let groups = groups.map(|members| (1, members.to_vec()));
+        let pools = [(PoolId::new(1), "2+2", false)];
+        let layout = cluster(&pools, &groups, |disk| {
+            u64::try_from(disk.div_ceil(3)).unwrap()
+        });
+        let mut topology = layout.topology().clone();
+        topology.nodes.extend((1..=4).map(|id| StorageNode {
+            id: NodeId::new(id),
+            name: format!("storage-{id}"),
+            address: String::new(),
+            admin_address: String::new(),
+            incarnation: 1,
+            location: Location::default(),
+        }));
+        let layout = Layout::new(topology);
+        for known in [unavailable([]), unavailable(10..=12)] {
+            let chosen = (0..4).map(|draw| match choose(&layout, &known, |count| draw % count) {
+                Ok(Choice::Placement(placement)) => placement.group.id.get(),
+                other => panic!("{other:?}"),
+            });
+            assert_eq!(chosen.collect::<BTreeSet<_>>(), BTreeSet::from([3, 4]));
         }
     }
 
