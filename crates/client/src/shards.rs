@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::proto::storage::{
@@ -24,7 +25,6 @@ use cairn_types::cluster::StorageNode;
 use cairn_types::id::{BlobId, DiskId, Epoch, NodeId, PlacementGroupId};
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
 
 use crate::meta::is_connect_error;
 use crate::outages::OutageLog;
@@ -102,6 +102,8 @@ pub struct NodeDescription {
     /// Configured directories that have no readable disk label, as pairs of path and reason.
     pub unlabelled: Vec<(String, String)>,
     all_in_service: bool,
+    /// Whether the node is about to stop, so that writes should avoid it.
+    is_stopping: bool,
     /// Time for which removed shards stay readable; `None` if the node's release does not report it.
     read_grace: Option<Duration>,
 }
@@ -137,7 +139,7 @@ impl ShardClient {
     }
 
     /// Returns whether a write to the disk is likely to succeed: it is not known to be unavailable, out of
-    /// service, slow or full.
+    /// service, slow, full or on a node that is about to stop.
     pub fn is_writable(&self, disk: DiskId) -> bool {
         self.health.is_writable(disk)
     }
@@ -311,6 +313,7 @@ impl ShardClient {
             disks: labelled.map(disk_summary).collect::<Result<_, _>>()?,
             unlabelled,
             all_in_service,
+            is_stopping: reply.is_stopping,
             read_grace: reply.read_grace_ms.map(Duration::from_millis),
         })
     }
@@ -394,6 +397,8 @@ impl ShardClient {
                 Ok(description) => {
                     self.health
                         .record_description(&description.disks, queried_at);
+                    self.health
+                        .record_stopping(&description.disks, description.is_stopping);
                     self.record_missing_disks(&layout, node.id, &description.disks);
                     self.store_read_grace(node.id, description.read_grace);
                     description.all_in_service

@@ -22,6 +22,7 @@ pub mod disk;
 pub mod epochs;
 pub mod identity;
 pub mod index;
+mod intake;
 pub mod label;
 pub mod ledger;
 pub mod memory;
@@ -35,4 +36,5 @@ pub mod threads;
 
 pub use config::StorageConfig;
 pub use identity::{identify, identify_all};
+pub use intake::{Intake, IntakeMode};
 pub use storage::{DiskInfo, OpenError, Storage};

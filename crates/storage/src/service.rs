@@ -90,6 +90,8 @@ impl proto::storage_server::Storage for StorageService {
         request: Request<Streaming<proto::WriteShardRequest>>,
     ) -> Result<Response<proto::WriteShardResponse>, Status> {
         use proto::write_shard_request::Message;
+        let admitted = self.storage.intake().admit();
+        let _admitted = admitted.ok_or_else(|| Status::unavailable("the node is stopping"))?;
         let mut messages = request.into_inner();
         let Message::Header(header) = next(&mut messages).await? else {
             return Err(Status::invalid_argument(
@@ -250,6 +252,7 @@ impl proto::storage_server::Storage for StorageService {
         Ok(Response::new(proto::DescribeResponse {
             disks,
             read_grace_ms: Some(read_grace_ms.unwrap_or(u64::MAX)),
+            is_stopping: self.storage.intake().is_stopping(),
         }))
     }
 }

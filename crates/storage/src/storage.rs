@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use crate::config::StorageConfig;
 use crate::disk::posix::DirectoryError;
+use crate::intake::Intake;
 use crate::label::LabelError;
 use crate::shards::{OutOfService, Shards};
 
@@ -144,6 +145,7 @@ pub struct DiskInfo {
 pub struct Storage {
     slots: Arc<DiskSlots>,
     read_grace: Duration,
+    intake: Intake,
     tasks: Tasks,
 }
 
@@ -203,6 +205,7 @@ impl Storage {
         let storage = Self {
             slots: opener.open_all()?,
             read_grace,
+            intake: Intake::default(),
             tasks: tasks.child(),
         };
         storage.start_collecting();
@@ -213,6 +216,16 @@ impl Storage {
     pub fn disks(&self) -> Vec<DiskInfo> {
         let infos = self.slots.iter().filter_map(DiskSlot::info);
         infos.cloned().collect()
+    }
+
+    /// Whether the label or the index of a disk is still being read.
+    pub fn is_opening(&self) -> bool {
+        self.slots.iter().any(DiskSlot::is_opening)
+    }
+
+    /// Returns the switch that makes the gRPC service reject new shards.
+    pub fn intake(&self) -> &Intake {
+        &self.intake
     }
 
     /// Frees the space of all garbage whose grace period has ended, without waiting for the next background

@@ -53,6 +53,8 @@ struct DiskState {
     /// Number of consecutive late reads. It starts again from 0 when reads begin to avoid the disk.
     late_reads: u32,
     out_of_service: bool,
+    /// Whether the node's last status report announced its stop.
+    is_stopping: bool,
     /// Whether the node's last status report showed too little free space, or a write has since failed for
     /// lack of space.
     is_full: bool,
@@ -133,12 +135,19 @@ impl DiskHealth {
         }
     }
 
+    /// Records whether the node of these disks is about to stop. Writes then avoid the disks, but reads do not.
+    pub(super) fn record_stopping(&self, disks: &[DiskSummary], is_stopping: bool) {
+        for disk in disks {
+            self.update(disk.disk, |state| state.is_stopping = is_stopping);
+        }
+    }
+
     pub(super) fn is_writable(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
         let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
         disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && state.late_to_write_until <= now;
-            !state.out_of_service && !state.is_full && is_prompt
+            !state.out_of_service && !state.is_full && !state.is_stopping && is_prompt
         })
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_rpc::bytes::from_u128;
+use cairn_rpc::channel::Channel;
 use cairn_rpc::channel::in_process;
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::storage_client::StorageClient;
@@ -13,7 +14,6 @@ use cairn_storage::epochs::EpochTable;
 use cairn_storage::{OpenError, Storage, StorageConfig};
 use cairn_types::id::{ClusterId, NodeId};
 use tonic::Code;
-use tonic::transport::Channel;
 
 use crate::shard::{TestShard, blob};
 
