@@ -17,7 +17,7 @@ use serde::Serialize;
 use tokio::net::TcpStream;
 
 use crate::buckets::{Bucket, QuotaEdit};
-use crate::console::{api, users as paths};
+use crate::console::{StopStatus, api, stop, users as paths};
 use crate::manage::ChangeResult;
 use crate::provision::{Declaration, Provisioned, Rejection};
 use crate::status::ClusterStatus;
@@ -70,6 +70,11 @@ pub enum ClusterChange {
         /// Name or id of the node.
         node: String,
     },
+    /// Lets the cluster activate a new metadata format although a storage node is down.
+    UpgradeWithout {
+        /// Name or id of the storage node.
+        node: String,
+    },
     /// Transfers the leadership of a group.
     TransferLeader {
         /// Number of the group; 0 is the root group.
@@ -105,6 +110,20 @@ pub enum UserChange {
         /// Id of the key.
         access_key: String,
     },
+}
+
+/// Request about the stop of one process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StopRequest {
+    /// Begins the preparation for the stop.
+    Prepare {
+        /// Longest wait for the turn of the process.
+        timeout: Duration,
+    },
+    /// Returns the process to normal work.
+    Cancel,
+    /// Changes nothing.
+    Status,
 }
 
 /// Error of an admin request.
@@ -303,6 +322,32 @@ impl AdminClient {
         Ok(serde_json::from_slice(&response)?)
     }
 
+    /// Sends a request about the stop of the first process that responds, and returns its progress without
+    /// waiting. Repeating a request is safe. `now` is the time of the signature.
+    ///
+    /// # Errors
+    /// See `change`.
+    pub async fn stop(
+        &self,
+        request: StopRequest,
+        now: Timestamp,
+    ) -> Result<StopStatus, CommandError> {
+        let response = match request {
+            StopRequest::Prepare { timeout } => {
+                let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+                let body = json(&stop::PrepareStop { timeout_ms });
+                self.post((stop::PREPARE_STOP, body), now).await?
+            }
+            StopRequest::Cancel => self.post((stop::CANCEL_STOP, Bytes::new()), now).await?,
+            StopRequest::Status => {
+                let make =
+                    |console| self.signed(console, Method::GET, stop::STOP, Bytes::new(), now);
+                self.send_to_any(make, RESPONSE_TIMEOUT).await?
+            }
+        };
+        Ok(serde_json::from_slice(&response)?)
+    }
+
     async fn post(
         &self,
         (path, body): (&'static str, Bytes),
@@ -422,6 +467,7 @@ impl ClusterChange {
         let (path, group, node) = match self {
             Self::AddNode { node } => (api::ADD_NODE, None, Some(node)),
             Self::RemoveNode { node } => (api::REMOVE_NODE, None, Some(node)),
+            Self::UpgradeWithout { node } => (api::UPGRADE_WITHOUT, None, Some(node)),
             Self::TransferLeader { group, node } => {
                 (api::TRANSFER_LEADER, Some(*group), node.as_ref())
             }

@@ -2,6 +2,7 @@
 
 pub(crate) mod api;
 mod controls;
+pub(crate) mod stop;
 pub(crate) mod users;
 
 use std::convert::Infallible;
@@ -22,11 +23,13 @@ use tokio_io_timeout::TimeoutStream;
 
 pub use api::{signed_query, status_of};
 pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
+pub use stop::{StopControl, StopState, StopStatus};
 
 use crate::buckets::BucketAdmin;
 use crate::manage::ClusterManager;
 use crate::monitor::Monitor;
 use crate::users::Users;
+use stop::StopApi;
 
 /// Maximum number of connections, for metrics scrapers, health probes and operators.
 pub const MAX_CONNECTIONS: usize = 64;
@@ -91,6 +94,7 @@ pub struct Console {
     /// Port of the S3 API if the process is `cairn dev`; `None` in a cluster.
     dev_s3_port: Option<u16>,
     controls: OnceLock<ControlHandler>,
+    stop: OnceLock<StopApi>,
     write_timeout: Duration,
 }
 
@@ -128,6 +132,7 @@ impl Console {
             admin: OnceLock::new(),
             dev_s3_port,
             controls: OnceLock::new(),
+            stop: OnceLock::new(),
             write_timeout: WRITE_TIMEOUT,
         }
     }
@@ -137,8 +142,21 @@ impl Console {
         self.controls.get_or_init(|| handler);
     }
 
+    /// Passes requests to prepare the stop of the process to `control`. Without this call, such requests
+    /// succeed without any effect once the admin API is open. Later calls have no effect.
+    pub fn open_stop(&self, authenticate: Authenticate, control: Arc<dyn StopControl>) {
+        self.stop.get_or_init(|| StopApi {
+            authenticate,
+            control: Some(control),
+        });
+    }
+
     /// Enables the admin API, which returns 503 until then. Later calls have no effect.
     pub fn open(&self, admin: Admin) {
+        self.stop.get_or_init(|| StopApi {
+            authenticate: Arc::clone(&admin.authenticate),
+            control: None,
+        });
         // Ignoring a second `Admin` is safe: it would come from the same process, so it would be equivalent.
         let _ = self.admin.set(admin);
     }
@@ -182,6 +200,12 @@ impl Console {
 
     async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         let path = request.uri().path();
+        if stop::is_stop_path(path) {
+            return match self.stop.get() {
+                Some(stop) => stop.respond(request).await,
+                None => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+            };
+        }
         if api::is_admin_path(path) {
             return match self.admin.get() {
                 Some(admin) => Box::pin(admin.respond(request)).await,

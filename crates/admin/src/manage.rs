@@ -96,7 +96,14 @@ impl ClusterManager {
     /// All kinds of `ChangeError`.
     pub async fn add_node(&self, name: &str) -> Result<ChangeResult, ChangeError> {
         let layout = self.layout().await?;
-        let node = match find(layout.topology(), name)? {
+        // A storage node on the same machine often has the same name, but needs no adding.
+        let mut meta_nodes = layout.topology().meta_nodes.iter();
+        let named = meta_nodes.find(|node| node.name == name);
+        let found = named.map_or_else(
+            || find(layout.topology(), name),
+            |node| Ok(NodeRecord::Meta(node)),
+        );
+        let node = match found? {
             NodeRecord::Meta(node) => node,
             NodeRecord::Storage(node) => {
                 let name = &node.name;

@@ -344,6 +344,15 @@ impl Group {
             tracing::warn!(group = self.id.get(), %error, "failed to hand over a group's leadership");
         }
     }
+
+    /// Like `hand_over`, but only to a voter that responds. Returns `false` if that voter did not take over.
+    pub(crate) async fn resign(&self, timeout: Duration) -> bool {
+        let successor = self.successor(|_| true);
+        match successor.filter(|successor| self.responded_recently(*successor)) {
+            Some(successor) => self.transfer_leader(successor, timeout).await.is_ok(),
+            None => true,
+        }
+    }
 }
 
 fn not_written(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ProposeError {

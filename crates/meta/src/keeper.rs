@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_rpc::proto::stop::turns_client::TurnsClient;
+use cairn_rpc::proto::stop::{GetTurnRequest, Phase};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{Epoch, GroupId, NodeId};
 use cairn_types::namespace::{Query, RootQuery, RootView, View};
@@ -28,6 +30,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for which leaders must be unevenly spread before the keeper moves one. After a start, they usually
 /// spread out on their own.
 const UNEVEN_GRACE: Duration = Duration::from_secs(5);
+
+/// Timeout for a node to report whether it is stopping.
+const TURN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Source of the members that every group should have.
 pub(crate) enum MemberSource {
@@ -167,6 +172,10 @@ impl Keeper {
             return;
         }
         let plan::Transfer { group, from, to } = transfer;
+        if to != self.node.id() && self.is_stopping(to).await {
+            self.uneven_since = None;
+            return;
+        }
         let transferred = if from == self.node.id() {
             let Some(group) = self.node.group(group.get()) else {
                 return;
@@ -185,6 +194,20 @@ impl Keeper {
                 tracing::debug!(group, %from, %to, reason, "failed to move a group's leadership");
             }
         }
+    }
+
+    /// Whether a node reports that it has handed over its leaderships in order to stop.
+    async fn is_stopping(&self, node: NodeId) -> bool {
+        let connection = self
+            .node
+            .peers()
+            .connection(GroupId::ROOT.get(), node.get());
+        let Ok((channel, caller)) = connection else {
+            return false;
+        };
+        let mut client = TurnsClient::with_interceptor(channel, caller);
+        let response = tokio::time::timeout(TURN_TIMEOUT, client.get_turn(GetTurnRequest {})).await;
+        matches!(response, Ok(Ok(turn)) if turn.get_ref().phase() == Phase::Stopping)
     }
 
     /// Plans one leadership transfer if an available voter leads too few groups. Returns `None` while any

@@ -132,11 +132,11 @@ pub(crate) struct DevArguments {
 /// Arguments of `cairn gateway`, `cairn meta` and `cairn storage`.
 #[derive(Debug, Args)]
 pub(crate) struct RoleArguments {
-    /// Configuration file in TOML. Environment variables (`CAIRN_<SECTION>_<KEY>`) override it.
-    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` must be set, to the same keys for all processes of
-    /// a cluster.
+    /// Configuration file in TOML. Environment variables (`CAIRN_<SECTION>_<KEY>`) override it, and can replace
+    /// it. `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` must be set, to the same keys for all processes
+    /// of a cluster.
     #[arg(long, value_name = "FILE")]
-    pub(crate) config: PathBuf,
+    pub(crate) config: Option<PathBuf>,
 }
 
 /// Arguments of `cairn healthcheck`.
@@ -178,7 +178,7 @@ pub(crate) struct TargetArguments {
     pub(crate) config: Option<PathBuf>,
 }
 
-#[derive(Debug, PartialEq, Eq, Subcommand)]
+#[derive(Debug, Subcommand)]
 pub(crate) enum AdminCommand {
     /// Show the health of nodes, disks, pools and metadata groups. Exits with 2 if there are problems.
     Status,
@@ -199,6 +199,19 @@ pub(crate) enum AdminCommand {
         /// Name or id of the node.
         name: String,
     },
+    /// Let the cluster activate a new metadata format although a storage node stays down.
+    UpgradeWithout {
+        /// Name or id of the storage node.
+        name: String,
+    },
+    /// Prepare one process for its stop, and wait until SIGTERM is harmless.
+    ///
+    /// A metadata or storage node first waits until no other node of its role is down or stopping. Then the
+    /// process reports that it is not ready, and hands over or finishes its work. It keeps running. Exits with 2
+    /// if the process went on without its turn, so that its stop may make requests fail.
+    PrepareStop(crate::operator::StopArguments),
+    /// Create the certificates for TLS between the roles of a cluster. Needs no server.
+    Ca(crate::ca::Arguments),
     /// Manage users and their access keys.
     #[command(subcommand)]
     User(UserCommand),
@@ -332,9 +345,10 @@ mod tests {
             };
             assert_eq!(admin.target.cluster, Some(PathBuf::from("F")), "{line}");
             assert!(admin.json, "{line}");
-            let (group, name) = (3, Some("meta-2".to_owned()));
-            let wanted = AdminCommand::TransferLeader { group, name };
-            assert_eq!(admin.command, wanted, "{line}");
+            let AdminCommand::TransferLeader { group, name } = admin.command else {
+                panic!("{line}");
+            };
+            assert_eq!((group, name.as_deref()), (3, Some("meta-2")), "{line}");
         }
         for wrong in [
             "cairn admin",

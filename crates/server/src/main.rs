@@ -1,6 +1,7 @@
 //! `cairn`: an S3-compatible distributed object store.
 
 mod arguments;
+mod ca;
 mod certificate;
 mod clients;
 mod composition;
@@ -33,9 +34,9 @@ fn main() -> ExitCode {
     let arguments = Arguments::of_process();
     let done = match &arguments.command {
         Command::Dev(dev) => exit(dev::run(dev)),
-        Command::Gateway(role) => exit(roles::run(Role::Gateway, &role.config)),
-        Command::Meta(role) => exit(roles::run(Role::Meta, &role.config)),
-        Command::Storage(role) => exit(roles::run(Role::Storage, &role.config)),
+        Command::Gateway(role) => exit(roles::run(Role::Gateway, role.config.as_deref())),
+        Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
+        Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
         Command::Salvage(salvage) => exit(salvage::run(salvage)),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin),

@@ -3,6 +3,7 @@
 mod buckets;
 mod controls;
 mod provision;
+mod stop;
 mod users;
 
 use std::io::{self, Write};
@@ -11,15 +12,17 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 use cairn_admin::cluster_file;
 use cairn_admin::command::{self, AdminClient, ClusterChange, Keys};
-use cairn_admin::status::{ClusterStatus, disks_table, groups_table, nodes_table};
+use cairn_admin::status::{ClusterStatus, disks_table, groups_table};
 use cairn_iam::SecretKey;
 use cairn_runtime::SystemClock;
 use serde::Serialize;
 
 pub(crate) use buckets::BucketCommand;
 pub(crate) use controls::FaultsArguments;
+pub(crate) use stop::StopArguments;
 
 use crate::arguments::{AdminArguments, AdminCommand, ConsoleArguments, TargetArguments};
+use crate::ca;
 use crate::dev::LocalServer;
 
 /// Exit code of `cairn admin status` if the cluster has problems.
@@ -35,45 +38,59 @@ pub(crate) fn healthcheck(arguments: &ConsoleArguments) -> Result<ExitCode> {
 
 /// Runs `cairn admin`. The exit code of `status` is 2 if the cluster has problems.
 pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
-    let target = target(&arguments.target)?;
+    // Not called for `ca`, which must work without any configuration.
+    let target = || target(&arguments.target);
     let json = arguments.json;
     match &arguments.command {
         AdminCommand::Status => {
-            let status = fetch(&target)?;
+            let status = fetch(&target()?)?;
             print(json, &status, || status.to_string())?;
             if !status.problems.is_empty() {
                 return Ok(ExitCode::from(EXIT_PROBLEMS));
             }
         }
         AdminCommand::Nodes => {
-            let nodes = fetch(&target)?.nodes;
-            print(json, &nodes, || nodes_table(&nodes))?;
+            let status = fetch(&target()?)?;
+            print(json, &status.nodes, || status.processes_table())?;
         }
         AdminCommand::Disks => {
-            let disks = fetch(&target)?.disks;
+            let disks = fetch(&target()?)?.disks;
             print(json, &disks, || disks_table(&disks))?;
         }
         AdminCommand::Groups => {
-            let groups = fetch(&target)?.groups;
+            let groups = fetch(&target()?)?.groups;
             print(json, &groups, || groups_table(&groups))?;
         }
         AdminCommand::AddNode { name } => {
             let node = name.clone();
-            change(&target, json, &ClusterChange::AddNode { node })?;
+            change(&target()?, json, &ClusterChange::AddNode { node })?;
         }
         AdminCommand::RemoveNode { name } => {
             let node = name.clone();
-            change(&target, json, &ClusterChange::RemoveNode { node })?;
+            change(&target()?, json, &ClusterChange::RemoveNode { node })?;
         }
-        AdminCommand::User(command) => users::run(&target, json, command)?,
-        AdminCommand::Bucket(command) => buckets::run(&target, json, command)?,
-        AdminCommand::Provision { file } => provision::run(&target, json, file)?,
-        AdminCommand::Reset => controls::reset(&target, json)?,
-        AdminCommand::Faults(arguments) => controls::faults(&target, json, arguments)?,
+        AdminCommand::UpgradeWithout { name } => {
+            let node = name.clone();
+            change(&target()?, json, &ClusterChange::UpgradeWithout { node })?;
+        }
+        AdminCommand::PrepareStop(stop) => {
+            if arguments.target.cluster.is_some() {
+                bail!(
+                    "prepare-stop concerns one process: name it with --config or --console-address"
+                );
+            }
+            return stop::run(&target()?, json, stop);
+        }
+        AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
+        AdminCommand::User(command) => users::run(&target()?, json, command)?,
+        AdminCommand::Bucket(command) => buckets::run(&target()?, json, command)?,
+        AdminCommand::Provision { file } => provision::run(&target()?, json, file)?,
+        AdminCommand::Reset => controls::reset(&target()?, json)?,
+        AdminCommand::Faults(arguments) => controls::faults(&target()?, json, arguments)?,
         AdminCommand::TransferLeader { group, name } => {
             let (group, node) = (*group, name.clone());
             change(
-                &target,
+                &target()?,
                 json,
                 &ClusterChange::TransferLeader { group, node },
             )?;

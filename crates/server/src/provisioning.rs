@@ -12,12 +12,13 @@
 //! quota = "1GiB"
 //! ```
 //!
-//! `cairn dev` and `cairn admin provision` create what is missing and update what differs. Everything that
-//! the files do not mention stays as it is, so applying the same files again changes nothing.
+//! `cairn dev`, gateways and `cairn admin provision` create what is missing and update what differs.
+//! Everything that the files do not mention stays as it is, so applying the same files again changes nothing.
 
 mod bucket;
 mod plan;
 mod user;
+mod watch;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 pub(crate) use bucket::quota_limit;
 pub(crate) use plan::Plan;
+pub(crate) use watch::WatchedFile;
 
 /// Interval between attempts while the metadata nodes are unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);

@@ -8,16 +8,20 @@ mod discovery;
 mod gateway;
 mod meta;
 mod registration;
+mod reporting;
+mod stopping;
 mod storage;
+mod transport;
 
 use std::future::Future;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_admin::console::Probe;
-use cairn_admin::{Console, Readiness};
+use cairn_admin::{Admin, Console, Readiness};
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{MetaClient, Peers};
 use cairn_rpc::identity::CallerIdentity;
@@ -31,6 +35,8 @@ use crate::master_key::Secrets;
 use crate::monitoring::MonitoredProcess;
 use crate::signals::Signals;
 use discovery::DiscoveredCluster;
+use stopping::Stop;
+use transport::Transport;
 
 /// Timeout for ending the remaining tasks, whose results are no longer needed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -50,6 +56,8 @@ struct Process {
     context: ProcessContext,
     console: Arc<Console>,
     readiness: SharedProbe,
+    transport: Transport,
+    stop: Stop,
     /// Number that distinguishes this run of the node from earlier ones. It is the start time of the process
     /// in milliseconds, but registration raises it if an earlier run had an equal or higher number.
     incarnation: u64,
@@ -60,9 +68,9 @@ struct Process {
 struct SharedProbe(Arc<Mutex<Probe>>);
 
 /// Runs a role until SIGTERM or SIGINT.
-pub(crate) fn run(role: Role, file: &Path) -> Result<()> {
+pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     let environment = Environment::of_process()?;
-    let config = Config::load(Some(file), &environment)?;
+    let config = Config::load(file, &environment)?;
     config.check_role(role)?;
     let root = RootKeys::of_cluster(&config, &environment)?;
     let secrets = Secrets::configured(root, &config, &environment)?;
@@ -82,9 +90,14 @@ async fn serve(role: Role, config: Config, secrets: Secrets) -> Result<()> {
         tasks: Tasks::new(),
     };
     let mut signals = Signals::handle(&context.tasks).context("install the signal handlers")?;
+    let transport = Transport::load(&config, role, &context.metrics, &context.tasks).await?;
     let console_listener = clients::bind(config.console.address, "console.address").await?;
     let readiness = SharedProbe::starting();
-    let console = Console::new(context.metrics.clone(), readiness.probe());
+    let stop = Stop::new(Arc::clone(&context.clock));
+    let console = Console::new(context.metrics.clone(), readiness.probe(stop.clone()));
+    let clock = Arc::clone(&context.clock);
+    let authenticate = stopping::root_check(&secrets.root.primary, &config.s3.region, clock);
+    console.open_stop(authenticate, Arc::new(stop.clone()));
     let console_tasks = context.tasks.child();
     let serving = Arc::clone(&console).serve(console_listener, console_tasks.clone());
     console_tasks.spawn_essential("console listener", serving);
@@ -95,6 +108,8 @@ async fn serve(role: Role, config: Config, secrets: Secrets) -> Result<()> {
         context,
         console,
         readiness,
+        transport,
+        stop,
     };
     let served = match role {
         Role::Gateway => Box::pin(gateway::serve(process, &mut signals)).await,
@@ -159,14 +174,35 @@ impl Process {
     }
 
     /// Starts the monitor, and the admin API on the console.
-    fn open_admin(&self, role: Role, cluster: ClusterId, clients: &Clients, tasks: &Tasks) {
+    fn open_admin(
+        &self,
+        role: Role,
+        cluster: ClusterId,
+        clients: &Clients,
+        tasks: &Tasks,
+    ) -> Admin {
         let (config, secrets) = (&self.config, &self.secrets);
         let process = MonitoredProcess::new(role, config);
         let monitor = process.monitor(clients, config, secrets, &self.context);
         process.start_monitor(monitor.clone(), clients, &self.context.metrics, tasks);
         let clock = Arc::clone(&self.context.clock);
         let admin = clients.admin(config, secrets, cluster, clock, monitor);
-        self.console.open(admin);
+        self.console.open(admin.clone());
+        admin
+    }
+
+    /// Returns the address of the console for the registration of this node.
+    fn admin_address(&self) -> String {
+        reachable_console(self.config.console.address, &self.config.node.advertised())
+    }
+}
+
+/// Returns the address at which other machines reach a console. If the console listens on all interfaces, its
+/// host is that of `advertised`, the node's address as `host:port`.
+fn reachable_console(console: SocketAddr, advertised: &str) -> String {
+    match advertised.rsplit_once(':') {
+        Some((host, _)) if console.ip().is_unspecified() => format!("{host}:{}", console.port()),
+        _ => console.to_string(),
     }
 }
 
@@ -198,11 +234,34 @@ impl SharedProbe {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(probe);
     }
 
-    fn probe(&self) -> Probe {
+    /// Returns the probe for the console. It reports `stopping` while `stop` keeps work away.
+    fn probe(&self, stop: Stop) -> Probe {
         let shared = self.clone();
         Arc::new(move || {
+            if stop.is_stopping() {
+                return Readiness::NotReady("stopping");
+            }
             let probe = Arc::clone(&shared.0.lock().unwrap_or_else(PoisonError::into_inner));
             probe()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn console_on_all_interfaces_is_registered_with_the_advertised_host() {
+        for (console, advertised, expected) in [
+            ("0.0.0.0:9001", "meta-0.example:9101", "meta-0.example:9001"),
+            ("[::]:9001", "[2001:db8::1]:9101", "[2001:db8::1]:9001"),
+            ("192.0.2.7:9001", "meta-0.example:9101", "192.0.2.7:9001"),
+        ] {
+            assert_eq!(
+                reachable_console(console.parse().unwrap(), advertised),
+                expected
+            );
+        }
     }
 }

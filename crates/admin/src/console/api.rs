@@ -6,6 +6,7 @@
 use std::error::Error;
 
 use bytes::Bytes;
+use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -13,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::{Admin, text, users, with_type};
+use super::{Admin, Authenticate, text, users, with_type};
 use crate::manage::ChangeError;
 
 pub(crate) const STATUS: &str = "/admin/v1/status";
@@ -24,9 +25,10 @@ pub(crate) const PING: &str = "/admin/v1/ping";
 pub(crate) const ADD_NODE: &str = "/admin/v1/add-node";
 pub(crate) const REMOVE_NODE: &str = "/admin/v1/remove-node";
 pub(crate) const TRANSFER_LEADER: &str = "/admin/v1/transfer-leader";
+pub(crate) const UPGRADE_WITHOUT: &str = "/admin/v1/upgrade-without";
 
 /// Paths that accept changes by POST.
-pub(crate) const CHANGES: [&str; 3] = [ADD_NODE, REMOVE_NODE, TRANSFER_LEADER];
+pub(crate) const CHANGES: [&str; 4] = [ADD_NODE, REMOVE_NODE, TRANSFER_LEADER, UPGRADE_WITHOUT];
 
 pub(crate) const BUCKETS: &str = "/admin/v1/buckets";
 pub(crate) const EDIT_QUOTA: &str = "/admin/v1/edit-quota";
@@ -39,7 +41,7 @@ pub(crate) const CHECK_PROVISIONING: &str = "/admin/v1/check-provisioning";
 pub(crate) const PROVISION: &str = "/admin/v1/provision";
 
 /// Maximum length of a request body in bytes.
-const BODY_LIMIT: usize = 4096;
+pub(super) const BODY_LIMIT: usize = 4096;
 
 /// Maximum length of a body with entries of a provisioning file, in bytes. Such a body is read only after the
 /// request's signature has been verified.
@@ -69,23 +71,15 @@ pub(super) type ErrorResponse = (StatusCode, String);
 impl Admin {
     /// Processes a request for a path of the admin API.
     pub(super) async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
-        let result = match request.uri().path() {
+        response(match request.uri().path() {
             STATUS | PING | BUCKETS | users::USERS => self.state(request).await,
             _ => self.change(request).await,
-        };
-        match result {
-            Ok(json) => with_type(StatusCode::OK, "application/json", json + "\n"),
-            Err((status, reason)) => text(status, reason + "\n"),
-        }
+        })
     }
 
     async fn state(&self, request: Request<Incoming>) -> Result<String, ErrorResponse> {
-        if request.method() != Method::GET && request.method() != Method::HEAD {
-            let reason = "only GET and HEAD are allowed".to_owned();
-            return Err((StatusCode::METHOD_NOT_ALLOWED, reason));
-        }
         let (parts, _) = request.into_parts();
-        (self.authenticate)(&parts).map_err(|reason| (StatusCode::FORBIDDEN, reason))?;
+        admit(&parts, &Method::GET, &self.authenticate)?;
         if parts.uri.path() == PING {
             return Ok("{}".to_owned());
         }
@@ -99,24 +93,14 @@ impl Admin {
     }
 
     async fn change(&self, request: Request<Incoming>) -> Result<String, ErrorResponse> {
-        if request.method() != Method::POST {
-            return Err((
-                StatusCode::METHOD_NOT_ALLOWED,
-                "only POST is allowed".to_owned(),
-            ));
-        }
         let (parts, body) = request.into_parts();
-        (self.authenticate)(&parts).map_err(|reason| (StatusCode::FORBIDDEN, reason))?;
+        admit(&parts, &Method::POST, &self.authenticate)?;
         let path = parts.uri.path();
         let limit = match path {
             CHECK_PROVISIONING | PROVISION => PROVISIONING_BODY_LIMIT,
             _ => BODY_LIMIT,
         };
-        let body = read_body(body, limit).await?;
-        if parts.uri.query() != Some(signed_query(&body).as_str()) {
-            let reason = "the query must be sha256= followed by the SHA-256 of the body".to_owned();
-            return Err((StatusCode::FORBIDDEN, reason));
-        }
+        let body = read_signed_body(&parts, body, limit).await?;
         if users::CHANGES.contains(&path) {
             let done = users::change(&self.users, path, &body).await?;
             // The result's text (`done.done`) may contain a secret, so it is not logged.
@@ -136,6 +120,10 @@ impl Admin {
                 let NodeReference { node } = read(&body)?;
                 self.manager.remove_node(&node).await
             }
+            UPGRADE_WITHOUT => {
+                let NodeReference { node } = read(&body)?;
+                self.monitor.upgrade_without(&node).await
+            }
             _ => {
                 let LeaderTransfer { group, node } = read(&body)?;
                 self.manager.transfer_leader(group, node.as_deref()).await
@@ -153,6 +141,46 @@ pub(super) fn is_admin_path(path: &str) -> bool {
         || [EDIT_QUOTA, CHECK_PROVISIONING, PROVISION].contains(&path)
         || CHANGES.contains(&path)
         || users::CHANGES.contains(&path)
+}
+
+/// Checks the method and the signature of a request. HEAD counts as GET.
+pub(super) fn admit(
+    parts: &Parts,
+    method: &Method,
+    authenticate: &Authenticate,
+) -> Result<(), ErrorResponse> {
+    let (is_allowed, reason) = if method == Method::GET {
+        let is_read = parts.method == Method::GET || parts.method == Method::HEAD;
+        (is_read, "only GET and HEAD are allowed".to_owned())
+    } else {
+        (parts.method == method, format!("only {method} is allowed"))
+    };
+    if !is_allowed {
+        return Err((StatusCode::METHOD_NOT_ALLOWED, reason));
+    }
+    authenticate(parts).map_err(|reason| (StatusCode::FORBIDDEN, reason))
+}
+
+/// Reads the body of a change, and checks that the signed query covers it.
+pub(super) async fn read_signed_body(
+    parts: &Parts,
+    body: Incoming,
+    limit: usize,
+) -> Result<Bytes, ErrorResponse> {
+    let body = read_body(body, limit).await?;
+    if parts.uri.query() != Some(signed_query(&body).as_str()) {
+        let reason = "the query must be sha256= followed by the SHA-256 of the body".to_owned();
+        return Err((StatusCode::FORBIDDEN, reason));
+    }
+    Ok(body)
+}
+
+/// Creates the response for a JSON text or an error.
+pub(super) fn response(result: Result<String, ErrorResponse>) -> Response<Full<Bytes>> {
+    match result {
+        Ok(json) => with_type(StatusCode::OK, "application/json", json + "\n"),
+        Err((status, reason)) => text(status, reason + "\n"),
+    }
 }
 
 /// Returns the query string that carries the SHA-256 of `body`, so that the signature covers the body.
@@ -198,7 +226,7 @@ fn reply(result: Result<impl Serialize, ChangeError>) -> Result<String, ErrorRes
     }
 }
 
-fn json_of(done: &impl Serialize) -> String {
+pub(super) fn json_of(done: &impl Serialize) -> String {
     serde_json::to_string_pretty(done).expect("a report has only strings for keys")
 }
 

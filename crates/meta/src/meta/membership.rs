@@ -1,9 +1,9 @@
-//! Methods of `Meta` that report the node's cluster, the cluster's members, and the groups that the node
-//! leads.
+//! Methods of `Meta` about the node's cluster, the cluster's members, and the groups that the node leads.
 
 use cairn_types::id::{GroupId, NodeId};
+use futures::future::join_all;
 
-use super::Meta;
+use super::{HAND_OVER_TIMEOUT, Meta};
 use crate::label::ClusterIdentity;
 
 impl Meta {
@@ -38,5 +38,13 @@ impl Meta {
             .groups()
             .iter()
             .any(|known| known.id() == group && known.is_leader())
+    }
+
+    /// Transfers the leadership of each group that this node leads, if another voter responds. Returns whether
+    /// all transfers succeeded. Takes two seconds at most.
+    pub async fn resign(&self) -> bool {
+        let groups = self.node.groups();
+        let transfers = groups.iter().map(|group| group.resign(HAND_OVER_TIMEOUT));
+        !join_all(transfers).await.contains(&false)
     }
 }

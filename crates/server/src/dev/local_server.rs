@@ -33,7 +33,7 @@ impl LocalServer {
         let arguments = match command.flatten() {
             Some(Command::Dev(arguments)) => arguments,
             Some(Command::Gateway(role) | Command::Meta(role) | Command::Storage(role)) => {
-                with_file(Some(role.config))
+                with_file(role.config)
             }
             _ => with_file(file.map(Path::to_owned)),
         };

@@ -4,19 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::Readiness;
+use cairn_admin::{Admin, Readiness};
 use cairn_client::{Identities, IdentityCache};
-use cairn_gateway::Gateway;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener};
+use cairn_gateway::{Gateway, TrustedProxies};
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Tasks, random};
 use cairn_types::id::NodeId;
 
-use super::{Process, discovery, registration, unless_stopped};
+use super::stopping::Work;
+use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::certificate;
 use crate::clients::{self, Clients};
 use crate::open_files::{self, ReservedFiles, TooFewFiles};
+use crate::provisioning::WatchedFile;
 use crate::signals::Signals;
 
 /// Timeout for requests in flight to finish after a stop signal.
@@ -45,7 +46,8 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     tracing::info!(address = %config.s3.address, "the gateway is listening");
     let (frontend, clients) = (context.tasks.child(), context.tasks.child());
     let tls = certificate::load(&config.s3, &context.metrics, &frontend).await?;
-    let listener = Listener::new(socket, tls);
+    let proxies = TrustedProxies::new(config.s3.trusted_proxies(), config.s3.proxy_protocol);
+    let listener = Listener::new(socket, tls).with_proxies(proxies);
     let opening = async {
         tokio::select! {
             gateway = open(&process, &limit, &clients) => gateway,
@@ -54,6 +56,8 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         }
     };
     if let Some((gateway, identities)) = unless_stopped(signals, opening).await? {
+        let preparing = process.stop.run(Work::Gateway(Arc::clone(&gateway)), None);
+        frontend.spawn_essential("prepare stop", preparing);
         let serving = listen::serve(listener, gateway, limit.slots, frontend.clone());
         frontend.spawn_essential_until_done("s3 listener", serving);
         process.readiness.set(readiness(&process, identities));
@@ -76,7 +80,7 @@ async fn open(
     tasks: &Tasks,
 ) -> Result<(Arc<Gateway>, IdentityCache)> {
     let context = &process.context;
-    let dialer = Dialer::new(&context.metrics);
+    let dialer = process.transport.dialer();
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
     let discovered = discovery::find_cluster(&process.config.members()?, &dialer).await?;
     let cluster = discovered.identity.id;
@@ -84,6 +88,7 @@ async fn open(
     let caller = CallerIdentity::new(cluster, NodeId::new(random::u64()), Role::Gateway);
     let client = process.meta_client(caller.clone(), &dialer, &discovered)?;
     process.start_rediscovery(&client, cluster, &dialer, tasks, |_| {})?;
+    reporting::start(process, super::Role::Gateway, &client, tasks).await?;
     process
         .readiness
         .set(|| Readiness::NotReady("no-metadata-leader"));
@@ -99,7 +104,8 @@ async fn open(
     clients.identities.watch(tasks);
     cairn_client::outages::watch_metadata_nodes(&clients.meta, &clients.topology, tasks);
     let engine = clients.engine(&process.config, context, tasks)?;
-    process.open_admin(super::Role::Gateway, cluster, &clients, tasks);
+    let admin = process.open_admin(super::Role::Gateway, cluster, &clients, tasks);
+    start_provisioning(process, admin, tasks);
     let gateway = clients::gateway(
         &process.config,
         clients.gateway_identities(&process.secrets, cluster),
@@ -108,6 +114,20 @@ async fn open(
         context,
     );
     Ok((gateway, clients.identities))
+}
+
+/// Starts applying `cluster.provision_file`, if it is set.
+fn start_provisioning(process: &Process, admin: Admin, tasks: &Tasks) {
+    let Process {
+        config, context, ..
+    } = process;
+    let path = config.cluster.provision_file.clone();
+    if path.as_os_str().is_empty() {
+        return;
+    }
+    let (dialect, clock) = (config.s3.dialect.into(), Arc::clone(&context.clock));
+    let file = WatchedFile::new(path, dialect, admin, clock, &context.metrics);
+    tasks.spawn_essential("provision", file.run());
 }
 
 /// Loads the access keys. Waits indefinitely for the root group.

@@ -9,21 +9,23 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::Readiness;
-use cairn_client::{MetaClient, TopologyCache};
+use cairn_client::{MetaClient, MutateError, TopologyCache};
 use cairn_meta::{ClusterIdentity, Dial, GenesisError, Meta, MetaConfig, bootstrap};
-use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::socket::{Dialer, Incoming, listen};
+use cairn_rpc::identity::{CallerCheck, CallerIdentity, ClusterCell, RAFT_CALLERS, Role};
+use cairn_rpc::socket::{Dialer, Incoming};
 use cairn_rpc::status::is_misdirected;
 use cairn_runtime::{Tasks, random};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, NodeId};
-use cairn_types::namespace::{RootMutation, RootQuery, RootView};
+use cairn_types::namespace::{Refusal, RootMutation, RootQuery, RootView};
 use cairn_workers::IsResponsible;
 use tonic::Code;
+use tonic::service::interceptor::InterceptedService;
 
 use super::discovery::{self, Backoff, DiscoveredCluster, MemberResponse};
-use super::{Process, registration, unless_stopped};
-use crate::clients;
+use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
+use super::{Process, registration, reporting, unless_stopped};
+use crate::clients::{self, Clients};
 use crate::config::{Config, Member};
 use crate::open_files::{self, ReservedFiles};
 use crate::signals::Signals;
@@ -54,8 +56,10 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         ..ReservedFiles::default()
     })?;
     let (services, clients) = (context.tasks.child(), context.tasks.child());
-    let dialer = Dialer::new(&context.metrics);
-    let (address, incoming) = listen(&process.config.node.address, &context.metrics)
+    let dialer = process.transport.dialer();
+    let (address, incoming) = process
+        .transport
+        .listen(&process.config.node.address)
         .await
         .map_err(|error| {
             clients::cannot_listen(error, &process.config.node.address, "node.address")
@@ -66,9 +70,9 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let Some(meta) = unless_stopped(signals, opening).await?.map(Arc::new) else {
         return Ok(());
     };
-    serve_grpc(&meta, incoming, &process, &services);
+    let turns = serve_grpc(&meta, incoming, &process, &services);
     tracing::info!(%address, node = %meta.node(), "the metadata node is listening");
-    let joining = join(&process, &dialer, &meta, &addresses, &clients);
+    let joining = join(&process, &dialer, &meta, &addresses, turns, &clients);
     let serving = async {
         if unless_stopped(signals, joining).await?.is_some() {
             let signal = signals.stop_requested().await?;
@@ -98,12 +102,13 @@ async fn join(
     dialer: &Dialer,
     meta: &Arc<Meta>,
     addresses: &Addresses,
+    (turns, served_cluster): (TurnsService, ClusterCell),
     tasks: &Tasks,
 ) -> Result<()> {
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
     let joining = JoiningNode::new(process, dialer, meta, addresses)?;
     let discovered = joining.join_cluster().await?;
-    let cluster = discovered.identity.id;
+    let cluster = *served_cluster.get_or_init(|| discovered.identity.id);
     process
         .readiness
         .set(|| Readiness::NotReady("not-registered-yet"));
@@ -113,8 +118,16 @@ async fn join(
     process.start_rediscovery(&client, cluster, dialer, tasks, move |nodes| {
         rediscovered.update(nodes);
     })?;
+    reporting::start(process, super::Role::Meta, &client, tasks).await?;
     registration::register_meta(&client, dialer, own_row(process, meta.node())).await?;
-    let clients = process.clients(client, caller, dialer, tasks).await;
+    let clients = process.clients(client, caller.clone(), dialer, tasks).await;
+    let members = process.config.members()?;
+    if members
+        .iter()
+        .any(|member| member.name == process.config.node.name)
+    {
+        become_voter(&clients, meta.node()).await?;
+    }
     follow_topology(addresses, &clients.topology, tasks);
     meta.keep_members();
     let responsible = Arc::downgrade(meta);
@@ -126,6 +139,20 @@ async fn join(
     clients.start_planner(profile, Arc::clone(&is_responsible), tasks);
     clients.start_workers(&process.config, is_responsible, &process.context, tasks);
     process.open_admin(super::Role::Meta, cluster, &clients, tasks);
+    turns.set_in_service();
+    let voters = Neighborhood::Voters(clients.meta);
+    let neighbors = Neighbors::new(
+        meta.node(),
+        voters,
+        clients.topology,
+        dialer.clone(),
+        caller,
+        turns,
+    );
+    let preparing = process
+        .stop
+        .run(Work::Meta(Arc::clone(meta)), Some(neighbors));
+    tasks.spawn_essential("prepare stop", preparing);
     let ready = Arc::downgrade(meta);
     process.readiness.set(move || match ready.upgrade() {
         Some(meta) if meta.is_ready() => Readiness::Ready,
@@ -133,6 +160,32 @@ async fn join(
         None => Readiness::NotReady("stopping"),
     });
     Ok(())
+}
+
+/// Records that a registered node is to be a voter. It gets its vote in each group once it has caught up. Waits
+/// indefinitely for the root group.
+async fn become_voter(clients: &Clients, node: NodeId) -> Result<()> {
+    let layout = clients.topology.current();
+    let mut rows = layout.topology().meta_nodes.iter();
+    if rows.any(|row| row.id == node && row.is_voter) {
+        return Ok(());
+    }
+    tracing::info!("becoming a voter, because cluster.members lists this node");
+    let mut backoff = Backoff::new();
+    loop {
+        let change = RootMutation::SetMetaVoter {
+            node,
+            is_voter: true,
+        };
+        match clients.meta.mutate_root(change).await {
+            Ok(_) => return Ok(()),
+            Err(MutateError::Refused(refusal @ Refusal::TopologyConflict { .. })) => {
+                bail!("the cluster rejects this node as a voter: {refusal}")
+            }
+            Err(error) => tracing::warn!(%error, "failed to become a voter; retrying"),
+        }
+        backoff.wait().await;
+    }
 }
 
 impl<'a> JoiningNode<'a> {
@@ -179,6 +232,7 @@ impl<'a> JoiningNode<'a> {
                 let missing: Vec<&str> = missing(&responses).collect();
                 tracing::warn!(
                     ?missing,
+                    causes = discovery::failures(&responses),
                     "waiting for the other metadata nodes of cluster.members"
                 );
             }
@@ -397,7 +451,7 @@ fn own_row(process: &Process, node: NodeId) -> MetaNode {
         id: node,
         name: config.node.name.clone(),
         address: config.node.advertised(),
-        admin_address: config.console.address.to_string(),
+        admin_address: process.admin_address(),
         incarnation: process.incarnation,
         is_voter: true,
     }
@@ -420,7 +474,7 @@ fn dial(addresses: &Addresses, dialer: &Dialer) -> Dial {
     let (addresses, dialer) = (addresses.clone(), dialer.clone());
     Arc::new(move |node, listed| {
         let address = addresses.of(node);
-        dialer.connect(address.as_deref().unwrap_or(listed))
+        dialer.connect_node(Role::Meta, node, address.as_deref().unwrap_or(listed))
     })
 }
 
@@ -461,14 +515,26 @@ impl Addresses {
     }
 }
 
-/// Serves the metadata service and the Raft service on one listener. Each service still gets its own
-/// connections from peers and clients.
-fn serve_grpc(meta: &Arc<Meta>, incoming: Incoming, process: &Process, tasks: &Tasks) {
+/// Serves all services of the node on one listener. The metadata service and the Raft service still get their
+/// own connections from peers and clients. Returns the service for turns to stop, which rejects all calls until
+/// the returned cell contains the cluster.
+fn serve_grpc(
+    meta: &Arc<Meta>,
+    incoming: Incoming,
+    process: &Process,
+    tasks: &Tasks,
+) -> (TurnsService, ClusterCell) {
+    let (turns, cluster) = (TurnsService::new(&process.stop), ClusterCell::default());
+    let neighbor_check =
+        CallerCheck::for_joining_node(Arc::clone(&cluster), meta.node(), RAFT_CALLERS);
     let (metadata, replication) = meta.services();
     let router = cairn_rpc::server::builder(&process.context.metrics)
-        .add_service(metadata)
-        .add_service(replication);
+        .add_service(InterceptedService::new(metadata, turns.gateway_watch()))
+        .add_service(replication)
+        .add_service(meta.reports_service())
+        .add_service(InterceptedService::new(turns.server(), neighbor_check));
     clients::spawn_service("meta service", tasks, router.serve_with_incoming(incoming));
+    (turns, cluster)
 }
 
 #[cfg(test)]
@@ -477,10 +543,11 @@ mod tests {
     use std::path::Path;
 
     use cairn_admin::Console;
+    use cairn_rpc::socket::listen;
     use cairn_runtime::{Metrics, SystemClock};
     use futures::future::{join_all, try_join_all};
 
-    use super::super::SharedProbe;
+    use super::super::{SharedProbe, Stop, Transport};
     use super::*;
     use crate::clients::ProcessContext;
     use crate::config::{Aliases, Environment, RootKeys};
@@ -502,7 +569,11 @@ mod tests {
                 metrics: Metrics::new(),
                 tasks: Tasks::new(),
             };
-            let dialer = Dialer::new(&context.metrics);
+            let role = crate::roles::Role::Meta;
+            let transport = Transport::load(&config, role, &context.metrics, &context.tasks)
+                .await
+                .unwrap();
+            let dialer = transport.dialer();
             let addresses = Addresses::default();
             let meta_config = meta_config(&config, dial(&addresses, &dialer));
             let clock = Arc::clone(&context.clock);
@@ -510,6 +581,7 @@ mod tests {
             let meta = Meta::open(meta_config, clock, &tasks, &context.metrics).await;
             let meta = Arc::new(meta.unwrap());
             let readiness = SharedProbe::starting();
+            let stop = Stop::new(Arc::clone(&context.clock));
             let root = RootKeys::of_dev(&config, &Environment::default(), &Aliases::default());
             let process = Process {
                 config,
@@ -518,9 +590,11 @@ mod tests {
                     master_key: None,
                     missing_key_files: Vec::new(),
                 },
-                console: Console::new(context.metrics.clone(), readiness.probe()),
+                console: Console::new(context.metrics.clone(), readiness.probe(stop.clone())),
                 context,
                 readiness,
+                transport,
+                stop,
                 incarnation: 1,
             };
             serve_grpc(&meta, incoming, &process, &tasks);

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use cairn_admin::Readiness;
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
-use cairn_rpc::socket::{Dialer, Incoming, listen};
+use cairn_rpc::socket::Incoming;
 use cairn_runtime::{Tasks, random};
 use cairn_storage::{DiskInfo, Storage, StorageConfig, identify, identify_all};
 use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
@@ -16,7 +16,8 @@ use cairn_types::id::{ClusterId, DiskId, NodeId};
 use futures::future::join_all;
 use tonic::service::interceptor::InterceptedService;
 
-use super::{Process, discovery, registration, unless_stopped};
+use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
+use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::clients;
 use crate::open_files::{self, ReservedFiles};
 use crate::signals::Signals;
@@ -24,6 +25,13 @@ use crate::signals::Signals;
 /// Timeout for reading the disks' labels, which determine the identity of the node. The start does not wait
 /// for slower disks.
 const LABEL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Time that gateways get to notice a node after its start, before another node may stop. They refresh the
+/// node's address every two seconds, and its state twice per second.
+const NOTICE_GRACE: Duration = Duration::from_secs(3);
+
+/// Interval at which the start of the disks is checked.
+const OPENING_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Running storage node, with its last registration.
 struct RegisteredStorage {
@@ -42,14 +50,17 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         ..ReservedFiles::default()
     })?;
     let (services, clients) = (context.tasks.child(), context.tasks.child());
-    let (address, incoming) = listen(&process.config.node.address, &context.metrics)
+    let (address, incoming) = process
+        .transport
+        .listen(&process.config.node.address)
         .await
         .map_err(|error| {
             clients::cannot_listen(error, &process.config.node.address, "node.address")
         })?;
     tracing::info!(%address, "the storage node is listening");
-    let starting = start(&process, incoming, &services);
-    let Some(running) = Box::pin(unless_stopped(signals, starting)).await? else {
+    let turns = TurnsService::new(&process.stop);
+    let starting = start(&process, incoming, &turns, &services);
+    let Some((running, neighbors)) = Box::pin(unless_stopped(signals, starting)).await? else {
         return Ok(());
     };
     let storage = Arc::clone(&running.storage);
@@ -63,6 +74,9 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
             }
         }
     });
+    let work = Work::Storage(storage.intake().clone());
+    clients.spawn_essential("prepare stop", process.stop.run(work, Some(neighbors)));
+    clients.spawn_essential("enter service", enter_service(Arc::clone(&storage), turns));
     clients.spawn_essential("keep registered", keep_registered(running));
     let stop = signals.stop_requested().await;
     if let Ok(signal) = &stop {
@@ -79,10 +93,10 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
 async fn start(
     process: &Process,
     incoming: Incoming,
+    turns: &TurnsService,
     services: &Tasks,
-) -> Result<RegisteredStorage> {
-    let context = &process.context;
-    let dialer = Dialer::new(&context.metrics);
+) -> Result<(RegisteredStorage, Neighbors)> {
+    let dialer = process.transport.dialer();
     let paths = process.config.storage.directories.clone();
     let labelled = blocking(move || identify_all(&paths, LABEL_TIMEOUT)).await??;
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
@@ -98,8 +112,9 @@ async fn start(
     }
     let node = labelled.map_or_else(|| NodeId::new(random::u64()), |(_, node)| node);
     let caller = CallerIdentity::new(cluster, node, Role::Storage);
-    let client = process.meta_client(caller, &dialer, &discovered)?;
+    let client = process.meta_client(caller.clone(), &dialer, &discovered)?;
     process.start_rediscovery(&client, cluster, &dialer, services, |_| {})?;
+    reporting::start(process, super::Role::Storage, &client, services).await?;
     let mut row = own_row(process, node);
     let topology = registration::topology(&client).await;
     let layout = topology.current();
@@ -107,8 +122,7 @@ async fn start(
     let known = known.filter(|known| known.id == node);
     let incarnations = known.map(|known| known.incarnation);
     row.incarnation = registration::next_incarnation(incarnations, row.incarnation);
-    let clock = &context.clock;
-    registration::check_storage(&topology, cluster, &dialer, clock, &row).await?;
+    registration::check_storage(&topology, cluster, &dialer, &row).await?;
     let is_new = labelled.is_none() && !process.config.storage.replace_lost;
     if is_new && has_disks(layout.topology(), &row.name) {
         bail!(
@@ -118,7 +132,14 @@ async fn start(
         );
     }
     let storage = open(process, &topology, cluster, node, services).await?;
-    serve_grpc(&storage, cluster, node, incoming, process, services);
+    serve_grpc(
+        &storage,
+        turns,
+        (cluster, node),
+        incoming,
+        process,
+        services,
+    );
     let mut running = RegisteredStorage {
         storage: Arc::new(storage),
         client,
@@ -126,7 +147,19 @@ async fn start(
         registered_disks: Vec::new(),
     };
     running.register().await?;
-    Ok(running)
+    topology.watch(services);
+    let neighborhood = Neighborhood::PlacementGroups;
+    let neighbors = Neighbors::new(node, neighborhood, topology, dialer, caller, turns.clone());
+    Ok((running, neighbors))
+}
+
+/// Lets other nodes take their turns to stop, once the disks are open and the gateways use them.
+async fn enter_service(storage: Arc<Storage>, turns: TurnsService) {
+    while storage.is_opening() {
+        tokio::time::sleep(OPENING_INTERVAL).await;
+    }
+    tokio::time::sleep(NOTICE_GRACE).await;
+    turns.set_in_service();
 }
 
 /// Opens the disks. Each comes into service in the background, as soon as its index is open.
@@ -226,7 +259,7 @@ fn own_row(process: &Process, node: NodeId) -> StorageNode {
         id: node,
         name: config.node.name.clone(),
         address: config.node.advertised(),
-        admin_address: config.console.address.to_string(),
+        admin_address: process.admin_address(),
         incarnation: process.incarnation,
         location: Location {
             zone: config.node.zone.clone(),
@@ -237,15 +270,18 @@ fn own_row(process: &Process, node: NodeId) -> StorageNode {
 
 fn serve_grpc(
     storage: &Storage,
-    cluster: ClusterId,
-    node: NodeId,
+    turns: &TurnsService,
+    (cluster, node): (ClusterId, NodeId),
     incoming: Incoming,
     process: &Process,
     tasks: &Tasks,
 ) {
     let check = CallerCheck::new(cluster, node, STORAGE_CALLERS);
+    let shards = InterceptedService::new(storage.service(), turns.gateway_watch());
+    let neighbor_check = CallerCheck::new(cluster, node, &[Role::Storage]);
     let router = cairn_rpc::server::builder(&process.context.metrics)
-        .add_service(InterceptedService::new(storage.service(), check));
+        .add_service(InterceptedService::new(shards, check))
+        .add_service(InterceptedService::new(turns.server(), neighbor_check));
     clients::spawn_service(
         "storage service",
         tasks,

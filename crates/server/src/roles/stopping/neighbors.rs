@@ -1,0 +1,327 @@
+//! Observes the neighbors of a node: the nodes that must not be down at the same time as this one.
+
+use std::collections::{BTreeSet, HashMap};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use cairn_client::meta::ReplicaStatus;
+use cairn_client::topology::Layout;
+use cairn_client::{MetaClient, TopologyCache};
+use cairn_rpc::channel::Channel;
+use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::proto::stop::turns_client::TurnsClient;
+use cairn_rpc::proto::stop::{Absence, GetTurnRequest, GetTurnResponse, Phase};
+use cairn_rpc::socket::Dialer;
+use cairn_types::cluster::StorageNode;
+use cairn_types::id::NodeId;
+use futures::future::join_all;
+use tonic::Code;
+
+use super::TurnsService;
+
+/// Interval of surveys while this node does not wait. They measure for how long a neighbor has been down.
+const WATCH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Timeout for the response of a neighbor.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Time within which a voter must apply the entries that this node has applied, to count as caught up.
+const CATCH_UP_GRACE: Duration = Duration::from_millis(500);
+
+/// Rule that selects the neighbors.
+pub(in crate::roles) enum Neighborhood {
+    /// The other voters, if this metadata node is a voter.
+    Voters(MetaClient),
+    /// The storage nodes that share a placement group with this one. Nodes that share none can stop together,
+    /// because each group then loses the disks of only one node.
+    PlacementGroups,
+}
+
+/// Neighbors of this node, with the history of their availability.
+pub(in crate::roles) struct Neighbors {
+    me: NodeId,
+    neighborhood: Neighborhood,
+    topology: TopologyCache,
+    dialer: Dialer,
+    caller: CallerIdentity,
+    service: TurnsService,
+    known: HashMap<Registration, History>,
+}
+
+/// Result of querying all neighbors.
+pub(super) struct Survey {
+    pub(super) neighbors: Vec<Neighbor>,
+    /// Time since any of the responding nodes, including this one, was called by a gateway.
+    pub(super) gateway_idle: Duration,
+}
+
+#[derive(Debug)]
+pub(super) struct Neighbor {
+    pub(super) id: NodeId,
+    pub(super) name: String,
+    pub(super) condition: Condition,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Condition {
+    Serving,
+    Waiting {
+        requested_at_ms: u64,
+    },
+    Claiming,
+    /// The cluster cannot rely on the node.
+    Absent {
+        /// Predicate for a sentence about the node, such as `is stopping`.
+        reason: &'static str,
+        duration: Duration,
+    },
+}
+
+/// One run of a neighbor's process. A restart begins a new history.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Registration {
+    id: NodeId,
+    incarnation: u64,
+    name: String,
+    address: String,
+}
+
+struct History {
+    /// `None` if the address is invalid.
+    channel: Option<Channel>,
+    /// Whether this process has ever found the neighbor available.
+    was_available: bool,
+    /// Monotonic time of the last survey, and the duration of the neighbor's absence at that time. `None` if
+    /// the neighbor was available.
+    absence: Option<(Duration, Duration)>,
+}
+
+impl Neighbors {
+    pub(in crate::roles) fn new(
+        me: NodeId,
+        neighborhood: Neighborhood,
+        topology: TopologyCache,
+        dialer: Dialer,
+        caller: CallerIdentity,
+        service: TurnsService,
+    ) -> Self {
+        Self {
+            me,
+            neighborhood,
+            topology,
+            dialer,
+            caller,
+            service,
+            known: HashMap::new(),
+        }
+    }
+
+    pub(super) fn me(&self) -> NodeId {
+        self.me
+    }
+
+    /// Whether the cluster works without this node while `absent` of its `count` neighbors are unavailable.
+    pub(super) fn can_spare(&self, absent: usize, count: usize) -> bool {
+        match self.neighborhood {
+            Neighborhood::Voters(_) => absent == 0 || (count - absent) * 2 > count + 1,
+            // Blobs that were written during an earlier restart may have only one shard to spare.
+            Neighborhood::PlacementGroups => absent == 0,
+        }
+    }
+
+    /// Surveys the neighbors periodically, until the future is dropped.
+    pub(super) async fn watch(&mut self) -> Infallible {
+        loop {
+            let lagging = self.find_lagging().await;
+            self.survey(&lagging).await;
+            tokio::time::sleep(WATCH_INTERVAL).await;
+        }
+    }
+
+    /// Returns the voters that have not caught up with this node in all groups.
+    pub(super) async fn find_lagging(&self) -> Vec<NodeId> {
+        let Neighborhood::Voters(client) = &self.neighborhood else {
+            return Vec::new();
+        };
+        let own = client.node_status(self.me).await;
+        let goals = own.map(|status| status.replicas).unwrap_or_default();
+        tokio::time::sleep(CATCH_UP_GRACE).await;
+        let goals = goals.as_slice();
+        let checks = self.registrations().into_iter().map(|voter| async move {
+            let status = client.node_status(voter.id).await;
+            let is_current = status.is_ok_and(|status| has_reached(&status.replicas, goals));
+            (!is_current).then_some(voter.id)
+        });
+        join_all(checks).await.into_iter().flatten().collect()
+    }
+
+    /// Queries all neighbors. Those in `lagging` count as absent. Cancel safe.
+    pub(super) async fn survey(&mut self, lagging: &[NodeId]) -> Survey {
+        let registrations = self.registrations();
+        self.known.retain(|known, _| registrations.contains(known));
+        let role = match self.neighborhood {
+            Neighborhood::Voters(_) => Role::Meta,
+            Neighborhood::PlacementGroups => Role::Storage,
+        };
+        let mut queries = Vec::new();
+        for node in &registrations {
+            let history = self.known.entry(node.clone()).or_insert_with(|| History {
+                channel: self.dialer.connect_node(role, node.id, &node.address).ok(),
+                was_available: false,
+                absence: None,
+            });
+            queries.push(query(history.channel.clone(), self.caller.to(node.id)));
+        }
+        let responses = join_all(queries).await;
+        let responded = || responses.iter().flatten();
+        let reported: Vec<&Absence> = responded().flat_map(|turn| &turn.absences).collect();
+        let now = self.service.now();
+        let (mut neighbors, mut absences) = (Vec::new(), Vec::new());
+        for (node, response) in registrations.into_iter().zip(&responses) {
+            let mut condition = condition(response.as_ref(), lagging.contains(&node.id));
+            let history = self.known.get_mut(&node).expect("inserted above");
+            if let Condition::Absent { duration, .. } = &mut condition {
+                *duration = history.record_absence(now, longest_absence(&reported, &node));
+                absences.push(Absence {
+                    node: node.id.get(),
+                    incarnation: node.incarnation,
+                    duration_ms: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
+                });
+            } else {
+                (history.was_available, history.absence) = (true, None);
+            }
+            neighbors.push(Neighbor {
+                id: node.id,
+                name: node.name,
+                condition,
+            });
+        }
+        self.service.set_absences(absences);
+        let idle_times = responded().map(|turn| Duration::from_millis(turn.gateway_idle_ms));
+        Survey {
+            neighbors,
+            gateway_idle: idle_times.fold(self.service.gateway_idle(), Duration::min),
+        }
+    }
+
+    fn registrations(&self) -> Vec<Registration> {
+        let layout = self.topology.current();
+        match self.neighborhood {
+            Neighborhood::Voters(_) => other_voters(&layout, self.me),
+            Neighborhood::PlacementGroups => sharing_a_group(&layout, self.me),
+        }
+    }
+}
+
+impl History {
+    /// Records that the neighbor is absent, and returns for how long it has been. `reported` is the duration
+    /// according to other nodes. It counts only if the absence is older than this process.
+    fn record_absence(&mut self, now: Duration, reported: Duration) -> Duration {
+        let (then, before) = self.absence.unwrap_or((now, Duration::ZERO));
+        let mut duration = before.saturating_add(now.saturating_sub(then));
+        if !self.was_available {
+            duration = duration.max(reported);
+        }
+        self.absence = Some((now, duration));
+        duration
+    }
+}
+
+/// Requests the state of a neighbor. Returns `None` if the neighbor does not respond.
+async fn query(channel: Option<Channel>, caller: CallerIdentity) -> Option<GetTurnResponse> {
+    let mut client = TurnsClient::with_interceptor(channel?, caller);
+    let response = tokio::time::timeout(RESPONSE_TIMEOUT, client.get_turn(GetTurnRequest {})).await;
+    match response.ok()? {
+        Ok(response) => Some(response.into_inner()),
+        // A node of an earlier release takes no turns. The default describes a serving node with gateways.
+        Err(status) if status.code() == Code::Unimplemented => Some(GetTurnResponse::default()),
+        Err(_) => None,
+    }
+}
+
+/// Interprets the response of a neighbor. The duration of an absence is left at zero.
+fn condition(response: Option<&GetTurnResponse>, is_lagging: bool) -> Condition {
+    let absent = |reason| Condition::Absent {
+        reason,
+        duration: Duration::ZERO,
+    };
+    let Some(response) = response else {
+        return absent("is down");
+    };
+    match response.phase() {
+        Phase::Starting => absent("is starting"),
+        Phase::Stopping => absent("is stopping"),
+        Phase::Claiming => Condition::Claiming,
+        Phase::Serving | Phase::Waiting if is_lagging => absent("has not caught up"),
+        Phase::Waiting => Condition::Waiting {
+            requested_at_ms: response.requested_at_ms,
+        },
+        Phase::Serving => Condition::Serving,
+    }
+}
+
+fn longest_absence(reported: &[&Absence], node: &Registration) -> Duration {
+    let of_node = reported
+        .iter()
+        .filter(|absence| (absence.node, absence.incarnation) == (node.id.get(), node.incarnation));
+    Duration::from_millis(
+        of_node
+            .map(|absence| absence.duration_ms)
+            .max()
+            .unwrap_or(0),
+    )
+}
+
+/// Whether `replicas` have applied all entries that `goals` have applied.
+fn has_reached(replicas: &[ReplicaStatus], goals: &[ReplicaStatus]) -> bool {
+    goals.iter().all(|goal| {
+        replicas.iter().any(|replica| {
+            replica.group == goal.group
+                && replica.state != "stopped"
+                && replica.applied_index >= goal.applied_index
+        })
+    })
+}
+
+fn other_voters(layout: &Layout, me: NodeId) -> Vec<Registration> {
+    let nodes = &layout.topology().meta_nodes;
+    let is_learner = nodes.iter().any(|node| node.id == me && !node.is_voter);
+    nodes
+        .iter()
+        .filter(|node| !is_learner && node.is_voter && node.id != me)
+        .map(|node| Registration {
+            id: node.id,
+            incarnation: node.incarnation,
+            name: node.name.clone(),
+            address: node.address.clone(),
+        })
+        .collect()
+}
+
+/// Returns the nodes that share a placement group with `me`, except those that were replaced and never return.
+fn sharing_a_group(layout: &Layout, me: NodeId) -> Vec<Registration> {
+    let topology = layout.topology();
+    let mut sharing = BTreeSet::new();
+    for group in &topology.placement_groups {
+        let disks = group.members.iter().filter_map(|disk| layout.disk(*disk));
+        let nodes: Vec<NodeId> = disks.map(|disk| disk.node).collect();
+        if nodes.contains(&me) {
+            sharing.extend(nodes);
+        }
+    }
+    let is_replaced = |node: &StorageNode| {
+        let mut others = topology.nodes.iter();
+        others.any(|other| other.name == node.name && other.incarnation > node.incarnation)
+    };
+    topology
+        .nodes
+        .iter()
+        .filter(|node| node.id != me && sharing.contains(&node.id) && !is_replaced(node))
+        .map(|node| Registration {
+            id: node.id,
+            incarnation: node.incarnation,
+            name: node.name.clone(),
+            address: node.address.clone(),
+        })
+        .collect()
+}
