@@ -8,6 +8,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let files = [
         "cairn/storage/v1/storage.proto",
         "cairn/meta/v1/meta.proto",
+        "cairn/meta/v1/reports.proto",
+        "cairn/stop/v1/stop.proto",
         "cairn/raft/v1/raft.proto",
     ];
     let descriptors = protox::compile(files, [root])?;

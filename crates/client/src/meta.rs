@@ -11,19 +11,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use cairn_rpc::identity::CallerIdentity;
+use cairn_rpc::channel::Channel;
+use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::meta::meta_client::MetaClient as Stub;
 use cairn_rpc::proto::meta::{MutateRequest, QueryRequest, mutate_response, query_response};
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_rpc::socket::{AddressError, Dialer};
 use cairn_rpc::status;
+use cairn_rpc::tls::NodeName;
 use cairn_runtime::{SharedClock, random};
+use cairn_types::cluster::Topology;
 use cairn_types::id::{GroupId, NodeId, RequestId};
 use cairn_types::namespace::{
     Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, View,
 };
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use attempts::Attempts;
@@ -38,6 +40,7 @@ struct Node {
     id: NodeId,
     /// Address as `host:port`; `None` if the node is in this process.
     address: Option<String>,
+    channel: Channel,
     stub: NodeStub,
 }
 
@@ -121,7 +124,7 @@ impl MetaClient {
         request_timeout: Duration,
     ) -> Result<Self, AddressError> {
         let nodes = nodes.iter().map(|(id, address)| {
-            let channel = dialer.connect(address)?;
+            let channel = dialer.connect_node(Role::Meta, *id, address)?;
             Ok(node(&caller, *id, Some(address.clone()), channel))
         });
         let nodes = nodes.collect::<Result<_, AddressError>>()?;
@@ -210,7 +213,7 @@ impl MetaClient {
                 if let Some(known) = known.iter().find(|node| node.is_at(*id, address)) {
                     return Some(known.clone());
                 }
-                match dialer.connect(address) {
+                match dialer.connect_node(Role::Meta, *id, address) {
                     Ok(channel) => {
                         let caller = &self.shared.caller;
                         Some(node(caller, *id, Some(address.clone()), channel))
@@ -226,6 +229,29 @@ impl MetaClient {
             tracing::info!(nodes = ?nodes, "metadata node list changed");
             self.shared.nodes.store(Arc::new(nodes));
         }
+    }
+
+    /// Records the names of all registered nodes, with which this process compares certificates.
+    pub(crate) fn learn_names(&self, topology: &Topology) {
+        let Some(dialer) = &self.shared.dialer else {
+            return;
+        };
+        let named = |role, id, name: &str| {
+            let name = name.to_owned();
+            (id, NodeName { role, name })
+        };
+        let meta = topology.meta_nodes.iter();
+        let meta = meta.map(|node| named(Role::Meta, node.id, &node.name));
+        let storage = topology.nodes.iter();
+        let storage = storage.map(|node| named(Role::Storage, node.id, &node.name));
+        dialer.learn_names(&meta.chain(storage).collect::<Vec<_>>());
+    }
+
+    /// Returns the channel to each known node, with the identity for calls to that node.
+    pub(crate) fn channels(&self) -> Vec<(Channel, CallerIdentity)> {
+        let nodes = self.shared.nodes.load();
+        let channel = |node: &Node| (node.channel.clone(), self.shared.caller.to(node.id));
+        nodes.iter().map(channel).collect()
     }
 
     /// Updates the addresses of some metadata nodes. Nodes that are not in `found` keep their address.
@@ -413,10 +439,15 @@ impl std::fmt::Debug for Node {
 /// Creates the entry of a metadata node. Each call carries the id of the node it is meant for: if another
 /// node has taken over the address, that node rejects the call.
 fn node(caller: &CallerIdentity, id: NodeId, address: Option<String>, channel: Channel) -> Node {
-    let stub = Stub::with_interceptor(channel, caller.to(id))
+    let stub = Stub::with_interceptor(channel.clone(), caller.to(id))
         .max_decoding_message_size(MAX_MESSAGE_LEN)
         .max_encoding_message_size(MAX_MESSAGE_LEN);
-    Node { id, address, stub }
+    Node {
+        id,
+        address,
+        channel,
+        stub,
+    }
 }
 
 /// Decodes the reply to a mutation. `may_be_applied` is true if an earlier attempt of the same request went

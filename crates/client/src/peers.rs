@@ -8,11 +8,11 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use cairn_rpc::identity::CallerIdentity;
+use cairn_rpc::channel::Channel;
+use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_types::cluster::StorageNode;
 use cairn_types::id::NodeId;
-use tonic::transport::Channel;
 
 /// Maximum number of connections to one node. With more disks than that, disks share connections.
 pub(crate) const CONNECTIONS_MAX: usize = 64;
@@ -28,13 +28,14 @@ struct SharedPeers {
     caller: CallerIdentity,
     dialer: Dialer,
     in_process: HashMap<NodeId, Vec<Channel>>,
-    /// Channels to the remote nodes. A node's entry is replaced when its address changes.
+    /// Channels to the remote nodes. A node's entry is replaced when its address or name changes.
     dialed: Mutex<HashMap<NodeId, DialedNode>>,
 }
 
 #[derive(Default)]
 struct DialedNode {
     address: String,
+    name: String,
     /// Channels to the node, keyed by the disk's position on the node modulo `CONNECTIONS_MAX`.
     channels: HashMap<usize, Channel>,
 }
@@ -76,16 +77,21 @@ impl Peers {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let dialed = nodes.entry(node.id).or_default();
-        if dialed.address != node.address {
+        if dialed.address != node.address || dialed.name != node.name {
             *dialed = DialedNode {
                 address: node.address.clone(),
+                name: node.name.clone(),
                 channels: HashMap::new(),
             };
         }
         match dialed.channels.entry(slot % CONNECTIONS_MAX) {
             Entry::Occupied(known) => Some(known.get().clone()),
             Entry::Vacant(vacant) => {
-                let channel = self.shared.dialer.connect(&node.address).ok()?;
+                let channel = self
+                    .shared
+                    .dialer
+                    .connect_named(Role::Storage, &node.name, &node.address)
+                    .ok()?;
                 Some(vacant.insert(channel).clone())
             }
         }

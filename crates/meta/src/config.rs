@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_rpc::channel::Channel;
 use cairn_rpc::channel::{AddressError, connect};
 use cairn_types::id::NodeId;
-use tonic::transport::Channel;
 
 use crate::consensus::RaftSettings;
 

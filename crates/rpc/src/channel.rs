@@ -1,15 +1,19 @@
-//! In-memory channels within one process. Channels over TCP are in `socket`.
+//! Channels, and their in-memory form within one process. Channels over TCP are created in `socket`.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
+use tonic::body::Body;
 use tonic::transport::server::Connected;
-use tonic::transport::{Channel, Endpoint, Uri};
+use tonic::transport::{self, Endpoint, Uri};
+use tower::Service;
 
+use crate::socket::Link;
 pub use crate::socket::{AddressError, connect};
 
 /// Length in bytes of the buffer for each direction of an in-memory connection: enough for a cell of 1 MiB.
@@ -22,6 +26,72 @@ const CONNECTION_WINDOW: u32 = 32 * 1024 * 1024;
 
 /// Maximum number of connections that wait to be accepted.
 const BACKLOG: usize = 64;
+
+/// Channel for the gRPC calls to one process. Clones share the connection.
+pub struct Channel {
+    route: Route,
+    /// Connection that `poll_ready` has selected for the next call. None is held between calls, because that
+    /// would keep an outdated connection open.
+    selected: Option<transport::Channel>,
+}
+
+#[derive(Clone)]
+enum Route {
+    Fixed(transport::Channel),
+    Link(Arc<Link>),
+}
+
+impl Channel {
+    pub(crate) fn over(link: Link) -> Self {
+        Self::new(Route::Link(Arc::new(link)))
+    }
+
+    const fn new(route: Route) -> Self {
+        Self {
+            route,
+            selected: None,
+        }
+    }
+}
+
+impl From<transport::Channel> for Channel {
+    fn from(channel: transport::Channel) -> Self {
+        Self::new(Route::Fixed(channel))
+    }
+}
+
+impl Clone for Channel {
+    fn clone(&self) -> Self {
+        Self::new(self.route.clone())
+    }
+}
+
+impl std::fmt::Debug for Channel {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Channel").finish_non_exhaustive()
+    }
+}
+
+impl Service<http::Request<Body>> for Channel {
+    type Response = http::Response<Body>;
+    type Error = transport::Error;
+    type Future = transport::channel::ResponseFuture;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        let selected = self.selected.get_or_insert_with(|| match &self.route {
+            Route::Fixed(channel) => channel.clone(),
+            Route::Link(link) => link.channel(),
+        });
+        selected.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let selected = self.selected.take();
+        let mut selected =
+            selected.expect("a service is polled until it is ready before each call");
+        selected.call(request)
+    }
+}
 
 /// Server side of in-process connections: a stream for `Router::serve_with_incoming`.
 pub struct Incoming(mpsc::Receiver<PipeEnd>);
@@ -56,6 +126,7 @@ impl InProcess {
         });
         with_http2_settings(Endpoint::from_static("http://in-process"))
             .connect_with_connector_lazy(connector)
+            .into()
     }
 }
 

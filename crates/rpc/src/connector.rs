@@ -13,6 +13,10 @@ use tokio::time::Instant;
 /// not receive it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Time for which a rejected handshake is not tried again. Handshakes are expensive, and only a change of
+/// certificates can make the next one succeed.
+const REJECTION_GRACE: Duration = Duration::from_millis(250);
+
 /// Opens the TCP connections of one channel.
 ///
 /// A channel reports a failed attempt to only one waiting call, and starts a new attempt for the next call.
@@ -40,8 +44,12 @@ impl Connector {
         }
     }
 
-    /// Resolves the host name and connects, unless an attempt has just failed.
-    pub(crate) async fn connect(&self) -> io::Result<TcpStream> {
+    /// Resolves the host name, connects and runs `handshake`, unless an attempt has just failed. `handshake`
+    /// must have a timeout of its own, and reports a rejection as `PermissionDenied`.
+    pub(crate) async fn connect<T, F: Future<Output = io::Result<T>>>(
+        &self,
+        handshake: impl FnOnce(TcpStream) -> F,
+    ) -> io::Result<T> {
         let start = timer_now();
         if let Some(failure) = &*self.last_failure.lock().await
             && start < failure.repeated_until
@@ -51,12 +59,20 @@ impl Connector {
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(&self.address))
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        let connected = match connected {
+            Ok(stream) => handshake(stream).await,
+            Err(error) => Err(error),
+        };
         if let Err(error) = &connected {
             let now = timer_now();
+            let pause = match error.kind() {
+                io::ErrorKind::PermissionDenied => REJECTION_GRACE,
+                _ => (now - start).min(CONNECT_TIMEOUT) / 5,
+            };
             *self.last_failure.lock().await = Some(ConnectFailure {
                 kind: error.kind(),
                 reason: error.to_string(),
-                repeated_until: now + (now - start).min(CONNECT_TIMEOUT) / 5,
+                repeated_until: now + pause,
             });
         }
         connected

@@ -3,15 +3,19 @@
 //!
 //! Only the metadata service's `identify` and `invite` need no identity, because their caller or receiver may
 //! not belong to a cluster yet.
+//!
+//! With TLS, `server::builder` also compares the role and the node of each call with the caller's certificate.
 
 use std::sync::{Arc, OnceLock};
 
 use cairn_types::id::{ClusterId, NodeId};
-use tonic::metadata::{Ascii, MetadataValue};
+use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use crate::status::{misdirected, refused};
+use crate::socket::ConnectionInfo;
+use crate::status::{misdirected, refused, wrong_role};
+use crate::tls::Holder;
 
 const CLUSTER: &str = "cairn-cluster";
 const NODE: &str = "cairn-node";
@@ -51,7 +55,8 @@ impl Role {
         }
     }
 
-    fn parse(name: &str) -> Option<Self> {
+    /// Returns the role with this name.
+    pub fn parse(name: &str) -> Option<Self> {
         META_CALLERS
             .iter()
             .copied()
@@ -145,7 +150,7 @@ impl CallerCheck {
     ///
     /// # Errors
     /// The call must not be served by this node. The outcome is `Refused`.
-    pub fn check(&self, metadata: &tonic::metadata::MetadataMap) -> Result<(), Status> {
+    pub fn check(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let header = |name| metadata.get(name).and_then(|value| value.to_str().ok());
         let Some(cluster) = header(CLUSTER) else {
             return Err(unauthenticated("the call does not name its cluster"));
@@ -169,9 +174,8 @@ impl CallerCheck {
         }
         if !self.callers.contains(&role) {
             let role = role.name();
-            return Err(wrong_destination(&format!(
-                "role {role} may not call this service"
-            )));
+            let reason = format!("role {role} may not call this service");
+            return Err(wrong_role(wrong_destination(&reason)));
         }
         Ok(())
     }
@@ -182,6 +186,28 @@ impl Interceptor for CallerCheck {
         self.check(request.metadata())?;
         Ok(request)
     }
+}
+
+/// Returns the role that a call names as its caller's. Without TLS, nothing proves it.
+pub fn claimed_role(metadata: &MetadataMap) -> Option<Role> {
+    claimed_identity(metadata.as_ref()).0
+}
+
+/// Returns the node id that a call names as its caller's. Without TLS, nothing proves it.
+pub fn claimed_node(metadata: &MetadataMap) -> Option<NodeId> {
+    claimed_identity(metadata.as_ref()).1
+}
+
+pub(crate) fn claimed_identity(headers: &http::HeaderMap) -> (Option<Role>, Option<NodeId>) {
+    let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    let node = header(NODE).and_then(|node| node.parse().ok());
+    (header(ROLE).and_then(Role::parse), node.map(NodeId::new))
+}
+
+/// Returns the holder of the certificate that a call was made with; `None` without TLS.
+pub fn holder<T>(request: &Request<T>) -> Option<Arc<Holder>> {
+    let connection = request.extensions().get::<ConnectionInfo>()?;
+    connection.holder().cloned()
 }
 
 fn unauthenticated(reason: &str) -> Status {

@@ -5,12 +5,15 @@
 //! (`channel::in_process`), so a single process uses the same code as a cluster.
 
 pub mod bytes;
+mod certificate_check;
 pub mod channel;
 mod connector;
 pub mod identity;
 pub mod server;
 pub mod socket;
 pub mod status;
+pub mod tls;
+mod warnings;
 
 /// Code generated from `proto/`.
 #[allow(
@@ -27,9 +30,13 @@ pub mod proto {
     pub mod storage {
         tonic::include_proto!("cairn.storage.v1");
     }
-    /// `proto/cairn/meta/v1/meta.proto`
+    /// `proto/cairn/meta/v1/meta.proto` and `reports.proto`
     pub mod meta {
         tonic::include_proto!("cairn.meta.v1");
+    }
+    /// `proto/cairn/stop/v1/stop.proto`
+    pub mod stop {
+        tonic::include_proto!("cairn.stop.v1");
     }
     /// `proto/cairn/raft/v1/raft.proto`
     pub mod raft {

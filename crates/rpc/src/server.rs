@@ -1,4 +1,5 @@
-//! gRPC server settings: HTTP/2 windows, limits, keepalive, and a counter of requests.
+//! gRPC server settings: HTTP/2 windows, limits, keepalive, a counter of requests, and the check of
+//! certificates.
 
 use std::collections::HashMap;
 use std::sync::{Arc, RwLock};
@@ -8,15 +9,18 @@ use std::time::Duration;
 use cairn_runtime::Metrics;
 use cairn_runtime::metrics::Counter;
 use tonic::transport::Server;
+use tower::layer::util::{Identity, Stack};
 use tower::{Layer, Service};
+
+pub use crate::certificate_check::{CertificateLayer, CertificateService};
 
 /// HTTP/2 flow control windows for requests, in bytes. They allow 400 MiB/s at a round-trip time of 10 ms.
 /// While a disk is busy, up to this many bytes wait in memory, and no memory budget counts them.
 const STREAM_WINDOW: u32 = 2 * 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 
-/// Maximum size in bytes of an incoming HTTP/2 frame. It is large enough for one message of a shard upload.
-const MAX_FRAME_LEN: u32 = 256 * 1024;
+/// Maximum size in bytes of an incoming HTTP/2 frame. It is large enough for one message of a shard.
+pub(crate) const MAX_FRAME_LEN: u32 = 256 * 1024;
 
 /// Maximum number of calls on a connection. An upload keeps a call open for as long as its client takes, so
 /// this is well above the 10,000 connections that a gateway accepts by default.
@@ -32,10 +36,8 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a server with Cairn's windows, limits and keepalive. It counts its requests in
-/// `cairn_rpc_requests_total`.
-pub fn builder(
-    metrics: &Metrics,
-) -> Server<tower::layer::util::Stack<CountLayer, tower::layer::util::Identity>> {
+/// `cairn_rpc_requests_total`, and refuses those that the caller's certificate does not permit.
+pub fn builder(metrics: &Metrics) -> Server<Stack<CertificateLayer, Stack<CountLayer, Identity>>> {
     Server::builder()
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -51,6 +53,7 @@ pub fn builder(
         .layer(CountLayer {
             counters: Counters::new(metrics.clone()),
         })
+        .layer(CertificateLayer)
 }
 
 /// Middleware that counts requests by service and method.

@@ -1,36 +1,30 @@
-//! gRPC connections over TCP that count their bytes.
+//! gRPC connections over TCP, with or without TLS, that count their bytes.
 
-use std::io::{self, IoSlice};
-use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
+mod incoming;
+mod link;
+mod stream;
+
 use std::time::Duration;
 
 use cairn_runtime::Metrics;
-use cairn_runtime::metrics::Counter;
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::time::Sleep;
-use tokio_stream::Stream;
-use tonic::transport::server::{Connected, TcpConnectInfo};
-use tonic::transport::{Channel, Endpoint, Uri};
+use cairn_types::id::NodeId;
+use tonic::transport::Endpoint;
 
-use crate::channel::with_http2_settings;
-use crate::connector::Connector;
+use crate::channel::{Channel, with_http2_settings};
+use crate::identity::Role;
+use crate::server::MAX_FRAME_LEN;
+use crate::tls::{ExpectedServer, NodeName, Tls};
+use crate::warnings::Warnings;
+pub use incoming::{Incoming, listen};
+pub(crate) use link::Link;
+pub(crate) use stream::CountedStream;
+pub use stream::{Connection, ConnectionInfo};
+use stream::{Stream, Traffic};
 
 /// Interval and timeout of pings to servers. Idle connections are checked too, so that a dead one is noticed
 /// before a request uses it.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Time after which a connection is replaced if sent data remains unacknowledged. After a network partition,
-/// a new connection works at once, but an old one may wait a long time before it retransmits.
-const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Pause after a failure to accept a connection, for example for lack of file descriptors.
-const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The address does not have the form `host:port`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,51 +35,74 @@ pub struct AddressError {
 }
 
 /// Factory of TCP channels that count their bytes. Clones share the counters.
+///
+/// A channel connects at its first use, reconnects after a failure, and resolves the host name each time. With
+/// TLS, it connects only to a process whose certificate is for this cluster and for the expected node.
 #[derive(Clone)]
 pub struct Dialer {
     traffic: Traffic,
-}
-
-/// Accepted connections of a listener: a stream for `Router::serve_with_incoming`.
-///
-/// If accepting a connection fails, the stream tries again. It never ends and never yields an error, because
-/// either would stop the server.
-#[derive(Debug)]
-pub struct Incoming {
-    listener: TcpListener,
-    traffic: Traffic,
-    /// Backoff timer that runs after `accept` has failed.
-    pause: Option<Pin<Box<Sleep>>>,
-}
-
-/// TCP connection that counts its bytes.
-#[derive(Debug)]
-pub struct CountedStream {
-    stream: TcpStream,
-    traffic: Traffic,
-}
-
-#[derive(Debug, Clone)]
-struct Traffic {
-    sent: Counter,
-    received: Counter,
+    warnings: Warnings,
+    tls: Option<Tls>,
 }
 
 impl Dialer {
-    /// Creates a dialer that counts in `cairn_rpc_sent_bytes_total` and `cairn_rpc_received_bytes_total`.
+    /// Creates a dialer without TLS that counts in `cairn_rpc_sent_bytes_total` and
+    /// `cairn_rpc_received_bytes_total`.
     pub fn new(metrics: &Metrics) -> Self {
         Self {
             traffic: Traffic::new(metrics),
+            warnings: Warnings::default(),
+            tls: None,
         }
     }
 
-    /// Creates a channel to `host:port`. Does not block.
-    ///
-    /// It connects at its first use, reconnects after a failure, and resolves the host name each time.
+    /// Returns this dialer with mutual TLS, or without TLS for `None`.
+    #[must_use]
+    pub fn with_tls(self, tls: Option<Tls>) -> Self {
+        Self { tls, ..self }
+    }
+
+    /// Whether the channels use TLS.
+    pub const fn has_tls(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    /// Records the names of nodes, for the certificate checks of the channels, and of the listeners with the
+    /// same [`Tls`]. Does nothing without TLS.
+    pub fn learn_names(&self, nodes: &[(NodeId, NodeName)]) {
+        if let Some(tls) = &self.tls {
+            tls.learn_names(nodes);
+        }
+    }
+
+    /// Creates a channel to the process with this role and name at `host:port`. Does not block.
     ///
     /// # Errors
     /// The address is invalid.
-    pub fn connect(&self, address: &str) -> Result<Channel, AddressError> {
+    pub fn connect_named(
+        &self,
+        role: Role,
+        name: &str,
+        address: &str,
+    ) -> Result<Channel, AddressError> {
+        self.channel(ExpectedServer::Named(role, name.to_owned()), address)
+    }
+
+    /// Creates a channel to the node with this role and id at `host:port`. Does not block. The name in the
+    /// node's certificate is checked once [`Self::learn_names`] has recorded the node.
+    ///
+    /// # Errors
+    /// The address is invalid.
+    pub fn connect_node(
+        &self,
+        role: Role,
+        node: NodeId,
+        address: &str,
+    ) -> Result<Channel, AddressError> {
+        self.channel(ExpectedServer::Node(role, node), address)
+    }
+
+    fn channel(&self, expected: ExpectedServer, address: &str) -> Result<Channel, AddressError> {
         let invalid = || AddressError {
             address: address.to_owned(),
         };
@@ -95,36 +112,23 @@ impl Dialer {
         if !has_both || address.contains(['@', '/', '?']) {
             return Err(invalid());
         }
-        let (host, traffic) = (Arc::new(Connector::new(address)), self.traffic.clone());
-        let connector = tower::service_fn(move |_: Uri| {
-            let (host, traffic) = (Arc::clone(&host), traffic.clone());
-            async move {
-                let stream = host.connect().await?;
-                configure(&stream)?;
-                Ok::<_, io::Error>(TokioIo::new(CountedStream { stream, traffic }))
-            }
-        });
-        Ok(with_http2_settings(endpoint)
+        let endpoint = with_http2_settings(endpoint)
+            // A frame of the default 16 KiB takes a system call and, with its header, two TLS records.
+            .max_frame_size(MAX_FRAME_LEN)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-            .keep_alive_while_idle(true)
-            .connect_with_connector_lazy(connector))
+            .keep_alive_while_idle(true);
+        Ok(Channel::over(Link::new(self, endpoint, address, expected)))
     }
 }
 
-fn configure(stream: &TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    let millis = u32::try_from(UNACKNOWLEDGED_TIMEOUT.as_millis()).expect("a few thousand");
-    rustix::net::sockopt::set_tcp_user_timeout(stream, millis)?;
-    Ok(())
-}
-
-/// Creates a channel as [`Dialer::connect`] does, but without metrics.
+/// Creates a channel to any process at `host:port`, without TLS and without metrics.
 ///
 /// # Errors
 /// The address is invalid.
 pub fn connect(address: &str) -> Result<Channel, AddressError> {
-    Dialer::new(&Metrics::new()).connect(address)
+    // Without TLS, role and name are not checked.
+    Dialer::new(&Metrics::new()).connect_named(Role::Meta, "", address)
 }
 
 impl std::fmt::Debug for Dialer {
@@ -133,124 +137,10 @@ impl std::fmt::Debug for Dialer {
     }
 }
 
-/// Listens on `host:port`, and returns the bound address and the stream of connections. Port 0 selects a free
-/// port. Traffic is counted in the same metrics as for a [`Dialer`].
-///
-/// # Errors
-/// When the process cannot listen on the address, for example because it is in use.
-pub async fn listen(address: &str, metrics: &Metrics) -> io::Result<(SocketAddr, Incoming)> {
-    let listener = TcpListener::bind(address).await?;
-    let local = listener.local_addr()?;
-    let incoming = Incoming {
-        listener,
-        traffic: Traffic::new(metrics),
-        pause: None,
-    };
-    Ok((local, incoming))
-}
-
-impl Traffic {
-    fn new(metrics: &Metrics) -> Self {
-        Self {
-            sent: metrics.counter("cairn_rpc_sent_bytes_total", &[]),
-            received: metrics.counter("cairn_rpc_received_bytes_total", &[]),
-        }
-    }
-
-    fn count_sent(&self, written: &Poll<io::Result<usize>>) {
-        if let Poll::Ready(Ok(len)) = written {
-            self.sent.inc_by(*len as u64);
-        }
-    }
-}
-
-impl Stream for Incoming {
-    type Item = io::Result<CountedStream>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        loop {
-            if let Some(pause) = &mut self.pause {
-                std::task::ready!(pause.as_mut().poll(cx));
-                self.pause = None;
-            }
-            let accepted = std::task::ready!(self.listener.poll_accept(cx));
-            let stream = accepted.and_then(|(stream, _)| {
-                configure(&stream)?;
-                Ok(stream)
-            });
-            match stream {
-                Ok(stream) => {
-                    let traffic = self.traffic.clone();
-                    return Poll::Ready(Some(Ok(CountedStream { stream, traffic })));
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "failed to accept a connection");
-                    self.pause = Some(Box::pin(tokio::time::sleep(ACCEPT_RETRY_INTERVAL)));
-                }
-            }
-        }
-    }
-}
-
-impl Connected for CountedStream {
-    type ConnectInfo = TcpConnectInfo;
-
-    fn connect_info(&self) -> TcpConnectInfo {
-        self.stream.connect_info()
-    }
-}
-
-impl AsyncRead for CountedStream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let before = buf.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(cx, buf);
-        let len = buf.filled().len() - before;
-        self.traffic.received.inc_by(len as u64);
-        read
-    }
-}
-
-impl AsyncWrite for CountedStream {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        data: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(cx, data);
-        self.traffic.count_sent(&written);
-        written
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        pieces: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, pieces);
-        self.traffic.count_sent(&written);
-        written
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
     use tonic::{Code, Request};
 
     use super::*;
@@ -269,7 +159,7 @@ mod tests {
         });
 
         let channel = Dialer::new(&client_metrics)
-            .connect(&address.to_string())
+            .connect_named(Role::Storage, "storage-1", &address.to_string())
             .unwrap();
         let answer = StorageClient::new(channel)
             .describe(Request::new(DescribeRequest {}))
@@ -292,9 +182,8 @@ mod tests {
 
     #[tokio::test]
     async fn dialer_accepts_only_host_and_port() {
-        let dialer = Dialer::new(&Metrics::new());
         for good in ["host:1", "127.0.0.1:65535", "[::1]:80", "a.b-c:9000"] {
-            assert!(dialer.connect(good).is_ok(), "{good}");
+            assert!(connect(good).is_ok(), "{good}");
         }
         for bad in [
             "",
@@ -307,7 +196,7 @@ mod tests {
             "a:1?b",
             "a b:1",
         ] {
-            assert!(dialer.connect(bad).is_err(), "{bad}");
+            assert!(connect(bad).is_err(), "{bad}");
         }
     }
 
@@ -315,7 +204,7 @@ mod tests {
     async fn idle_connection_is_closed_when_server_stops_answering_pings() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let channel = Dialer::new(&Metrics::new()).connect(&address).unwrap();
+        let channel = connect(&address).unwrap();
         let mut client = StorageClient::new(channel);
         let mut request = Request::new(DescribeRequest {});
         request.set_timeout(Duration::from_millis(100));

@@ -12,6 +12,7 @@ use tonic::{Code, Status};
 const OUTCOME: &str = "cairn-outcome";
 const LEADER: &str = "cairn-leader";
 const MISDIRECTED: &str = "cairn-misdirected";
+const WRONG_ROLE: &str = "cairn-wrong-role";
 
 /// Marks a status as `Refused`: the mutation was certainly never proposed.
 #[must_use]
@@ -45,6 +46,18 @@ pub fn misdirected(status: Status) -> Status {
 /// Returns whether the call reached the wrong node.
 pub fn is_misdirected(status: &Status) -> bool {
     status.metadata().contains_key(MISDIRECTED)
+}
+
+/// Marks a status as the result of a call that reached its node, which does not serve the caller's role.
+#[must_use]
+pub(crate) fn wrong_role(status: Status) -> Status {
+    with_metadata(status, WRONG_ROLE, "1")
+}
+
+/// Returns whether the call reached the node that it was meant for, but that node does not serve the caller's
+/// role.
+pub fn is_wrong_role(status: &Status) -> bool {
+    status.metadata().contains_key(WRONG_ROLE)
 }
 
 /// Returns the outcome of the mutation that was answered with `status`.

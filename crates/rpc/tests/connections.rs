@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use cairn_rpc::channel::Channel;
 use cairn_rpc::proto::storage::DescribeRequest;
 use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::socket::{connect, listen};
@@ -16,7 +17,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Mutex;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// gRPC server without services, behind a proxy that holds back requests or replies while the corresponding

@@ -18,12 +18,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_meta::{ClusterIdentity, GroupStatus, Meta};
+use cairn_rpc::channel::Channel;
 use cairn_rpc::channel::InProcess;
 use cairn_runtime::{Tasks, random};
 use cairn_types::id::{ClusterId, NodeId};
 use futures::StreamExt;
 use futures::future::join_all;
-use tonic::transport::Channel;
 
 use crate::clients::ProcessContext;
 use crate::config::{Config, values};

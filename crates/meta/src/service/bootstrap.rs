@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use cairn_rpc::channel::Channel;
 use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_client::MetaClient;
 use cairn_types::id::{ClusterId, NodeId};
-use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use crate::label::ClusterIdentity;
@@ -31,7 +31,7 @@ pub struct Identity {
     pub apply_version: u32,
 }
 
-/// Requests the identity of a metadata node. Nodes respond to every caller.
+/// Requests the identity of a metadata node. Nodes respond to every caller that can connect.
 ///
 /// # Errors
 /// When the node does not respond within ten seconds, or its response is malformed.

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_client::MetaClient;
 use cairn_rpc::status::{not_leader, refused, unknown};
 use cairn_types::id::{GroupId, NodeId};
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use crate::group::{ChangeError, Group, TransferError};

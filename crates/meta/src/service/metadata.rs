@@ -1,16 +1,19 @@
 //! gRPC service for mutations and queries from gateways, workers and operators.
 
+mod permissions;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_catalog::StoreError;
-use cairn_rpc::identity::META_CALLERS;
+use cairn_rpc::identity::{META_CALLERS, Role, holder};
 use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_server::Meta;
 use cairn_rpc::status::{misdirected, not_leader, refused, unknown};
-use cairn_types::id::{ClusterId, GroupId, NodeId};
+use cairn_types::cluster::Topology;
+use cairn_types::id::{ClusterId, Epoch, GroupId, NodeId};
 use cairn_types::namespace::{
-    DataQuery, MutationRequest, Query, Refusal, Reply, RootQuery, SettingsGuard, View,
+    DataQuery, MutationRequest, Query, Refusal, Reply, RootQuery, RootView, SettingsGuard, View,
 };
 use cairn_types::outcome::Outcome;
 use prost::Message;
@@ -47,6 +50,42 @@ impl MetadataService {
             .ok_or_else(|| Status::unavailable("no such group runs on this node"))
     }
 
+    /// Returns the current topology, if this node leads the root group; `None` before genesis. All errors
+    /// are marked as `Refused`.
+    async fn topology(&self) -> Result<Option<Topology>, Status> {
+        let root = self.group(GroupId::ROOT.get().into()).map_err(refused)?;
+        let query = Query::Root(RootQuery::Topology {
+            known: Epoch::new(0),
+        });
+        let (_, result) = self.read(&root, None, query).await.map_err(refused)?;
+        Ok(match result {
+            Ok(View::Root(RootView::Topology(topology))) => topology,
+            _ => None,
+        })
+    }
+
+    /// Runs a linearizable query.
+    async fn read(
+        &self,
+        group: &Group,
+        guard: Option<SettingsGuard>,
+        query: Query,
+    ) -> Result<IndexedResult, Status> {
+        let ready = tokio::time::timeout(DEFAULT_TIMEOUT, group.read_barrier()).await;
+        ready
+            .map_err(|_| Status::deadline_exceeded("the read was not confirmed in time"))?
+            .map_err(|error| not_read(&error))?;
+        let tables = Arc::clone(group.tables());
+        let id = group.id();
+        let read = if is_long(&query) {
+            let pool = self.node.pool();
+            pool.run(move || read(&tables, id, guard, &query)).await
+        } else {
+            read(&tables, id, guard, &query)
+        };
+        read.map_err(|error| self.unreadable(group, &error))
+    }
+
     fn unreadable(&self, group: &Group, error: &StoreError) -> Status {
         let cause = error_chain(error);
         self.node.report_unreadable(group, &cause);
@@ -60,6 +99,7 @@ impl Meta for MetadataService {
         &self,
         request: Request<meta::MutateRequest>,
     ) -> Result<Response<meta::MutateResponse>, Status> {
+        let holder = holder(&request);
         let (_, message) = admit(&self.node, META_CALLERS, request)?;
         let group = self.group(message.group).map_err(refused)?;
         let len = message.encoded_len();
@@ -68,6 +108,10 @@ impl Meta for MetadataService {
             .ok_or_else(|| refused(Status::invalid_argument("request is missing")))?;
         let request = MutationRequest::try_from(request)
             .map_err(|error| refused(Status::invalid_argument(error.to_string())))?;
+        if let Some(holder) = holder {
+            permissions::check_mutation(&holder, &request.mutation, || Box::pin(self.topology()))
+                .await?;
+        }
         let Some(_admission) = space::admit(&self.node, &group, &request.mutation, len) else {
             return no_room(&group, message.is_unapplied).map(Response::new);
         };
@@ -86,6 +130,7 @@ impl Meta for MetadataService {
         &self,
         request: Request<meta::QueryRequest>,
     ) -> Result<Response<meta::QueryResponse>, Status> {
+        let holder = holder(&request);
         let (_, message) = admit(&self.node, META_CALLERS, request)?;
         let group = self.group(message.group)?;
         let query = message
@@ -93,20 +138,11 @@ impl Meta for MetadataService {
             .ok_or_else(|| Status::invalid_argument("query is missing"))?;
         let query =
             Query::try_from(query).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        if let Some(holder) = holder {
+            permissions::check_query(&holder, &query)?;
+        }
         let guard = message.guard.map(SettingsGuard::from);
-        let ready = tokio::time::timeout(DEFAULT_TIMEOUT, group.read_barrier()).await;
-        ready
-            .map_err(|_| Status::deadline_exceeded("the read was not confirmed in time"))?
-            .map_err(|error| not_read(&error))?;
-        let tables = Arc::clone(group.tables());
-        let id = group.id();
-        let read = if is_long(&query) {
-            let pool = self.node.pool();
-            pool.run(move || read(&tables, id, guard, &query)).await
-        } else {
-            read(&tables, id, guard, &query)
-        };
-        let (index, result) = read.map_err(|error| self.unreadable(&group, &error))?;
+        let (index, result) = self.read(&group, guard, query).await?;
         Ok(Response::new(meta::QueryResponse {
             index,
             result: Some(query_result(&result)),
@@ -169,6 +205,9 @@ impl Meta for MetadataService {
         &self,
         request: Request<meta::InviteRequest>,
     ) -> Result<Response<meta::InviteResponse>, Status> {
+        if let Some(holder) = holder(&request) {
+            permissions::check_role(&holder, &[Role::Meta], "invite metadata nodes")?;
+        }
         let message = request.into_inner();
         let cluster = cairn_rpc::bytes::to_u128("cluster", &message.cluster)?;
         let data_groups = u16::try_from(message.data_group_count)
@@ -196,6 +235,9 @@ impl Meta for MetadataService {
         &self,
         request: Request<meta::ChangeMembersRequest>,
     ) -> Result<Response<meta::ChangeMembersResponse>, Status> {
+        if let Some(holder) = holder(&request) {
+            permissions::check_role(&holder, &[Role::Meta], "change the members of a group")?;
+        }
         let (_, message) = admit(&self.node, META_CALLERS, request)?;
         let group = self.group(message.group)?;
         members::change(&group, &members::from_proto(message)).await?;
@@ -206,6 +248,9 @@ impl Meta for MetadataService {
         &self,
         request: Request<meta::TransferLeaderRequest>,
     ) -> Result<Response<meta::TransferLeaderResponse>, Status> {
+        if let Some(holder) = holder(&request) {
+            permissions::check_role(&holder, permissions::SERVING_ROLES, "move a leader")?;
+        }
         let (_, message) = admit(&self.node, META_CALLERS, request)?;
         let group = self.group(message.group)?;
         members::transfer(&group, NodeId::new(message.to)).await?;

@@ -12,6 +12,7 @@ use std::sync::{
 };
 use std::time::Duration;
 
+use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::raft;
 use cairn_rpc::proto::raft::raft_client::RaftClient;
@@ -28,7 +29,6 @@ use openraft_multi::{GroupNetworkAdapter, GroupRouter};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use super::bootstrap::{self, Identity};

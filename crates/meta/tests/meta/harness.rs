@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_meta::{DatabaseError, Meta, MetaConfig, OpenError};
+use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_client::MetaClient;
@@ -30,7 +31,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint, Uri};
+use tonic::transport::{Endpoint, Uri};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::new(0xc1);
 pub(crate) const BUCKET: BucketId = BucketId::new(1);
@@ -73,7 +74,9 @@ impl Net {
                 Ok::<_, io::Error>(TokioIo::new(near))
             }
         });
-        Endpoint::from_static("http://node").connect_with_connector_lazy(connector)
+        Endpoint::from_static("http://node")
+            .connect_with_connector_lazy(connector)
+            .into()
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_meta::bootstrap::{Identity, identify, invite};
 use cairn_meta::{ClusterIdentity, GroupStatus, Meta, MetaConfig};
+use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::meta::meta_client::MetaClient;
 use cairn_rpc::proto::meta::{ChangeMembersRequest, Member, StatusRequest, TransferLeaderRequest};
@@ -17,7 +18,6 @@ use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, NodeId, RequestId};
 use cairn_types::namespace::{Mutation, MutationRequest, RootMutation};
 use tempfile::TempDir;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::harness::{CLUSTER, Client, eventually, mutate, now};
