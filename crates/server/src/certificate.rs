@@ -1,48 +1,19 @@
 //! TLS certificate of the S3 API: loaded at startup, and reloaded when its files change.
 
-mod expiry;
+mod watch;
 
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_gateway::Tls;
+use cairn_rpc::tls::Validity;
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks, text};
+use cairn_runtime::{Metrics, Tasks};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
 
 use crate::config::S3Section;
-
-/// Interval at which the files are checked. The check compares their contents, because modification times may
-/// stay the same when Kubernetes replaces files by swapping symbolic links.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The TLS certificate that is being served, and the files that it is reloaded from.
-#[derive(Debug)]
-struct Certificate {
-    tls: Arc<Tls>,
-    files: Files,
-    loaded: Contents,
-    metrics: Metrics,
-}
-
-#[derive(Debug)]
-struct Files {
-    certificate: PathBuf,
-    key: PathBuf,
-}
-
-#[derive(PartialEq, Eq)]
-struct Contents {
-    certificate: Vec<u8>,
-    key: Vec<u8>,
-}
-
-impl std::fmt::Debug for Contents {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("***")
-    }
-}
+pub(crate) use watch::PemFiles;
 
 /// Loads the certificate for HTTPS listeners; `None` if none is configured. A task in `tasks` reloads the
 /// certificate when its files change.
@@ -51,117 +22,39 @@ pub(crate) async fn load(
     metrics: &Metrics,
     tasks: &Tasks,
 ) -> Result<Option<Arc<Tls>>> {
-    let certificate = Certificate::load(section, metrics).await?;
-    let tls = certificate.as_ref().map(Certificate::tls);
-    if let Some(certificate) = certificate {
-        certificate.export_expiry();
-        certificate.watch(tasks);
+    if section.tls_certificate_file.as_os_str().is_empty() {
+        return Ok(None);
     }
-    Ok(tls)
+    let names = || {
+        format!(
+            "cannot use {} (s3.tls_certificate_file) with {} (s3.tls_key_file)",
+            section.tls_certificate_file.display(),
+            section.tls_key_file.display()
+        )
+    };
+    let paths = [&section.tls_certificate_file, &section.tls_key_file].map(Clone::clone);
+    let files = PemFiles::read(paths).await.with_context(names)?;
+    let [certificate, key] = files.contents();
+    let tls = Arc::new(Tls::new(certificate, key).with_context(names)?);
+    export_expiry(certificate, metrics);
+    let (served, metrics) = (Arc::clone(&tls), metrics.clone());
+    files.watch("s3.tls_*", tasks, move |[certificate, key]| {
+        served.replace(certificate, key)?;
+        export_expiry(certificate, &metrics);
+        Ok(())
+    });
+    Ok(Some(tls))
 }
 
-impl Certificate {
-    /// Loads the configured certificate and key; `None` if none are configured.
-    async fn load(section: &S3Section, metrics: &Metrics) -> Result<Option<Self>> {
-        if section.tls_certificate_file.as_os_str().is_empty() {
-            return Ok(None);
-        }
-        let files = Files {
-            certificate: section.tls_certificate_file.clone(),
-            key: section.tls_key_file.clone(),
-        };
-        let names = || {
-            format!(
-                "cannot use {} (s3.tls_certificate_file) with {} (s3.tls_key_file)",
-                files.certificate.display(),
-                files.key.display()
-            )
-        };
-        let loaded = files.read().await.with_context(names)?;
-        let tls = Tls::new(&loaded.certificate, &loaded.key).with_context(names)?;
-        Ok(Some(Self {
-            tls: Arc::new(tls),
-            files,
-            loaded,
-            metrics: metrics.clone(),
-        }))
-    }
-
-    fn tls(&self) -> Arc<Tls> {
-        Arc::clone(&self.tls)
-    }
-
-    fn export_expiry(&self) {
-        const GAUGE: &str = "cairn_tls_certificate_expiry_time_seconds";
-        if let Some(end) = expiry::not_after(&self.loaded.certificate) {
-            self.metrics
-                .gauge(GAUGE, &[])
-                .set(gauge_value(end.as_secs()));
-        } else {
-            tracing::warn!("failed to read the expiry time of the TLS certificate");
-            self.metrics.remove_gauge(GAUGE, &[]);
-        }
-    }
-
-    /// Checks the files for changes until `tasks` is stopped.
-    fn watch(mut self, tasks: &Tasks) {
-        tasks.spawn("certificate", async move {
-            let mut rejected = None;
-            loop {
-                tokio::time::sleep(CHECK_INTERVAL).await;
-                match self.files.read().await {
-                    Ok(contents) => self.reload(contents, &mut rejected),
-                    // Files may be missing while they are replaced. The loaded certificate stays in use.
-                    Err(error) => tracing::debug!(%error, "failed to read the TLS certificate"),
-                }
-            }
-        });
-    }
-
-    /// Loads `contents` if they differ from the loaded certificate and key.
-    ///
-    /// The two files are not replaced at the same moment, so they may not match for a short time. An invalid
-    /// pair is therefore logged only if the next check reads it again. `rejected` holds the last invalid pair
-    /// and whether it has been logged.
-    fn reload(&mut self, contents: Contents, rejected: &mut Option<(Contents, bool)>) {
-        if contents == self.loaded {
-            *rejected = None;
-            return;
-        }
-        match self.tls.replace(&contents.certificate, &contents.key) {
-            Ok(()) => {
-                self.loaded = contents;
-                self.export_expiry();
-                *rejected = None;
-                tracing::info!("reloaded TLS certificate");
-            }
-            Err(error) => {
-                *rejected = match rejected.take() {
-                    Some((same, is_logged)) if same == contents => {
-                        if !is_logged {
-                            tracing::warn!(%error, "failed to reload the TLS certificate");
-                        }
-                        Some((contents, true))
-                    }
-                    _ => Some((contents, false)),
-                };
-            }
-        }
-    }
-}
-
-impl Files {
-    async fn read(&self) -> Result<Contents> {
-        let read = async |path: &PathBuf| {
-            let contents = tokio::fs::read(path).await;
-            let bytes = contents.with_context(|| format!("read {}", path.display()))?;
-            // PEM allows comments in any encoding, so a file that cannot be decoded is used as it is.
-            let decoded = text::read(bytes.as_slice(), bytes.len() as u64);
-            anyhow::Ok(decoded.map_or(bytes, String::into_bytes))
-        };
-        Ok(Contents {
-            certificate: read(&self.certificate).await?,
-            key: read(&self.key).await?,
-        })
+/// Exports the expiry time of the first certificate in a PEM file.
+fn export_expiry(pem: &[u8], metrics: &Metrics) {
+    const GAUGE: &str = "cairn_tls_certificate_expiry_time_seconds";
+    let certificate = CertificateDer::from_pem_slice(pem).ok();
+    if let Some(validity) = certificate.and_then(|der| Validity::of(&der)) {
+        let end = gauge_value(validity.not_after.as_secs());
+        metrics.gauge(GAUGE, &[]).set(end);
+    } else {
+        tracing::warn!("failed to read the expiry time of the TLS certificate");
+        metrics.remove_gauge(GAUGE, &[]);
     }
 }

@@ -1,16 +1,19 @@
 //! Cluster discovery. A starting process has only the addresses in `cluster.members`, and queries them for
 //! the cluster's identity and its current metadata nodes.
 
+use std::error::Error;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cairn_client::MetaClient;
 use cairn_meta::ClusterIdentity;
 use cairn_meta::bootstrap::{self, Identity};
+use cairn_rpc::channel::Channel;
+use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
+use cairn_rpc::tls::NodeName;
 use cairn_types::id::{ClusterId, NodeId};
 use futures::future::join_all;
-use tonic::transport::Channel;
 
 use crate::config::Member;
 
@@ -44,6 +47,8 @@ pub(super) struct MemberResponse {
     pub(super) channel: Channel,
     /// `None` if the member did not respond.
     pub(super) identity: Option<Identity>,
+    /// Reason why the member did not respond.
+    failure: Option<String>,
 }
 
 /// Task that finds the metadata nodes again when they stop responding. It tries the host names in
@@ -78,6 +83,7 @@ pub(super) async fn find_cluster(members: &[Member], dialer: &Dialer) -> Result<
             tracing::warn!(
                 answering,
                 members = members.len(),
+                causes = failures(&responses),
                 "waiting for the metadata nodes to create or open the cluster"
             );
         }
@@ -102,23 +108,48 @@ pub(super) async fn identify_members(
 ) -> Result<Vec<MemberResponse>> {
     let mut requests = Vec::new();
     for member in members {
-        let channel = dialer.connect(&member.address)?;
+        let channel = dialer.connect_named(Role::Meta, &member.name, &member.address)?;
         requests.push(async move {
             let identity = identify(channel.clone()).await;
             MemberResponse {
                 member,
                 channel,
-                identity,
+                failure: identity.as_ref().err().cloned(),
+                identity: identity.ok(),
             }
         });
     }
-    Ok(join_all(requests).await)
+    let responses = join_all(requests).await;
+    let names = responses.iter().filter_map(|response| {
+        let (role, name) = (Role::Meta, response.member.name.clone());
+        Some((response.identity.as_ref()?.node, NodeName { role, name }))
+    });
+    dialer.learn_names(&names.collect::<Vec<_>>());
+    Ok(responses)
 }
 
-/// Requests the identity of a metadata node. Returns `None` if the node does not respond.
-pub(super) async fn identify(channel: Channel) -> Option<Identity> {
+/// Describes why members did not respond, on one line.
+pub(super) fn failures(responses: &[MemberResponse]) -> String {
+    let failures = responses.iter().filter_map(|response| {
+        let Member { name, address } = &response.member;
+        Some(format!(
+            "{name} at {address}: {}",
+            response.failure.as_ref()?
+        ))
+    });
+    failures.collect::<Vec<_>>().join("; ")
+}
+
+/// Requests the identity of a metadata node. The error is the reason why the node did not respond.
+pub(super) async fn identify(channel: Channel) -> Result<Identity, String> {
     let identified = tokio::time::timeout(IDENTIFY_TIMEOUT, bootstrap::identify(channel)).await;
-    identified.ok()?.ok()
+    let identified = identified.map_err(|_| "no response in time".to_owned())?;
+    identified.map_err(|status| {
+        // The outer errors only repeat that the transport has failed.
+        let causes = std::iter::successors(status.source(), |&cause| cause.source());
+        let innermost = causes.last();
+        innermost.map_or_else(|| status.message().to_owned(), ToString::to_string)
+    })
 }
 
 /// Returns the cluster of the responding members, if it has been created.

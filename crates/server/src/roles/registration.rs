@@ -1,13 +1,14 @@
 //! Registers this node in the root group. Refuses to start if another process has the same identity.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_client::{MetaClient, MutateError, Peers, ShardClient, TopologyCache};
+use cairn_client::{MetaClient, MutateError, TopologyCache};
 use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::proto::storage::DescribeRequest;
+use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::socket::Dialer;
-use cairn_runtime::SharedClock;
+use cairn_rpc::status::is_wrong_role;
 use cairn_types::cluster::{Disk, MetaNode, StorageNode};
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::namespace::{Refusal, RootMutation};
@@ -16,6 +17,9 @@ use super::discovery::{self, Backoff};
 
 /// Interval at which roles check the topology for changes that concern them.
 pub(super) const TOPOLOGY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Timeout for the response of a node that has the same id or name as this one.
+const RIVAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Registers a metadata node. Waits indefinitely for the root group.
 ///
@@ -36,11 +40,11 @@ pub(super) async fn register_meta(
         if !is_rival || other.address == node.address {
             continue;
         }
-        let Ok(channel) = dialer.connect(&other.address) else {
+        let Ok(channel) = dialer.connect_named(Role::Meta, &other.name, &other.address) else {
             continue;
         };
         let identity = discovery::identify(channel).await;
-        if identity.is_some_and(|identity| identity.node == other.id) {
+        if identity.is_ok_and(|identity| identity.node == other.id) {
             bail!(identity_in_use(
                 other.id == node.id,
                 other.id,
@@ -60,18 +64,19 @@ pub(super) async fn check_storage(
     topology: &TopologyCache,
     cluster: ClusterId,
     dialer: &Dialer,
-    clock: &SharedClock,
     node: &StorageNode,
 ) -> Result<()> {
-    // This process identifies itself as a gateway, because storage nodes do not respond to other storage
-    // nodes.
-    let caller = CallerIdentity::new(cluster, node.id, Role::Gateway);
-    let peers = Peers::new(caller, dialer.clone(), []);
-    let shards = ShardClient::new(peers, topology.clone(), Arc::clone(clock));
+    // Storage nodes do not serve each other. Those of earlier releases do not mark that refusal either, so
+    // without TLS this process identifies itself as a gateway.
+    let role = if dialer.has_tls() {
+        Role::Storage
+    } else {
+        Role::Gateway
+    };
+    let caller = CallerIdentity::new(cluster, node.id, role);
     for other in &topology.current().topology().nodes {
         let is_rival = other.id == node.id || other.name == node.name;
-        // The request names the intended node id, and only a node with this id responds.
-        if is_rival && other.address != node.address && shards.describe(other).await.is_ok() {
+        if is_rival && other.address != node.address && is_running(other, &caller, dialer).await {
             bail!(identity_in_use(
                 other.id == node.id,
                 other.id,
@@ -81,6 +86,16 @@ pub(super) async fn check_storage(
         }
     }
     Ok(())
+}
+
+/// Whether a storage node responds at its address. A node with another id does not count.
+async fn is_running(node: &StorageNode, caller: &CallerIdentity, dialer: &Dialer) -> bool {
+    let Ok(channel) = dialer.connect_named(Role::Storage, &node.name, &node.address) else {
+        return false;
+    };
+    let mut client = StorageClient::with_interceptor(channel, caller.to(node.id));
+    let reply = tokio::time::timeout(RIVAL_TIMEOUT, client.describe(DescribeRequest {})).await;
+    reply.is_ok_and(|reply| reply.err().is_none_or(|status| is_wrong_role(&status)))
 }
 
 /// Returns the incarnation number for a new run of a node. This is the start time `started`, raised if
@@ -147,7 +162,7 @@ fn identity_in_use(is_same: bool, id: NodeId, name: &str, address: &str) -> Stri
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::sync::Arc;
 
     use cairn_rpc::identity::{CallerCheck, STORAGE_CALLERS};
     use cairn_rpc::socket::listen;
@@ -214,8 +229,8 @@ mod tests {
         });
         let dialer = Dialer::new(&metrics);
         let start = |node: StorageNode| {
-            let (topology, dialer, clock) = (&topology, &dialer, &clock);
-            async move { check_storage(topology, CLUSTER, dialer, clock, &node).await }
+            let (topology, dialer) = (&topology, &dialer);
+            async move { check_storage(topology, CLUSTER, dialer, &node).await }
         };
         let elsewhere = "127.0.0.1:1";
         let copy = start(row(1, "storage-2", elsewhere)).await.unwrap_err();

@@ -1,0 +1,166 @@
+//! Creation of a CA, and of certificates with it. Keys are ECDSA P-256. Times are durations since 1970.
+
+use std::ops::Range;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use cairn_rpc::tls::{Holder, Validity};
+use cairn_runtime::{random, text};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, SanType,
+};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use x509_parser::extensions::GeneralName;
+
+use super::files::{self, CA_CERTIFICATE, CA_KEY, CERTIFICATE, KEY, PUBLIC, SECRET};
+
+/// Time for which a new certificate has been valid already, for machines whose clocks are behind.
+const BACKDATING_GRACE: Duration = Duration::from_hours(1);
+
+/// Maximum length in bytes of a file of the CA.
+const FILE_LEN_MAX: u64 = 1024 * 1024;
+
+/// Beginning of the URI by which the certificate of a CA names its cluster.
+const SCHEME: &str = "cairn://";
+
+/// CA that can issue certificates.
+pub(super) struct Authority {
+    cluster: String,
+    expiry: Duration,
+    issuer: Issuer<'static, KeyPair>,
+    /// Content of `ca.crt`. While a CA is being replaced, it has the certificates of both.
+    trusted: String,
+}
+
+impl Authority {
+    /// Whether a directory has a CA. A key alone is left by an interrupted creation, and does not count.
+    pub(super) fn exists(directory: &Path) -> Result<bool> {
+        let path = directory.join(CA_CERTIFICATE);
+        let exists = path.try_exists();
+        exists.with_context(|| format!("read {}", path.display()))
+    }
+
+    /// Creates the files of a CA. An existing key is kept. Blocks.
+    pub(super) fn create(directory: &Path, cluster: &str, period: Range<Duration>) -> Result<()> {
+        Holder::check_cluster(cluster)?;
+        if !directory.join(CA_KEY).exists() {
+            let key = KeyPair::generate()?;
+            files::write(directory, CA_KEY, SECRET, &key.serialize_pem())?;
+        }
+        // The random part tells two CAs of the same cluster apart.
+        let subject = format!("Cairn CA {:08x}", random::u32());
+        let mut params = params(&subject, &format!("{SCHEME}{cluster}"), period)?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let certificate = params.self_signed(&read_key(directory)?)?;
+        files::write(directory, CA_CERTIFICATE, PUBLIC, &certificate.pem())
+    }
+
+    /// Reads the CA in a directory. Of several certificates, the one that belongs to the key is used. Blocks.
+    pub(super) fn open(directory: &Path, now: Duration) -> Result<Self> {
+        let path = directory.join(CA_CERTIFICATE);
+        ensure!(
+            Self::exists(directory)?,
+            "{} does not exist: correct --directory, or create a CA with `cairn admin ca init`",
+            path.display()
+        );
+        let (trusted, key) = (read(&path)?, read_key(directory)?);
+        let path = path.display();
+        let certificates: Vec<_> = CertificateDer::pem_slice_iter(trusted.as_bytes())
+            .collect::<Result<_, _>>()
+            .ok()
+            .with_context(|| format!("{path} is not a complete PEM file"))?;
+        let own = certificates.iter().find(|der| has_key(der, &key));
+        let own = own.with_context(|| format!("no certificate in {path} matches {CA_KEY}"))?;
+        let cluster = cluster_of(own).with_context(|| {
+            format!("{path} names no cluster: use a CA that `cairn admin ca init` has created")
+        })?;
+        let expiry = Validity::of(own).map_or(Duration::ZERO, |validity| validity.not_after);
+        ensure!(
+            expiry > now,
+            "the CA in {path} has expired: create a new one in another directory, with --name {cluster}"
+        );
+        Ok(Self {
+            cluster,
+            expiry,
+            issuer: Issuer::from_ca_cert_der(own, key)?,
+            trusted,
+        })
+    }
+
+    pub(super) fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
+    pub(super) const fn expiry(&self) -> Duration {
+        self.expiry
+    }
+
+    /// Writes a new key, its certificate and the trusted CAs to `out`. Returns the expiry time. Blocks.
+    pub(super) fn issue(
+        &self,
+        holder: &Holder,
+        period: Range<Duration>,
+        out: &Path,
+    ) -> Result<Duration> {
+        let expiry = period.end.min(self.expiry);
+        let subject = format!("Cairn {}", holder.role().name());
+        let mut params = params(&subject, &holder.to_string(), period.start..expiry)?;
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
+        let key = KeyPair::generate()?;
+        let certificate = params.signed_by(&key, &self.issuer)?;
+        files::write(out, CA_CERTIFICATE, PUBLIC, &self.trusted)?;
+        files::write(out, KEY, SECRET, &key.serialize_pem())?;
+        files::write(out, CERTIFICATE, PUBLIC, &certificate.pem())?;
+        Ok(expiry)
+    }
+}
+
+fn params(subject: &str, uri: &str, period: Range<Duration>) -> Result<CertificateParams> {
+    let epoch = rcgen::date_time_ymd(1970, 1, 1);
+    let mut params = CertificateParams::default();
+    params.not_before = epoch + period.start.saturating_sub(BACKDATING_GRACE);
+    params.not_after = epoch + period.end;
+    params.subject_alt_names = vec![SanType::URI(uri.try_into()?)];
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, subject);
+    Ok(params)
+}
+
+fn has_key(der: &[u8], key: &KeyPair) -> bool {
+    x509_parser::parse_x509_certificate(der).is_ok_and(|(_, certificate)| {
+        *certificate.public_key().subject_public_key.data == *key.public_key_raw()
+    })
+}
+
+fn cluster_of(der: &[u8]) -> Option<String> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    let names = certificate.subject_alternative_name().ok()??;
+    names
+        .value
+        .general_names
+        .iter()
+        .find_map(|name| match name {
+            GeneralName::URI(uri) => uri.strip_prefix(SCHEME).map(str::to_owned),
+            _ => None,
+        })
+}
+
+fn read_key(directory: &Path) -> Result<KeyPair> {
+    let path = directory.join(CA_KEY);
+    KeyPair::from_pem(&read(&path)?)
+        .with_context(|| format!("{} is not a private key in PKCS #8", path.display()))
+}
+
+fn read(path: &Path) -> Result<String> {
+    text::read_file(path, FILE_LEN_MAX).with_context(|| format!("read {}", path.display()))
+}

@@ -1,0 +1,89 @@
+//! PEM files that are loaded again when their content changes.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use cairn_runtime::{Tasks, text};
+
+/// Interval at which the files are checked. The check compares their contents, because modification times may
+/// stay the same when Kubernetes replaces files by swapping symbolic links.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Number of checks that must find the same invalid files before a warning is logged.
+const CHECKS_BEFORE_WARNING: u32 = 4;
+
+/// Files that belong together, such as a certificate and its key.
+pub(crate) struct PemFiles<const N: usize> {
+    paths: [PathBuf; N],
+    loaded: [Vec<u8>; N],
+}
+
+impl<const N: usize> PemFiles<N> {
+    /// Reads the files.
+    pub(crate) async fn read(paths: [PathBuf; N]) -> Result<Self> {
+        let loaded = read_all(&paths).await?;
+        Ok(Self { paths, loaded })
+    }
+
+    /// Returns the contents, in the order of the paths.
+    pub(crate) const fn contents(&self) -> &[Vec<u8>; N] {
+        &self.loaded
+    }
+
+    /// Passes changed contents to `load` until `tasks` is stopped. `settings` names the files in the log.
+    ///
+    /// Files are not written in an instant, nor all at the same moment, and the beginning of a file can be
+    /// valid by itself. So contents are loaded only after two checks have read the same. If `load` fails, it
+    /// is tried again at each check, because a certificate may become valid with time; one warning is logged.
+    pub(crate) fn watch(
+        mut self,
+        settings: &'static str,
+        tasks: &Tasks,
+        mut load: impl FnMut(&[Vec<u8>; N]) -> Result<()> + Send + 'static,
+    ) {
+        tasks.spawn("watch certificate", async move {
+            let (mut previous, mut checks) = (Ok(self.loaded.clone()), 0_u32);
+            loop {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+                let found = read_all(&self.paths).await;
+                let found = found.map_err(|error| format!("{error:#}"));
+                if found != previous {
+                    (previous, checks) = (found, 1);
+                    continue;
+                }
+                checks = checks.saturating_add(1);
+                let loaded = match found {
+                    Ok(contents) if contents == self.loaded => continue,
+                    Ok(contents) => load(&contents).map(|()| self.loaded = contents),
+                    Err(unreadable) => Err(anyhow!(unreadable)),
+                };
+                match loaded {
+                    Ok(()) => tracing::info!(settings, "reloaded TLS certificate"),
+                    Err(error) if checks == CHECKS_BEFORE_WARNING => tracing::warn!(
+                        settings,
+                        error = format!("{error:#}"),
+                        "failed to reload the TLS certificate; the previous one stays in use"
+                    ),
+                    Err(_) => {}
+                }
+            }
+        });
+    }
+}
+
+async fn read_all<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]> {
+    let mut contents = [const { Vec::new() }; N];
+    for (content, path) in contents.iter_mut().zip(paths) {
+        *content = read(path).await?;
+    }
+    Ok(contents)
+}
+
+async fn read(path: &Path) -> Result<Vec<u8>> {
+    let contents = tokio::fs::read(path).await;
+    let bytes = contents.with_context(|| format!("read {}", path.display()))?;
+    // PEM allows comments in any encoding, so a file that cannot be decoded is used as it is.
+    let decoded = text::read(bytes.as_slice(), bytes.len() as u64);
+    Ok(decoded.map_or(bytes, String::into_bytes))
+}
