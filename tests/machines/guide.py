@@ -1,0 +1,20 @@
+"""Reads the commands of docs/deploy.md, so that the tests run what the guide prints."""
+
+import re
+from pathlib import Path
+
+REPOSITORY = Path(__file__).resolve().parents[2]
+
+
+def commands(heading: str) -> list[str]:
+    """Returns the shell blocks between a heading and the next one."""
+    text = (REPOSITORY / "docs/deploy.md").read_text()
+    [section] = [part for part in re.split(r"(?m)^##+ ", text) if part.startswith(f"{heading}\n")]
+    return re.findall(r"(?ms)^```sh\n(.*?)^```$", section)
+
+
+def after_build(block: str, build: str) -> str:
+    """Returns a block without its first command, `build`, whose result exists before the tests start."""
+    first, rest = block.split("\n", 1)
+    assert first.startswith(build), f"the block starts with {first!r}, not with {build!r}"
+    return rest
