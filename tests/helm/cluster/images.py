@@ -1,0 +1,27 @@
+"""Prepares the images of the nodes, which cannot reach a registry."""
+
+import io
+import json
+import tarfile
+from pathlib import Path
+
+PAUSE = "localhost/pause:latest"
+
+
+def write_archive(source: Path, name: str, destination: Path) -> None:
+    """Copies the image in the Docker archive `source`, under the name `name`, and derives a pause image from it.
+
+    The pause image holds the namespaces of a pod. Any program that never ends can do that.
+    """
+    with tarfile.open(source) as original, tarfile.open(destination, "w") as archive:
+        [image] = json.load(original.extractfile("manifest.json"))
+        for file in (image["Config"], *image["Layers"]):
+            archive.addfile(original.getmember(file), original.extractfile(file))
+        pause = json.load(original.extractfile(image["Config"]))
+        pause["config"] = {"Entrypoint": ["/usr/bin/sleep", "infinity"], "User": "65535:65535"}
+        manifest = [image | {"RepoTags": [name]}, image | {"RepoTags": [PAUSE], "Config": "pause.json"}]
+        for file, content in (("pause.json", pause), ("manifest.json", manifest)):
+            data = json.dumps(content).encode()
+            member = tarfile.TarInfo(file)
+            member.size = len(data)
+            archive.addfile(member, io.BytesIO(data))
