@@ -7,8 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from botocore.client import BaseClient
-from store import describe_buckets, serve
+from store import Json, describe_buckets, serve
 
 ROOT = {"access_key": "fixtureroot", "secret_key": "fixture-root-secret"}
 
@@ -18,30 +17,39 @@ def body(size: int) -> bytes:
     return (bytes(range(251)) * (size // 251 + 1))[:size]
 
 
-def write_upload(s3: BaseClient, key: str, *, complete: bool) -> None:
-    upload = {"Bucket": "objects", "Key": key}
-    upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
-    parts = [{"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=body(30_000))["ETag"]}]
-    if complete:
-        s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+def user(name: str, secret: str) -> Json:
+    return {"id": name, "access_key": f"FIXTURE{name.upper()}", "secret_key": f"fixture-{secret}-secret"}
 
 
-def fill(s3: BaseClient) -> None:
-    """Stores data with the commands whose rules the next format changes."""
-    s3.create_bucket(Bucket="objects")
-    for size in (100, 40_000, 16_385):
-        s3.put_object(Bucket="objects", Key="overwritten", Body=body(size), StorageClass="STANDARD_IA")
-    write_upload(s3, "completed", complete=True)
-    write_upload(s3, "open", complete=False)
+def provisioning(users: list[Json]) -> Json:
+    buckets = [
+        {"name": "two-objects", "owner": "owner", "quota": {"objects": 2}},
+        {"name": "few-bytes", "owner": "owner", "quota": {"bytes": 40_000}},
+    ]
+    return {"user": users, "bucket": buckets}
 
-    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
-    for size in (10, 20_000):
-        s3.put_object(Bucket="locked", Key="held", Body=body(size), ObjectLockLegalHoldStatus="ON")
-    s3.delete_object(Bucket="locked", Key="held")
 
-    s3.create_bucket(Bucket="deleted")
-    s3.create_multipart_upload(Bucket="deleted", Key="drained")
-    s3.delete_bucket(Bucket="deleted")
+def fill(binary: Path, directories: list[Path], master_key: str) -> Json:
+    """Stores data with the commands whose rules the next format changes, and returns the manifest."""
+    owner, changed, removed = user("owner", "first"), user("changed", "second"), user("removed", "first")
+    with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
+        Path(file.name).write_text(json.dumps(provisioning([owner, user("changed", "first"), removed])))
+        with serve(binary, directories, ROOT, master_key, "--provision", file.name) as server:
+            s3 = server.client(owner)
+            for key in ("one", "two"):
+                s3.put_object(Bucket="two-objects", Key=key, Body=body(100))
+            s3.put_object(Bucket="few-bytes", Key="all", Body=body(40_000))
+        Path(file.name).write_text(json.dumps(provisioning([owner, changed, {"id": "removed", "absent": True}])))
+        with serve(binary, directories, ROOT, master_key, "--provision", file.name) as server:
+            buckets = describe_buckets(server, ROOT, [owner, changed])
+            server.process.kill()
+    may = [
+        ["owner", "put_object", {"Bucket": "two-objects", "Key": "three", "Body": "3"}, "QuotaExceeded"],
+        ["owner", "put_object", {"Bucket": "few-bytes", "Key": "more", "Body": "1"}, "QuotaExceeded"],
+        ["changed", "list_buckets", {}, "ok"],
+        ["removed", "list_buckets", {}, "InvalidAccessKeyId"],
+    ]
+    return {"root": ROOT, "users": [owner, changed, removed | {"suspended": True}], "may": may, "buckets": buckets}
 
 
 def main() -> None:
@@ -52,10 +60,7 @@ def main() -> None:
     arguments.release.mkdir()
     master_key, disks = secrets.token_hex(32), ["disk-1", "disk-2", "disk-3"]
     with tempfile.TemporaryDirectory(prefix="released-") as scratch:
-        with serve(arguments.binary, [Path(scratch, disk) for disk in disks], ROOT, master_key) as server:
-            fill(server.client(ROOT))
-            manifest = {"root": ROOT, "users": [], "may": [], "buckets": describe_buckets(server, ROOT, [])}
-            server.process.kill()
+        manifest = fill(arguments.binary, [Path(scratch, disk) for disk in disks], master_key)
         archive = arguments.release / "data.tar.xz"
         subprocess.run(["tar", "--sparse", "-cJf", archive, "-C", scratch, *disks], check=True)
     (arguments.release / "manifest.json").write_text(json.dumps(manifest, indent=1, sort_keys=True) + "\n")

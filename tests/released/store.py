@@ -52,7 +52,7 @@ class Server:
 
 
 @contextlib.contextmanager
-def serve(binary: Path, directories: list[Path], root: Json, master_key: str) -> Iterator[Server]:
+def serve(binary: Path, directories: list[Path], root: Json, master_key: str, *options: str) -> Iterator[Server]:
     """Starts a server and waits until it is ready. Its log goes to stderr."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("CAIRN_")} | {
         "CAIRN_ROOT_ACCESS_KEY": root["access_key"],
@@ -60,7 +60,7 @@ def serve(binary: Path, directories: list[Path], root: Json, master_key: str) ->
         "CAIRN_MASTER_KEY": master_key,
     }
     addresses = ["--address", "127.0.0.1:0", "--console-address", "127.0.0.1:0"]
-    command = ["setpriv", "--pdeathsig", "KILL", "--", binary, "dev", *addresses, *directories]
+    command = ["setpriv", "--pdeathsig", "KILL", "--", binary, "dev", *addresses, *options, *directories]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment, text=True) as process:
         try:
             yield Server(process, wait_for_endpoint(process))

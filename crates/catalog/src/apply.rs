@@ -35,7 +35,8 @@ use crate::record::group::{GroupRow, StateHashRow};
 use crate::store::{Store, StoreError, Txn};
 use crate::{hash, key, query};
 
-pub use self::version::{APPLY_VERSION, adapt_to_version};
+pub use self::version::adapt_to_version;
+pub use cairn_types::namespace::APPLY_VERSION;
 
 /// Limits for the cleanup that runs after every command except `RunCleanup`.
 const REGULAR_CLEANUP: CleanupLimits = CleanupLimits {

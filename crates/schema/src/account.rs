@@ -6,12 +6,12 @@ use cairn_types::account::{
     SealedSecret,
 };
 use cairn_types::id::Epoch;
-use cairn_types::namespace::{AccountMutation, AccountRefusal};
+use cairn_types::namespace::{AccountMutation, AccountRefusal, ResealedKey};
 use cairn_types::time::Timestamp;
 
 use crate::field::{DecodeError, Field, decode_all, encode_all};
 use crate::proto;
-use crate::proto::account_mutation::{Delete, DeleteKey, Kind, Put, PutKey};
+use crate::proto::account_mutation::{self, Delete, DeleteKey, Kind, Put, PutKey, ResealKeys};
 
 /// Decodes a canonical id.
 ///
@@ -27,6 +27,10 @@ pub fn canonical_id(at: Field, text: &str) -> Result<CanonicalId, DecodeError> {
 /// `text` is not an access key id.
 pub fn access_key_id(at: Field, text: &str) -> Result<AccessKeyId, DecodeError> {
     AccessKeyId::parse(text).map_err(|_| at.invalid("must be an access key id"))
+}
+
+fn sealed_secret(at: Field, bytes: Bytes) -> Result<SealedSecret, DecodeError> {
+    SealedSecret::new(bytes).map_err(|_| at.invalid("must have 1 to 512 bytes"))
 }
 
 impl From<&Account> for proto::Account {
@@ -82,8 +86,7 @@ impl TryFrom<proto::IssuedKey> for IssuedKey {
         let at = |name| Field::new("IssuedKey", name);
         Ok(Self {
             id: access_key_id(at("id"), &message.id)?,
-            secret: SealedSecret::new(message.secret)
-                .map_err(|_| at("secret").invalid("must have 1 to 512 bytes"))?,
+            secret: sealed_secret(at("secret"), message.secret)?,
             created: Timestamp::from_millis(message.created_ms),
             is_active: message.is_active,
         })
@@ -132,6 +135,29 @@ impl TryFrom<proto::IdentityPage> for IdentityPage {
     }
 }
 
+impl From<&ResealedKey> for account_mutation::ResealedKey {
+    fn from(key: &ResealedKey) -> Self {
+        Self {
+            id: key.id.as_str().to_owned(),
+            before: Bytes::clone(key.before.as_bytes()),
+            after: Bytes::clone(key.after.as_bytes()),
+        }
+    }
+}
+
+impl TryFrom<account_mutation::ResealedKey> for ResealedKey {
+    type Error = DecodeError;
+
+    fn try_from(message: account_mutation::ResealedKey) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("ResealedKey", name);
+        Ok(Self {
+            id: access_key_id(at("id"), &message.id)?,
+            before: sealed_secret(at("before"), message.before)?,
+            after: sealed_secret(at("after"), message.after)?,
+        })
+    }
+}
+
 impl From<&AccountMutation> for proto::AccountMutation {
     fn from(change: &AccountMutation) -> Self {
         let kind = match change {
@@ -148,6 +174,9 @@ impl From<&AccountMutation> for proto::AccountMutation {
             }),
             AccountMutation::DeleteKey { id } => Kind::DeleteKey(DeleteKey {
                 id: id.as_str().to_owned(),
+            }),
+            AccountMutation::ResealKeys { keys } => Kind::ResealKeys(ResealKeys {
+                keys: encode_all(keys),
             }),
         };
         Self { kind: Some(kind) }
@@ -173,6 +202,9 @@ impl TryFrom<proto::AccountMutation> for AccountMutation {
             },
             Kind::DeleteKey(delete) => Self::DeleteKey {
                 id: access_key_id(at("delete_key.id"), &delete.id)?,
+            },
+            Kind::ResealKeys(reseal) => Self::ResealKeys {
+                keys: decode_all(reseal.keys)?,
             },
         })
     }

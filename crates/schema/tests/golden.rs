@@ -29,7 +29,7 @@ use cairn_types::namespace::data::{
     WriteCondition,
 };
 use cairn_types::namespace::{
-    AccountMutation, Command, DataMutation, Mutation, MutationRequest, RootMutation,
+    AccountMutation, Command, DataMutation, Mutation, MutationRequest, ResealedKey, RootMutation,
 };
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
 use cairn_types::settings::{
@@ -43,6 +43,7 @@ use cairn_types::version::{NamedVersion, Versioning};
 const RECORDED: &str = concat!(
     include_str!("golden/commands-v1.txt"),
     include_str!("golden/commands-v3.txt"),
+    include_str!("golden/commands-v4.txt"),
 );
 
 const BUCKET: BucketId = BucketId::new(0x0102_0304_0506);
@@ -97,7 +98,7 @@ fn recorded(name: &str) -> Option<Bytes> {
     )
 }
 
-const KINDS: [&str; 40] = [
+const KINDS: [&str; 41] = [
     "genesis",
     "register_storage",
     "retire_storage",
@@ -118,6 +119,7 @@ const KINDS: [&str; 40] = [
     "delete_account",
     "put_access_key",
     "delete_access_key",
+    "reseal_keys",
     "open_bucket",
     "fence_bucket",
     "purge_bucket",
@@ -166,6 +168,7 @@ fn kind(mutation: &Mutation) -> &'static str {
                 AccountMutation::Delete { .. } => "delete_account",
                 AccountMutation::PutKey { .. } => "put_access_key",
                 AccountMutation::DeleteKey { .. } => "delete_access_key",
+                AccountMutation::ResealKeys { .. } => "reseal_keys",
             },
         },
         Mutation::Data(data) => match data {
@@ -372,6 +375,13 @@ fn account_fixtures() -> Vec<(&'static str, RootMutation)> {
         account: id.clone(),
         key: issued,
     };
+    let resealed = ResealedKey {
+        id: key.clone(),
+        before: SealedSecret::new(Bytes::from_static(&[9; 40])).expect("40 bytes"),
+        after: SealedSecret::new(Bytes::from_static(&[7; 41])).expect("41 bytes"),
+    };
+    let keys = vec![resealed];
+    let reseal = AccountMutation::ResealKeys { keys };
     let delete_key = AccountMutation::DeleteKey { id: key };
     vec![
         ("put_account", RootMutation::Account(put)),
@@ -381,6 +391,7 @@ fn account_fixtures() -> Vec<(&'static str, RootMutation)> {
         ),
         ("put_access_key", RootMutation::Account(put_key)),
         ("delete_access_key", RootMutation::Account(delete_key)),
+        ("reseal_keys", RootMutation::Account(reseal)),
     ]
 }
 

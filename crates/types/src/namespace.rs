@@ -13,7 +13,8 @@ pub mod root;
 use crate::id::{BucketId, Epoch, RequestId};
 use crate::time::Timestamp;
 
-pub use account::{AccountMutation, AccountRefusal};
+pub use account::{AccountMutation, AccountRefusal, ResealedKey};
+pub use apply_version::APPLY_VERSION;
 pub use data::{DataMutation, DataQuery, DataReply, DataView};
 pub use refusal::Refusal;
 pub use root::{RootMutation, RootQuery, RootReply, RootView};

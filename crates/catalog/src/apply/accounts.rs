@@ -4,7 +4,7 @@ use cairn_types::account::{
     AccessKeyId, Account, AccountEntry, CanonicalId, EmailAddress, IssuedKey,
 };
 use cairn_types::id::Epoch;
-use cairn_types::namespace::{AccountMutation, AccountRefusal, RootReply};
+use cairn_types::namespace::{AccountMutation, AccountRefusal, ResealedKey, RootReply};
 
 use super::context::CommandContext;
 use super::{limits, topology};
@@ -29,6 +29,7 @@ pub(super) fn change<S: Store>(
         AccountMutation::Delete { id } => delete(context, id)?,
         AccountMutation::PutKey { account, key } => put_key(context, account, key)?,
         AccountMutation::DeleteKey { id } => delete_key(context, id)?,
+        AccountMutation::ResealKeys { keys } => reseal_keys(context, keys)?,
     }
     Ok(RootReply::Done)
 }
@@ -169,18 +170,52 @@ fn delete_key<S: Store>(
     context: &mut CommandContext<'_, S>,
     id: &AccessKeyId,
 ) -> Result<(), Error> {
-    let Some(owner) = context.get(&key::root::access_key(id))? else {
+    let Some(mut entry) = owner_of(context, id)? else {
         return Ok(());
     };
-    let row = context.get(&key::root::account(&owner.account))?;
-    let AccountRow(mut entry) = row.ok_or(StoreError::Inconsistent {
-        reason: "an access key belongs to a missing account",
-    })?;
     entry.keys.retain(|key| key.id != *id);
     context.delete(key::root::access_key(id));
     let row = identities(context)?;
     put_account(context, row, entry);
     Ok(())
+}
+
+/// Replaces the sealed secrets that are still stored as the sender has read them.
+fn reseal_keys<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    keys: &[ResealedKey],
+) -> Result<(), Error> {
+    if keys.len() > ResealedKey::MAX_PER_MUTATION {
+        return Err(limits::malformed("at most 1000 secrets can be sealed again at once").into());
+    }
+    for resealed in keys.iter().filter(|key| key.before != key.after) {
+        let Some(mut entry) = owner_of(context, &resealed.id)? else {
+            continue;
+        };
+        let mut stored = entry.keys.iter_mut();
+        let unchanged = stored.find(|key| key.id == resealed.id && key.secret == resealed.before);
+        if let Some(key) = unchanged {
+            key.secret = resealed.after.clone();
+            let row = identities(context)?;
+            put_account(context, row, entry);
+        }
+    }
+    Ok(())
+}
+
+/// Reads the account that an access key belongs to; `None` if the key does not exist.
+fn owner_of<S: Store>(
+    context: &CommandContext<'_, S>,
+    id: &AccessKeyId,
+) -> Result<Option<AccountEntry>, StoreError> {
+    let Some(owner) = context.get(&key::root::access_key(id))? else {
+        return Ok(None);
+    };
+    let row = context.get(&key::root::account(&owner.account))?;
+    let AccountRow(entry) = row.ok_or(StoreError::Inconsistent {
+        reason: "an access key belongs to a missing account",
+    })?;
+    Ok(Some(entry))
 }
 
 /// Reads the number of accounts and the epoch that they all share. Gateways use this epoch to detect changes.

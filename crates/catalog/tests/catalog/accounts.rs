@@ -10,10 +10,11 @@ use cairn_types::account::{
 use cairn_types::id::{ClusterId, Epoch};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::{
-    AccountMutation, AccountRefusal, Refusal, RootMutation, RootQuery, RootReply, RootView,
+    AccountMutation, AccountRefusal, Refusal, ResealedKey, RootMutation, RootQuery, RootReply,
+    RootView,
 };
 use cairn_types::time::Timestamp;
-use proptest::collection::vec;
+use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::{ProptestConfig, Strategy, any, prop_oneof, proptest};
 
@@ -45,6 +46,14 @@ fn key(name: &str, secret: u8) -> IssuedKey {
         secret: SealedSecret::new(Bytes::copy_from_slice(&[secret])).unwrap(),
         created: Timestamp::from_millis(0),
         is_active: true,
+    }
+}
+
+fn resealed(name: &str, before: u8, after: u8) -> ResealedKey {
+    ResealedKey {
+        id: key_id(name),
+        before: key(name, before).secret,
+        after: key(name, after).secret,
     }
 }
 
@@ -144,6 +153,31 @@ fn account_changes_are_applied_and_increment_the_epoch() {
     assert_eq!(delete(&mut group, "a"), Ok(RootReply::Done));
     assert_eq!(all_accounts(&group).epoch, Epoch::new(6));
     assert_eq!(all_accounts(&group).entries, []);
+    group.audit();
+}
+
+#[test]
+fn resealing_brings_back_no_removed_or_changed_key() {
+    let mut group = root();
+    put(&mut group, account("a", None), true).unwrap();
+    let names = ["changed", "removed", "unchanged"];
+    for name in names {
+        put_key(&mut group, "a", key(name, 1)).unwrap();
+    }
+    put_key(&mut group, "a", key("changed", 2)).unwrap();
+    let id = key_id("removed");
+    mutate(&mut group, AccountMutation::DeleteKey { id }).unwrap();
+
+    let keys = names.map(|name| resealed(name, 1, 9)).to_vec();
+    mutate(&mut group, AccountMutation::ResealKeys { keys }).unwrap();
+
+    let stored = all_accounts(&group).entries.remove(0).keys.into_iter();
+    let stored: Vec<_> = stored.map(|key| (key.id, key.secret)).collect();
+    let expected = [key("changed", 2), key("unchanged", 9)];
+    assert_eq!(stored, expected.map(|key| (key.id, key.secret)));
+    let keys = vec![resealed("unchanged", 9, 1); ResealedKey::MAX_PER_MUTATION + 1];
+    let too_many = mutate(&mut group, AccountMutation::ResealKeys { keys });
+    assert_eq!(too_many, Err(malformed()));
     group.audit();
 }
 
@@ -312,6 +346,15 @@ impl Model {
                     keys.remove(id);
                 }
             }
+            AccountMutation::ResealKeys { keys } => {
+                for resealed in keys {
+                    let mut accounts = self.0.values_mut();
+                    let key = accounts.find_map(|(_, keys)| keys.get_mut(&resealed.id));
+                    if let Some(key) = key.filter(|key| key.secret == resealed.before) {
+                        key.secret = resealed.after.clone();
+                    }
+                }
+            }
         }
         Ok(())
     }
@@ -333,7 +376,16 @@ fn mutation() -> impl Strategy<Value = AccountMutation> {
         .prop_map(|email| email.map(|email| EmailAddress::parse(&email).unwrap()));
     let put = (ids(), emails, any::<bool>(), any::<bool>());
     let put_key = (ids(), keys(), 0_u8..2, any::<bool>());
+    // A mutation names each key once, so that it cannot undo its own change.
+    let reseal = btree_map("key-[a-e]", (0_u8..3, 0_u8..3), 0..5).prop_map(|keys| {
+        let keys = keys.into_iter();
+        let keys = keys.map(|(name, (before, after))| resealed(&name, before, after));
+        AccountMutation::ResealKeys {
+            keys: keys.collect(),
+        }
+    });
     prop_oneof![
+        2 => reseal,
         3 => put.prop_map(|(id, email, is_suspended, is_new)| AccountMutation::Put {
             account: Account { id, email, is_suspended, ..account("a", None) },
             is_new,

@@ -10,7 +10,7 @@ use cairn_types::name::BucketName;
 use cairn_types::namespace::data::{
     CompletedPart, DeleteTarget, ETagCondition, UploadKey, WriteCondition,
 };
-use cairn_types::namespace::{DataMutation, Mutation, Refusal, RootMutation};
+use cairn_types::namespace::{AccountMutation, DataMutation, Mutation, Refusal, RootMutation};
 use cairn_types::object::{Content, NewObject, NewPart, NewUpload};
 use cairn_types::settings::{Document, InitialSettings, Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
@@ -187,4 +187,12 @@ fn features_of_version_3_are_refused_under_older_versions() {
         }
         assert_eq!(adapted(&mutation, 3), Ok(mutation));
     }
+}
+
+#[test]
+fn resealing_is_refused_before_version_4() {
+    let reseal = AccountMutation::ResealKeys { keys: Vec::new() };
+    let mutation = Mutation::Root(RootMutation::Account(reseal));
+    assert_eq!(adapted(&mutation, 3), Err(Refusal::UpgradeIncomplete));
+    assert_eq!(adapted(&mutation, 4), Ok(mutation));
 }

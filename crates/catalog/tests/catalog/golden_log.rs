@@ -1,4 +1,4 @@
-//! Recorded logs of a data group: every release must apply them with the same result.
+//! Recorded logs of one group: every release must apply them with the same result.
 //!
 //! Each line of `golden/log-v*.txt` has a name, a command in hexadecimal, and the state hash after that
 //! command. The hash covers all written rows, including the reply. The files never change.
@@ -6,10 +6,11 @@
 use cairn_catalog::{apply, state_hash};
 use cairn_schema::{decode_command, encode_command};
 use cairn_testkit::BTreeStore;
+use cairn_types::id::GroupId;
 
 use crate::group::GROUP;
 
-fn replay(log: &str) {
+fn replay(group: GroupId, log: &str) {
     let mut store = BTreeStore::new();
     for line in log.lines() {
         let [name, encoded, hash] = line.split(' ').collect::<Vec<_>>()[..] else {
@@ -17,7 +18,7 @@ fn replay(log: &str) {
         };
         let command = decode_command(hex::decode(encoded).unwrap().into()).unwrap();
         assert_eq!(hex::encode(encode_command(&command)), encoded, "{name}");
-        apply(&mut store, GROUP, &command).unwrap();
+        apply(&mut store, group, &command).unwrap();
         assert_eq!(
             format!("{:032x}", state_hash(&store).unwrap()),
             hash,
@@ -28,15 +29,15 @@ fn replay(log: &str) {
 
 #[test]
 fn log_of_apply_version_1_gives_recorded_state_hashes() {
-    replay(include_str!("../golden/log-v1.txt"));
+    replay(GROUP, include_str!("../golden/log-v1.txt"));
 }
 
 #[test]
 fn log_of_apply_version_2_gives_recorded_state_hashes() {
-    replay(include_str!("../golden/log-v2.txt"));
+    replay(GROUP, include_str!("../golden/log-v2.txt"));
 }
 
 #[test]
 fn log_of_apply_version_3_gives_recorded_state_hashes() {
-    replay(include_str!("../golden/log-v3.txt"));
+    replay(GROUP, include_str!("../golden/log-v3.txt"));
 }

@@ -5,7 +5,7 @@ use cairn_types::account::{
     AccessKeyId, Account, AccountEntry, CanonicalId, EmailAddress, IdentityPage, IssuedKey,
     SealedSecret,
 };
-use cairn_types::namespace::{AccountMutation, AccountRefusal};
+use cairn_types::namespace::{AccountMutation, AccountRefusal, ResealedKey};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
@@ -49,11 +49,14 @@ pub fn account() -> impl Strategy<Value = Account> {
         )
 }
 
+fn sealed_secret() -> impl Strategy<Value = SealedSecret> {
+    vec(any::<u8>(), 1..=512)
+        .prop_map(|bytes| SealedSecret::new(Bytes::from(bytes)).expect("1 to 512 bytes"))
+}
+
 /// Generates access keys with a sealed secret of 1 to 512 bytes.
 pub fn issued_key() -> impl Strategy<Value = IssuedKey> {
-    let secret = vec(any::<u8>(), 1..=512)
-        .prop_map(|bytes| SealedSecret::new(Bytes::from(bytes)).expect("1 to 512 bytes"));
-    (access_key_id(), secret, timestamp(), any::<bool>()).prop_map(
+    (access_key_id(), sealed_secret(), timestamp(), any::<bool>()).prop_map(
         |(id, secret, created, is_active)| IssuedKey {
             id,
             secret,
@@ -81,6 +84,8 @@ pub fn identity_page() -> impl Strategy<Value = IdentityPage> {
 
 /// Generates mutations of accounts and access keys.
 pub fn account_mutation() -> impl Strategy<Value = AccountMutation> {
+    let resealed = (access_key_id(), sealed_secret(), sealed_secret())
+        .prop_map(|(id, before, after)| ResealedKey { id, before, after });
     prop_oneof![
         (account(), any::<bool>())
             .prop_map(|(account, is_new)| AccountMutation::Put { account, is_new }),
@@ -88,6 +93,7 @@ pub fn account_mutation() -> impl Strategy<Value = AccountMutation> {
         (canonical_id(), issued_key())
             .prop_map(|(account, key)| AccountMutation::PutKey { account, key }),
         access_key_id().prop_map(|id| AccountMutation::DeleteKey { id }),
+        vec(resealed, 0..3).prop_map(|keys| AccountMutation::ResealKeys { keys }),
     ]
 }
 

@@ -1,6 +1,6 @@
 //! Changes of accounts and access keys. The root group stores them.
 
-use crate::account::{AccessKeyId, Account, CanonicalId, IssuedKey};
+use crate::account::{AccessKeyId, Account, CanonicalId, IssuedKey, SealedSecret};
 
 /// Change of an account or an access key. A mutation without effect does not change [`IdentityPage::epoch`].
 ///
@@ -32,6 +32,29 @@ pub enum AccountMutation {
         /// Access key to delete.
         id: AccessKeyId,
     },
+    /// Replaces the sealed form of secrets, and changes nothing else. An access key that no longer exists, or
+    /// whose stored secret differs from `before`, is skipped. Needs apply version 4.
+    ResealKeys {
+        /// Up to [`ResealedKey::MAX_PER_MUTATION`] replacements; more are refused with `Malformed`.
+        keys: Vec<ResealedKey>,
+    },
+}
+
+/// Secret of an access key, sealed under two master keys.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResealedKey {
+    /// Access key that the secret belongs to.
+    pub id: AccessKeyId,
+    /// Sealed form that the sender has read. Each sealing has a random nonce, so a key that was changed, or
+    /// removed and created again, never has this form.
+    pub before: SealedSecret,
+    /// Sealed form to store.
+    pub after: SealedSecret,
+}
+
+impl ResealedKey {
+    /// Maximum number of keys in one mutation. That many keys of the maximum size take 1.2 MB.
+    pub const MAX_PER_MUTATION: usize = 1_000;
 }
 
 /// Reason why a change of an account or an access key is refused.

@@ -1,10 +1,29 @@
-//! Apply version that a mutation requires.
+//! Versions of the apply rules, and the version that a mutation requires.
 
 use super::data::WriteCondition;
-use super::{DataMutation, Mutation, RootMutation};
+use super::{AccountMutation, DataMutation, Mutation, RootMutation};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
 use crate::settings::SettingChange;
 use crate::storage_class::StorageClass;
+
+/// Newest version of the apply rules that this release implements.
+///
+/// The rules of a released version never change: any change to the effect of a command needs a new version.
+/// Version 2 adds:
+/// - storage classes, and the checksums SHA512, MD5, XXHASH64, XXHASH3 and XXHASH128
+/// - tags and a public access block in the initial settings of a bucket
+/// - deletions that require an existing object
+/// - for uploads: a condition at creation, the detection of writes during the upload, the default checksum,
+///   and objects above 5 TiB
+///
+/// Version 3 adds quotas of buckets, and the purge of a bucket.
+///
+/// Version 4 adds the resealing of secrets under another master key.
+///
+/// A command of an older version can follow one of a newer version, because leaders of data groups learn of
+/// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
+/// versions. For example, a stored quota also limits a command of version 2.
+pub const APPLY_VERSION: u32 = 4;
 
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
@@ -16,6 +35,7 @@ impl Mutation {
             Self::Root(RootMutation::ReserveBucket { initial, .. }) => {
                 initial.tags.is_some() || initial.public_access_block.is_some()
             }
+            Self::Root(RootMutation::Account(AccountMutation::ResealKeys { .. })) => return 4,
             Self::Root(_) => false,
             Self::Data(
                 DataMutation::PurgeBucket { .. }

@@ -124,9 +124,9 @@ pub enum Refusal {
     /// A conditional upload cannot be completed, because its key was written or deleted during the upload.
     #[error("object has changed during the upload")]
     ChangedDuringUpload,
-    /// The request needs rules that are not active yet, because some metadata nodes run an older release. See
+    /// The request needs rules that are not active yet, because some processes run an older release. See
     /// [`RootMutation::ActivateApplyVersion`](super::RootMutation::ActivateApplyVersion).
-    #[error("not available until all metadata nodes run the new release")]
+    #[error("not available until all processes of the cluster run the new release")]
     UpgradeIncomplete,
     /// The request would add metadata, and the disk of a metadata node is full. Deletions are
     /// still accepted.
