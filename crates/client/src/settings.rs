@@ -24,13 +24,26 @@ const ATTEMPTS: usize = 8;
 /// Settings of a bucket with its directory entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BucketWithSettings {
-    /// Directory entry. If the requested bucket was deleted and its name reused, this is the new bucket's entry.
+    /// Directory entry. If the requested bucket was deleted and its name reused, this is the new bucket's
+    /// entry.
     pub bucket: Arc<BucketEntry>,
     /// Settings, with their epoch.
     pub settings: BucketSettings,
 }
 
 impl Buckets {
+    /// Checks that a metadata format is active. Call this before storing a document that gateways of older
+    /// formats cannot read: the metadata nodes do not look into documents. Format 1 needs no request.
+    ///
+    /// # Errors
+    /// `UpgradeIncomplete` if the format is not active yet.
+    pub async fn require_format(&self, format: u32) -> Result<(), MutateError> {
+        if format > 1 && self.meta().apply_version().await? < format {
+            return Err(Refusal::UpgradeIncomplete.into());
+        }
+        Ok(())
+    }
+
     /// Returns all settings of a bucket.
     ///
     /// # Errors

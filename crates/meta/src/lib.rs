@@ -34,6 +34,7 @@ mod meta;
 mod monitor;
 mod node;
 mod open;
+mod processes;
 mod recovery;
 mod salvage;
 mod service;
@@ -54,7 +55,8 @@ pub use meta::{GenesisError, Meta};
 pub use open::OpenError;
 pub use salvage::{Salvage, SalvageReport};
 pub use service::{
-    GroupStatus, MetadataServer, MetadataService, RaftService, ReplicationServer, bootstrap,
+    GroupStatus, MetadataServer, MetadataService, RaftService, ReplicationServer, ReportServer,
+    ReportService, bootstrap,
 };
 pub use space::space_to_leave_free;
 

@@ -28,8 +28,10 @@ use crate::label::{ClusterIdentity, LabelError};
 use crate::node::Node;
 use crate::open::{OpenError, Opened, open};
 use crate::service::members::Members;
-use crate::service::{self, GroupStatus, MetadataServer, ReplicationServer};
-use crate::{damage, monitor, space, upgrade};
+use crate::service::{
+    self, GroupStatus, MetadataServer, ReplicationServer, ReportServer, ReportService,
+};
+use crate::{damage, monitor, processes, space, upgrade};
 
 /// Timeout for the groups of a new cluster to elect leaders. It is long because the other members may not
 /// have started yet.
@@ -105,6 +107,7 @@ impl Meta {
         space::start(&opened.node, &tasks, metrics);
         housekeeping::start(&opened.node, &tasks, log_bytes);
         tasks.spawn("meta upgrade", upgrade::run(Arc::clone(&opened.node)));
+        tasks.spawn("meta processes", processes::run(Arc::clone(&opened.node)));
         Ok(Self {
             dir,
             data_groups,
@@ -204,8 +207,8 @@ impl Meta {
         let recording = async {
             self.record(genesis, identity, &region).await?;
             // Activates the newest apply version now, so that even the first request can use all features.
-            // After a failure, `upgrade::run` retries and logs the reason.
-            let _ = upgrade::activate(&self.node).await;
+            // After a failure, `upgrade::run` retries.
+            upgrade::activate(&self.node).await;
             Ok(())
         };
         let recorded = tokio::time::timeout(GENESIS_TIMEOUT, recording).await;
@@ -317,6 +320,12 @@ impl Meta {
     /// server of its own, on the runtime that `raft_handle` returns.
     pub fn services(&self) -> (MetadataServer, ReplicationServer) {
         service::servers(&self.node)
+    }
+
+    /// Returns the service for the reports of processes. Nodes that are registered in the root group must
+    /// serve it, or no newer apply version becomes active.
+    pub fn reports_service(&self) -> ReportServer {
+        ReportServer::new(ReportService::new(Arc::clone(&self.node)))
     }
 
     /// Returns the runtime that only Raft uses, for the server of the Raft service. Closing the node ends all

@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use cairn_catalog::{APPLY_VERSION, adapt_to_version};
 use cairn_runtime::{CpuPool, SharedClock, error_chain};
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use cairn_types::namespace::{Command, DataMutation, Mutation, MutationRequest, Refusal, Reply};
+use openraft::async_runtime::WatchReceiver;
 
 use crate::damage;
 use crate::failure::FailureCell;
@@ -15,10 +16,12 @@ use crate::group::{Group, ProposeError};
 use crate::label::{ClusterIdentity, Label};
 use crate::meta::GenesisError;
 use crate::open::OpenError;
+use crate::processes::ProcessTable;
 use crate::service::peers::Peers;
 use crate::skew::ClockSkew;
 use crate::space::Space;
 use crate::starter::GroupStarter;
+use crate::upgrade::Gate;
 
 /// Shared state of a metadata node. It outlives the node's groups. After they have stopped, the services
 /// reply that the group does not run on this node.
@@ -30,6 +33,8 @@ pub(crate) struct Node {
     starter: Mutex<Option<Arc<GroupStarter>>>,
     /// Held while the node joins a cluster.
     joining: tokio::sync::Mutex<()>,
+    processes: Mutex<ProcessTable>,
+    gate: Mutex<Gate>,
 }
 
 /// Components of a node.
@@ -39,6 +44,8 @@ pub(crate) struct NodeParts {
     pub(crate) name: String,
     /// Whether the node proposes `PurgeBucket` mutations instead of refusing them.
     pub(crate) allows_purge: bool,
+    /// Whether the node belonged to no cluster when it was opened.
+    pub(crate) started_without_cluster: bool,
     /// Directory of the node's label.
     pub(crate) dir: PathBuf,
     /// Connections to other nodes.
@@ -62,6 +69,8 @@ impl Node {
             groups: RwLock::default(),
             starter: Mutex::new(Some(Arc::new(starter))),
             joining: tokio::sync::Mutex::default(),
+            processes: Mutex::default(),
+            gate: Mutex::default(),
         }
     }
 
@@ -320,9 +329,39 @@ impl Node {
         }
     }
 
-    /// Returns the newest version of the apply rules that is active in the cluster and that this node supports.
+    /// Returns the newest version of the apply rules that is active in the cluster and that this node
+    /// supports.
     pub(crate) fn apply_version(&self) -> u32 {
-        APPLY_VERSION.min(self.parts.activated.load(Ordering::SeqCst))
+        APPLY_VERSION.min(self.activated_version())
+    }
+
+    /// Returns the newest version of the apply rules that is active in the cluster, according to this node's
+    /// tables.
+    pub(crate) fn activated_version(&self) -> u32 {
+        self.parts.activated.load(Ordering::SeqCst)
+    }
+
+    /// Whether the node belonged to no cluster when it was opened.
+    pub(crate) fn started_without_cluster(&self) -> bool {
+        self.parts.started_without_cluster
+    }
+
+    /// Returns the current term of the root group if this node believes that it leads the group.
+    pub(crate) fn term_as_root_leader(&self) -> Option<u64> {
+        let root = self.root().filter(|root| root.is_leader())?;
+        Some(root.raft().metrics().borrow_watched().current_term)
+    }
+
+    /// Locks the table of processes. Every call to the node waits for this lock, so hold it briefly.
+    pub(crate) fn processes(&self) -> MutexGuard<'_, ProcessTable> {
+        self.processes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the state of the feature gate.
+    pub(crate) fn gate(&self) -> MutexGuard<'_, Gate> {
+        self.gate.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the clocks of a majority of the group's voters agree with this node's clock.

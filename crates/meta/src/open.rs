@@ -266,6 +266,7 @@ pub(crate) async fn open(
         id: recovered.label.node,
         name: config.name,
         allows_purge: config.allows_purge,
+        started_without_cluster: recovered.label.cluster.is_none(),
         dir: config.dir,
         peers,
         clock,

@@ -9,15 +9,18 @@ pub mod bootstrap;
 mod heartbeats;
 mod metadata;
 mod replication;
+mod reports;
 mod slow_appends;
 
 use std::sync::Arc;
 
-use cairn_rpc::identity::{CallerCheck, Role};
+use cairn_rpc::identity::{CallerCheck, Role, claimed_node, claimed_role};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
+use cairn_rpc::proto::meta::reports_server::ReportsServer;
 use cairn_rpc::proto::raft::raft_server::RaftServer;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_rpc::status::refused;
+use cairn_types::id::NodeId;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
@@ -29,6 +32,7 @@ pub(crate) use cairn_rpc::proto::meta::DiskStatus;
 pub use cairn_rpc::proto::meta::GroupStatus;
 pub use metadata::MetadataService;
 pub use replication::RaftService;
+pub use reports::ReportService;
 
 /// Metadata service, ready to be added to a server.
 pub type MetadataServer = MetaServer<MetadataService>;
@@ -36,7 +40,10 @@ pub type MetadataServer = MetaServer<MetadataService>;
 /// Raft service between metadata nodes, ready to be added to a server.
 pub type ReplicationServer = RaftServer<RaftService>;
 
-/// Creates the services of a node.
+/// Service for the reports of processes, ready to be added to a server.
+pub type ReportServer = ReportsServer<ReportService>;
+
+/// Creates the metadata and Raft services of a node.
 pub(crate) fn servers(node: &Arc<Node>) -> (MetadataServer, ReplicationServer) {
     let metadata = MetaServer::new(MetadataService::new(Arc::clone(node)))
         .max_decoding_message_size(MAX_MESSAGE_LEN)
@@ -47,17 +54,35 @@ pub(crate) fn servers(node: &Arc<Node>) -> (MetadataServer, ReplicationServer) {
     (metadata, replication)
 }
 
-/// Checks that a request comes from this cluster and from a permitted role, and splits it into metadata and
+/// Checks the caller of a request, records it as a running process, and splits the request into metadata and
 /// message.
 fn admit<T>(
     node: &Node,
     callers: &'static [Role],
     request: Request<T>,
 ) -> Result<(MetadataMap, T), Status> {
+    let (metadata, _, message) = request.into_parts();
+    check_caller(node, callers, &metadata)?;
+    if let Some(caller) = caller(&metadata) {
+        let now = node.clock().monotonic();
+        node.processes().record(now, caller, None);
+    }
+    Ok((metadata, message))
+}
+
+/// Checks that a call comes from this cluster and from a permitted role.
+fn check_caller(
+    node: &Node,
+    callers: &'static [Role],
+    metadata: &MetadataMap,
+) -> Result<(), Status> {
     let cluster = node.cluster();
     let cluster = cluster
         .ok_or_else(|| refused(Status::unavailable("this node has not joined a cluster")))?;
-    let (metadata, _, message) = request.into_parts();
-    CallerCheck::new(cluster, node.id(), callers).check(&metadata)?;
-    Ok((metadata, message))
+    CallerCheck::new(cluster, node.id(), callers).check(metadata)
+}
+
+/// Returns the role and the node id that a call names.
+fn caller(metadata: &MetadataMap) -> Option<(Role, NodeId)> {
+    Some((claimed_role(metadata)?, claimed_node(metadata)?))
 }

@@ -1,79 +1,164 @@
-//! Activates newer apply rules once every metadata node supports them.
+//! Feature gate: activates newer apply rules once every process of the cluster supports them.
 //!
-//! A node stops if it receives a command with an apply version that it does not implement. During a rolling
-//! upgrade, leaders therefore keep using the old version until all members of all groups have been upgraded.
+//! A metadata node stops at a command with an apply version that it does not implement, and a gateway cannot
+//! read all that newer versions store. The leader of the root group therefore activates a version only when
+//! all metadata nodes, all registered storage nodes and all gateways that have called lately support it.
+//!
+//! Gateways are not registered, so their absence from the table of processes proves something only after a
+//! while. That time begins when all nodes are reachable and upgraded, because a gateway is as silent during
+//! an outage of the network as after its stop.
 
-use std::collections::BTreeMap;
+mod holdouts;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_catalog::APPLY_VERSION;
-use cairn_types::id::{GroupId, NodeId, RequestId};
-use cairn_types::namespace::{Mutation, MutationRequest, Refusal, RootMutation};
-use futures::future::try_join_all;
+use cairn_types::cluster::Topology;
+use cairn_types::id::{Epoch, GroupId, NodeId, RequestId};
+use cairn_types::namespace::{
+    APPLY_VERSION, Mutation, MutationRequest, Query, RootMutation, RootQuery, RootView, View,
+};
+use futures::future::join_all;
 
-use crate::group::ProposeError;
+use crate::group::Group;
 use crate::node::Node;
+use crate::processes::{SILENCE_TIMEOUT, Streak};
 
 /// Time between two attempts to activate newer rules.
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Reason why newer rules are not active yet.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ActivationError {
-    #[error("metadata node {0} is unreachable")]
-    Unreachable(NodeId),
-    #[error("metadata node {0} runs an older release")]
-    Outdated(String),
-    #[error(transparent)]
-    Propose(#[from] ProposeError),
-    #[error(transparent)]
-    Refused(#[from] Refusal),
+/// Age in milliseconds up to which a cluster counts as new.
+const NEW_CLUSTER_AGE_MS: u64 = 60_000;
+
+/// Maximum number of reasons that are logged and reported.
+const REASONS_MAX: usize = 20;
+
+/// State of the feature gate on one node.
+#[derive(Default)]
+pub(crate) struct Gate {
+    /// Storage nodes that an operator has told the gate not to wait for.
+    skipped: BTreeSet<NodeId>,
+    /// Time for which all metadata and storage nodes have supported the next version.
+    nodes_ready: Streak,
+    waiting_for: Vec<String>,
 }
 
-/// Retries `activate` until the rules of this release are active. Logs which node is holding up the upgrade.
-pub(crate) async fn run(node: Arc<Node>) {
-    let mut logged = String::new();
-    while node.apply_version() < APPLY_VERSION {
-        tokio::time::sleep(ATTEMPT_INTERVAL).await;
-        if let Err(error @ (ActivationError::Unreachable(_) | ActivationError::Outdated(_))) =
-            activate(&node).await
-            && error.to_string() != logged
-        {
-            logged = error.to_string();
-            tracing::info!(
-                reason = logged,
-                "new features of this release are not active yet"
-            );
-        }
+impl Gate {
+    /// Returns the reasons why the last attempt did not activate the next version, one line each.
+    pub(crate) fn waiting_for(&self) -> Vec<String> {
+        self.waiting_for.clone()
     }
 }
 
-/// Activates the rules of this release. Does nothing unless this node leads the root group.
-///
-/// # Errors
-/// See `ActivationError`. The call can be repeated.
-pub(crate) async fn activate(node: &Node) -> Result<(), ActivationError> {
-    let Some(root) = node.root().filter(|root| root.is_leader()) else {
-        return Ok(());
-    };
+/// Retries `activate` until the rules of this release are active. Reports a fatal failure if the cluster
+/// activates rules that this release lacks. Runs until then.
+pub(crate) async fn run(node: Arc<Node>) {
+    while node.activated_version() <= APPLY_VERSION {
+        tokio::time::sleep(ATTEMPT_INTERVAL).await;
+        activate(&node).await;
+    }
+    node.failure().report(format!(
+        "the cluster uses metadata format {}, but this release supports only formats up to {APPLY_VERSION}: run a newer \
+         release",
+        node.activated_version()
+    ));
+}
+
+/// Activates as many versions as all processes support, and logs what holds back the next one. Does nothing
+/// unless this node leads the root group. The call can be repeated.
+pub(crate) async fn activate(node: &Node) {
+    let mut waiting_for = Vec::new();
     for version in node.apply_version() + 1..=APPLY_VERSION {
-        check_members(node, version).await?;
-        let request = MutationRequest {
-            request: RequestId::new(cairn_runtime::random::u128()),
-            id_created_at: node.clock().now(),
-            guard: None,
-            mutation: Mutation::Root(RootMutation::ActivateApplyVersion { version }),
+        let (Some(root), Some(term)) = (node.root(), node.term_as_root_leader()) else {
+            break;
         };
-        let (_, result) = node.propose(&root, request).await?;
-        result?;
+        // Before genesis, there is no topology.
+        let Some(topology) = topology(&root) else {
+            break;
+        };
+        waiting_for = reasons_to_wait(node, &topology, version, term).await;
+        if !waiting_for.is_empty() || !propose(node, &root, version).await {
+            break;
+        }
         tracing::info!(version, "activated metadata format");
     }
-    Ok(())
+    waiting_for.truncate(REASONS_MAX);
+    let mut gate = node.gate();
+    if waiting_for != gate.waiting_for && !waiting_for.is_empty() {
+        tracing::info!(
+            reason = waiting_for.join("; "),
+            "new features of this release are not active yet"
+        );
+    }
+    gate.waiting_for = waiting_for;
 }
 
-/// Checks that all voters and learners of all groups support an apply version.
-async fn check_members(node: &Node, version: u32) -> Result<(), ActivationError> {
+/// Stops waiting for a storage node that does not report. Returns `false` if the node is not registered.
+pub(crate) fn skip_storage_node(node: &Node, storage: NodeId) -> bool {
+    let topology = node.root().and_then(|root| topology(&root));
+    let mut registered = topology.iter().flat_map(|topology| &topology.nodes);
+    let Some(skipped) = registered.find(|known| known.id == storage) else {
+        return false;
+    };
+    tracing::info!(
+        node = skipped.name,
+        "new metadata formats no longer wait for this storage node"
+    );
+    node.gate().skipped.insert(storage);
+    true
+}
+
+/// Whether the cluster has just been created, while this node was running. No process can then have called
+/// before this node listened.
+pub(crate) fn is_new_cluster(node: &Node) -> bool {
+    if !node.started_without_cluster() {
+        return false;
+    }
+    match node.root().and_then(|root| read(&root, RootQuery::Cluster)) {
+        Some(RootView::Cluster(Some(info))) => {
+            node.clock().now().millis_since(info.created) < NEW_CLUSTER_AGE_MS
+        }
+        _ => false,
+    }
+}
+
+/// Returns the reasons not to activate `version` now.
+async fn reasons_to_wait(node: &Node, topology: &Topology, version: u32, term: u64) -> Vec<String> {
+    let mut reasons = holdouts::metadata_nodes(topology, &members(node).await, version);
+    // Metadata nodes are registered unless one process runs all roles.
+    if topology.meta_nodes.is_empty() {
+        return reasons;
+    }
+    let (processes, is_complete) = {
+        let table = node.processes();
+        (table.list(), table.is_complete())
+    };
+    let is_new_cluster = is_new_cluster(node);
+    let mut gate = node.gate();
+    let (storage, skipped) = (&topology.nodes, &gate.skipped);
+    reasons.extend(holdouts::storage_nodes(
+        storage, &processes, skipped, version,
+    ));
+    if reasons.is_empty() {
+        gate.nodes_ready.extend(node.clock().monotonic(), term);
+    } else {
+        gate.nodes_ready.end();
+    }
+    reasons.extend(holdouts::gateways(&processes, version));
+    let has_waited = is_complete && gate.nodes_ready.len() >= SILENCE_TIMEOUT;
+    if reasons.is_empty() && !has_waited && !is_new_cluster {
+        let seconds = SILENCE_TIMEOUT.as_secs();
+        reasons.push(format!(
+            "the cluster watches for older gateways for {seconds} s"
+        ));
+    }
+    reasons
+}
+
+/// Returns the other voters and learners of all groups, each with the newest apply version that it supports,
+/// or `None` if it does not respond.
+async fn members(node: &Node) -> Vec<(NodeId, Option<u32>)> {
     // Maps each member to one group that it belongs to. The member's address is looked up in that group.
     let mut members: BTreeMap<NodeId, GroupId> = BTreeMap::new();
     for group in node.groups() {
@@ -82,12 +167,38 @@ async fn check_members(node: &Node, version: u32) -> Result<(), ActivationError>
         }
     }
     members.remove(&node.id());
-    let checks = members.into_iter().map(|(member, group)| async move {
-        match node.peers().identify(group, member).await {
-            Some(identity) if identity.apply_version >= version => Ok(()),
-            Some(identity) => Err(ActivationError::Outdated(identity.name)),
-            None => Err(ActivationError::Unreachable(member)),
-        }
+    let versions = members.into_iter().map(|(member, group)| async move {
+        let identity = node.peers().identify(group, member).await;
+        (member, identity.map(|identity| identity.apply_version))
     });
-    try_join_all(checks).await.map(drop)
+    join_all(versions).await
+}
+
+/// Proposes the activation of a version, and returns whether it was applied.
+async fn propose(node: &Node, root: &Group, version: u32) -> bool {
+    let request = MutationRequest {
+        request: RequestId::new(cairn_runtime::random::u128()),
+        id_created_at: node.clock().now(),
+        guard: None,
+        mutation: Mutation::Root(RootMutation::ActivateApplyVersion { version }),
+    };
+    matches!(node.propose(root, request).await, Ok((_, Ok(_))))
+}
+
+fn topology(root: &Group) -> Option<Topology> {
+    let known = Epoch::new(0);
+    match read(root, RootQuery::Topology { known })? {
+        RootView::Topology(topology) => topology,
+        _ => None,
+    }
+}
+
+/// Queries this node's tables of the root group; `None` if they cannot be read. Clients run the same queries,
+/// and their failure is reported.
+fn read(root: &Group, query: RootQuery) -> Option<RootView> {
+    let query = Query::Root(query);
+    match cairn_catalog::query(&root.tables().freeze(), GroupId::ROOT, &query) {
+        Ok(Ok(View::Root(view))) => Some(view),
+        _ => None,
+    }
 }

@@ -77,6 +77,17 @@ impl MetaClient {
         })
     }
 
+    /// Returns the apply version that is active in the cluster.
+    ///
+    /// # Errors
+    /// See `query`.
+    pub async fn apply_version(&self) -> Result<u32, QueryError> {
+        match self.query_root(RootQuery::Cluster).await?.value {
+            RootView::Cluster(Some(info)) => Ok(info.apply_version),
+            _ => Err(QueryError::unexpected_view()),
+        }
+    }
+
     /// Queries a data group: see `query`.
     ///
     /// # Errors

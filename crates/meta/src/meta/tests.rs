@@ -7,7 +7,9 @@ use cairn_types::etag::ETag;
 use cairn_types::id::{BucketId, ClusterId, Epoch, NodeId, RequestId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::UploadKey;
-use cairn_types::namespace::{DataMutation, DataReply, Mutation, MutationRequest, Reply};
+use cairn_types::namespace::{
+    APPLY_VERSION, DataMutation, DataReply, Mutation, MutationRequest, Reply, RootMutation,
+};
 use cairn_types::object::{Content, NewPart, NewUpload, ObjectHeaders};
 
 use super::{GenesisError, Meta};
@@ -60,6 +62,32 @@ async fn entry_that_cannot_be_applied_stops_the_node() {
     let meta = open(dir.path()).await;
     let failure = tokio::time::timeout(Duration::from_secs(10), meta.failed()).await;
     assert!(failure.unwrap().to_string().contains("group 2"));
+    meta.shutdown().await;
+}
+
+#[tokio::test]
+async fn node_stops_if_the_cluster_has_a_newer_format() {
+    let dir = tempfile::tempdir().unwrap();
+    let meta = open(dir.path()).await;
+    genesis(&meta).await.unwrap();
+    let version = APPLY_VERSION + 1;
+    let request = MutationRequest {
+        request: RequestId::new(1),
+        id_created_at: meta.node.clock().now(),
+        guard: None,
+        mutation: Mutation::Root(RootMutation::ActivateApplyVersion { version }),
+    };
+    let root = meta.node.root().unwrap();
+    meta.node.propose(&root, request).await.unwrap().1.unwrap();
+    drop(root);
+    meta.shutdown().await;
+
+    let meta = open(dir.path()).await;
+    let failure = tokio::time::timeout(Duration::from_secs(10), meta.failed()).await;
+    let failure = failure.unwrap();
+    let expected = format!("the cluster uses metadata format {version}");
+    assert!(failure.reason.starts_with(&expected), "{failure}");
+    assert!(!failure.is_damage());
     meta.shutdown().await;
 }
 

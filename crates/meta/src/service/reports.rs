@@ -1,0 +1,112 @@
+//! gRPC service that receives the reports of all processes, and lists them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_rpc::identity::{self, META_CALLERS, Role};
+use cairn_rpc::proto::meta::reports_server::Reports;
+use cairn_rpc::proto::meta::{self, ProcessReport};
+use cairn_rpc::status::refused;
+use cairn_types::id::NodeId;
+use tonic::{Request, Response, Status};
+
+use super::{caller, check_caller};
+use crate::node::Node;
+use crate::upgrade;
+
+/// Roles that serve the admin API.
+const ADMIN_CALLERS: &[Role] = &[Role::Gateway, Role::Meta];
+
+/// Timeout for a majority to confirm this node as the leader of the root group.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum length of an encoded report in bytes.
+const REPORT_LEN_MAX: usize = 960;
+
+/// Report service of a node. May run on any runtime.
+#[derive(Clone)]
+pub struct ReportService {
+    node: Arc<Node>,
+}
+
+impl ReportService {
+    pub(crate) fn new(node: Arc<Node>) -> Self {
+        Self { node }
+    }
+
+    /// Whether a majority confirms that this node leads the root group.
+    async fn is_confirmed_leader(&self) -> bool {
+        let Some(root) = self.node.root().filter(|root| root.is_leader()) else {
+            return false;
+        };
+        let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, root.read_barrier()).await;
+        matches!(confirmed, Ok(Ok(())))
+    }
+}
+
+#[tonic::async_trait]
+impl Reports for ReportService {
+    async fn report(
+        &self,
+        request: Request<ProcessReport>,
+    ) -> Result<Response<meta::ReportResponse>, Status> {
+        check_caller(&self.node, META_CALLERS, request.metadata())?;
+        let invalid = |reason| refused(Status::invalid_argument(reason));
+        let (role, node) =
+            caller(request.metadata()).ok_or_else(|| invalid("the call does not name its node"))?;
+        if let Some(holder) = identity::holder(&request) {
+            holder.require(role, &request.get_ref().name)?;
+        }
+        let report = request.into_inner();
+        if prost::Message::encoded_len(&report) > REPORT_LEN_MAX {
+            return Err(invalid("the report is too long"));
+        }
+        let now = self.node.clock().monotonic();
+        self.node
+            .processes()
+            .record(now, (role, node), Some(report));
+        let apply_version = self.node.activated_version();
+        Ok(Response::new(meta::ReportResponse { apply_version }))
+    }
+
+    async fn list_processes(
+        &self,
+        request: Request<meta::ListProcessesRequest>,
+    ) -> Result<Response<meta::ProcessList>, Status> {
+        let node = &self.node;
+        check_caller(node, ADMIN_CALLERS, request.metadata())?;
+        let caller = caller(request.metadata());
+        let is_leader = self.is_confirmed_leader().await;
+        let is_new_cluster = is_leader && upgrade::is_new_cluster(node);
+        let waiting_for = node.gate().waiting_for();
+        let (now, term) = (node.clock().monotonic(), node.term_as_root_leader());
+        let mut table = node.processes();
+        table.check(now, term);
+        let processes = table.list().into_iter().map(|process| meta::ListedProcess {
+            node: process.node.get(),
+            role: process.role.name().to_owned(),
+            is_caller: caller == Some((process.role, process.node)),
+            report: process.report,
+        });
+        Ok(Response::new(meta::ProcessList {
+            processes: processes.collect(),
+            is_leader,
+            is_complete: is_new_cluster || is_leader && table.is_complete(),
+            are_keys_settled: table.are_keys_settled(now),
+            apply_version: node.activated_version(),
+            waiting_for,
+        }))
+    }
+
+    async fn upgrade_without(
+        &self,
+        request: Request<meta::UpgradeWithoutRequest>,
+    ) -> Result<Response<meta::UpgradeWithoutResponse>, Status> {
+        check_caller(&self.node, ADMIN_CALLERS, request.metadata())?;
+        let storage = NodeId::new(request.get_ref().node);
+        if !upgrade::skip_storage_node(&self.node, storage) {
+            return Err(refused(Status::not_found("no such storage node")));
+        }
+        Ok(Response::new(meta::UpgradeWithoutResponse {}))
+    }
+}
