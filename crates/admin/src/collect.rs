@@ -4,14 +4,17 @@ mod blob_counts;
 mod inventory;
 mod keys;
 pub(crate) mod metadata;
+mod processes;
 mod space;
 mod storage;
+mod upgrade_without;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cairn_client::reports::ProcessList;
 use cairn_client::topology::Layout;
-use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache};
+use cairn_client::{Blobs, MetaClient, Reports, ShardClient, TopologyCache};
 use cairn_types::cluster::{PlacementGroup, StorageNode};
 use cairn_types::id::{DiskId, GroupId, NodeId};
 use cairn_types::namespace::data;
@@ -38,6 +41,7 @@ pub struct Collector {
     meta: MetaClient,
     topology: TopologyCache,
     blobs: Blobs,
+    reports: Reports,
     shards: ShardClient,
     counter: BlobCounter,
     keys: KeyChecks,
@@ -53,6 +57,7 @@ impl Collector {
     ) -> Self {
         Self {
             blobs: Blobs::new(meta.clone()),
+            reports: Reports::new(meta.clone()),
             counter: BlobCounter::new(&meta),
             meta,
             topology,
@@ -71,18 +76,20 @@ impl Collector {
         let layout = layout.unwrap_or_else(|| self.topology.current());
         let topology = layout.topology();
         let data_groups = &topology.data_groups;
-        let (metadata, pending, described, master_key) = futures::join!(
+        let (metadata, pending, described, list, active_format) = futures::join!(
             query_meta_nodes(&self.meta, &layout),
             join_all(data_groups.iter().map(|group| self.pending_work(*group))),
             join_all(topology.nodes.iter().map(|node| self.describe(node))),
-            self.keys.check_master_key(),
+            self.list_processes(&layout),
+            timeout(STATUS_TIMEOUT, self.meta.apply_version()),
         );
         let inventory = Inventory::new(&layout, described);
         let affected = inventory.affected_groups();
-        let (counts, root_keys) = futures::join!(
+        let (counts, root_keys, (master_keys, master_key)) = futures::join!(
             self.counter.count(data_groups, &affected, STATUS_TIMEOUT),
             self.keys
                 .check_root_keys(&metadata, self.meta.clock().now()),
+            self.keys.check_master_keys(list.as_ref()),
         );
         let mut storage = StorageReport::new(&inventory, &counts);
         let meta_disks = metadata.disks();
@@ -93,10 +100,14 @@ impl Collector {
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(&layout));
         findings.extend(master_key.into_iter().chain(root_keys));
+        let active_format = active_format.ok().and_then(Result::ok);
+        let format = active_format.map(|active| processes::format(active, list.as_ref()));
+        findings.extend(format.as_ref().and_then(processes::check_format));
         let problems = findings.iter().filter(|finding| !finding.warning);
 
         let mut nodes: Vec<NodeStatus> = metadata.nodes().iter().map(meta_node).collect();
         nodes.append(&mut storage.nodes);
+        processes::add_releases(&mut nodes, list.as_ref());
         nodes.sort_by_key(|node| (node.role, name_order(&node.name)));
         storage
             .disks
@@ -107,6 +118,9 @@ impl Collector {
             topology_epoch: topology.epoch.get(),
             groups,
             nodes,
+            gateways: processes::gateways(list.as_ref()),
+            format,
+            master_keys,
             blobs_on_unavailable_disks: counts.values().copied().sum(),
             unreadable_blobs: storage.unreadable_blobs(),
             disks: storage.disks,
@@ -115,6 +129,15 @@ impl Collector {
             problems: problems.map(|problem| problem.message.clone()).collect(),
             findings,
         }
+    }
+
+    /// Returns the running processes, or an empty list if no metadata node has them. Returns `None` if this
+    /// process runs all roles.
+    async fn list_processes(&self, layout: &Layout) -> Option<ProcessList> {
+        if layout.topology().meta_nodes.is_empty() {
+            return None;
+        }
+        Some(self.reports.list().await.unwrap_or_default())
     }
 
     /// Returns the state and the problems of all Raft groups. `pending` holds each data group's response, or
@@ -308,6 +331,8 @@ fn meta_node(report: &MetaNodeReport) -> NodeStatus {
         admin: text(row.map(|row| &row.admin_address)),
         zone: String::new(),
         replaced: false,
+        release: None,
+        format: None,
         state: if report.replicas.is_ok() {
             NodeState::Up
         } else {

@@ -1,67 +1,79 @@
-//! Checks whether the stored access keys were encrypted with a given master key.
+//! Use and rotation of the master keys.
+//!
+//! No state of a rotation is stored. Each decision follows from the key ids in the stored secrets and in the
+//! reports of the running processes:
+//!
+//! - A new secret is sealed with the first key that all processes have, so all of them can open it.
+//! - Stored secrets are sealed again once all processes have the same key first. While their files differ,
+//!   nothing is sealed again.
+//! - A key is unused once it seals no secret, and no process has had it first for a while.
 
-use std::fmt;
+mod holders;
+mod reseal;
+mod unreadable;
 
-use cairn_client::Identities;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_client::{Identities, Reports};
 use cairn_kms::package::sealed_under;
-use cairn_kms::{KeyId, MasterKey};
+use cairn_kms::{KeyId, KeyRing, MasterKey};
 
-use crate::status::counted;
+pub(crate) use holders::KeyHolders;
+pub use unreadable::UnreadableKeys;
 
-/// Maximum number of access keys that a message names.
-const NAMED_KEYS_MAX: usize = 3;
+/// Pause between two attempts to choose the key for a new secret.
+const CHOICE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Access keys that a process cannot decrypt. The `Display` text begins with "cannot decrypt", so that
-/// callers can put the name of the process in front of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UnreadableKeys {
-    count: usize,
-    /// Ids of up to `NAMED_KEYS_MAX` of the unreadable access keys.
-    named: Vec<String>,
-    /// Id of the master key that encrypted the first unreadable access key.
-    needed: KeyId,
+/// Maximum number of such attempts. They outlast the ten seconds that a new leader needs to list all
+/// processes.
+const CHOICE_ATTEMPTS: u32 = 30;
+
+/// Number of stored secrets that each master key seals.
+pub type SecretCounts = BTreeMap<KeyId, u64>;
+
+/// Master keys of this process, with access to the key ids of the other processes.
+#[derive(Clone)]
+pub struct MasterKeys {
+    /// Keys of this process.
+    pub ring: KeyRing,
+    /// Source of the other processes' key ids; `None` if this process runs all roles.
+    pub reports: Option<Reports>,
 }
 
-impl UnreadableKeys {
-    /// Returns the access keys that are not encrypted with `master_key`; `None` if there are none.
-    pub fn find(master_key: Option<&MasterKey>, identities: &Identities) -> Option<Self> {
-        let own = master_key.map(MasterKey::id);
-        let others = || access_keys(identities).filter(|(_, id)| Some(*id) != own);
-        let (_, needed) = others().next()?;
-        let named = others().take(NAMED_KEYS_MAX);
-        Some(Self {
-            count: others().count(),
-            named: named.map(|(key, _)| key.to_owned()).collect(),
-            needed,
-        })
-    }
-
-    /// Like `find`, but returns `None` if `master_key` decrypts at least one access key. A result therefore
-    /// means that `master_key` is not the cluster's key.
-    pub fn of_wrong_key(master_key: Option<&MasterKey>, identities: &Identities) -> Option<Self> {
-        let own = master_key.map(MasterKey::id);
-        if access_keys(identities).any(|(_, id)| Some(id) == own) {
-            return None;
+impl MasterKeys {
+    /// Returns the key for a new secret; `None` if the running processes cannot be listed in time. With only
+    /// one key, this needs no request.
+    pub(crate) async fn sealing_key(&self, identities: &Identities) -> Option<MasterKey> {
+        if let [only] = self.ring.keys().as_slice() {
+            return Some(only.clone());
         }
-        Self::find(master_key, identities)
+        let counts = secret_counts(identities);
+        for _ in 0..CHOICE_ATTEMPTS {
+            let chosen = self.holders().await.sealing_key(&self.ring.ids(), &counts);
+            if let Some(key) = chosen.and_then(|id| self.ring.get(id)) {
+                return Some(key);
+            }
+            tokio::time::sleep(CHOICE_INTERVAL).await;
+        }
+        None
+    }
+
+    async fn holders(&self) -> KeyHolders {
+        match &self.reports {
+            Some(reports) => KeyHolders::listed(&reports.list().await.unwrap_or_default()),
+            None => KeyHolders::alone(self.ring.ids()),
+        }
     }
 }
 
-impl fmt::Display for UnreadableKeys {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let more = if self.count > self.named.len() {
-            ", …"
-        } else {
-            ""
-        };
-        write!(
-            f,
-            "cannot decrypt {} ({}{more}), because it does not have master key {}",
-            counted(self.count as u64, "access key"),
-            self.named.join(", "),
-            self.needed
-        )
+/// Counts the stored secrets by their master key.
+pub fn secret_counts(identities: &Identities) -> SecretCounts {
+    let mut counts = SecretCounts::new();
+    for (_, id) in access_keys(identities) {
+        *counts.entry(id).or_default() += 1;
     }
+    counts
 }
 
 /// Returns the id of each access key, with the id of its master key.

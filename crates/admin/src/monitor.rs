@@ -9,6 +9,7 @@ use cairn_runtime::{Metrics, SharedClock};
 
 use crate::Readiness;
 use crate::collect::Collector;
+use crate::manage::{ChangeError, ChangeResult};
 use crate::status::{ClusterStatus, Finding, FindingKind};
 
 /// Pause between two checks.
@@ -58,6 +59,11 @@ impl Monitor {
     /// Checks whether the cluster accepts writes.
     pub(crate) async fn writable(&self) -> Readiness {
         self.collector.writable().await
+    }
+
+    /// Lets the next metadata format become active although the storage node with this name or id is down.
+    pub(crate) async fn upgrade_without(&self, name: &str) -> Result<ChangeResult, ChangeError> {
+        self.collector.upgrade_without(name).await
     }
 
     fn add_times(&self, findings: &mut [Finding]) {

@@ -23,6 +23,16 @@ pub struct ClusterStatus {
     pub groups: Vec<GroupStatus>,
     /// Metadata nodes, then storage nodes.
     pub nodes: Vec<NodeStatus>,
+    /// Gateways that have called the metadata nodes within the last ten seconds; empty if all roles run in
+    /// one process.
+    #[serde(default)]
+    pub gateways: Vec<NodeStatus>,
+    /// Active metadata format; `None` if the root group is unreachable.
+    #[serde(default)]
+    pub format: Option<FormatStatus>,
+    /// Master keys that processes have or that seal secrets, newest first.
+    #[serde(default)]
+    pub master_keys: Vec<MasterKeyStatus>,
     /// Disks of the storage nodes. Replaced disks and nodes are listed only while blobs depend on them.
     pub disks: Vec<DiskStatus>,
     /// Storage pools.
@@ -37,8 +47,47 @@ pub struct ClusterStatus {
     pub meta_disks: Vec<MetaDiskStatus>,
     /// Blobs with a shard on a disk that is not in service; `None` until they are counted.
     pub blobs_on_unavailable_disks: Option<u64>,
-    /// Blobs with more shards on unavailable disks than they have parity shards; `None` until they are counted.
+    /// Blobs with more shards on unavailable disks than they have parity shards; `None` until they are
+    /// counted.
     pub unreadable_blobs: Option<u64>,
+}
+
+/// Metadata format of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormatStatus {
+    /// Format that the cluster uses.
+    pub active: u32,
+    /// Newest format that the server that created this status supports.
+    pub supported: u32,
+    /// Reasons why the next format is not active yet, one line each.
+    pub waiting_for: Vec<String>,
+}
+
+/// Use of a master key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MasterKeyStatus {
+    /// Id of the key, 16 hexadecimal digits. It reveals nothing about the key.
+    pub id: String,
+    /// Number of stored secrets that are sealed with the key.
+    pub secrets: u64,
+    /// Whether the key is still needed.
+    pub state: MasterKeyState,
+    /// Explanation of the state for humans.
+    pub note: String,
+}
+
+/// State of a master key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MasterKeyState {
+    /// All processes have the key first.
+    Current,
+    /// The key must not be removed.
+    Needed,
+    /// The key can be removed.
+    Unused,
+    /// The key seals secrets, but no running process has it.
+    Missing,
 }
 
 /// File system that holds the metadata of a node.
@@ -114,16 +163,16 @@ pub struct GroupBacklog {
     pub state_hash: String,
 }
 
-/// Metadata or storage node.
+/// Metadata node, storage node or gateway.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// Name, or `node-<id>` if the node has no name.
     pub name: String,
-    /// Role of the node, serialized as `meta` or `storage`.
+    /// Role of the node, serialized as `meta`, `storage` or `gateway`.
     pub role: NodeRole,
     /// Random number that identifies the node.
     pub id: u64,
-    /// gRPC address; empty if all roles run in one process.
+    /// gRPC address, or the S3 address of a gateway; empty if all roles run in one process.
     pub address: String,
     /// Console address with health and metrics; empty if the node has no console of its own.
     pub admin: String,
@@ -134,9 +183,15 @@ pub struct NodeStatus {
     /// Whether a storage node with the same name and new disks has taken the place of this node.
     #[serde(default)]
     pub replaced: bool,
+    /// Release of the process; `None` if it is down, or runs a release that does not report it.
+    #[serde(default)]
+    pub release: Option<String>,
+    /// Newest metadata format that the process supports; `None` as for `release`.
+    #[serde(default)]
+    pub format: Option<u32>,
 }
 
-/// Role of a node: metadata or storage.
+/// Role of a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeRole {
@@ -144,6 +199,9 @@ pub enum NodeRole {
     Meta,
     /// Stores shards on disks.
     Storage,
+    /// Serves S3 requests. Only in `ClusterStatus::gateways`, because earlier releases cannot parse this
+    /// role.
+    Gateway,
 }
 
 /// Reachability of a node.

@@ -5,7 +5,7 @@
 mod forecast;
 
 use cairn_client::{Accounts, Identities};
-use cairn_kms::{MasterKey, OpenError, Purpose};
+use cairn_kms::{KeyRing, OpenError, Purpose};
 use cairn_runtime::{Secret, random};
 use cairn_types::account::{
     AccessKeyId, Account, AccountEntry, CanonicalId, EmailAddress, IssuedKey, SealedSecret,
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use forecast::UserForecast;
 
 use crate::manage::ChangeError;
-use crate::master_key::UnreadableKeys;
+use crate::master_key::{MasterKeys, UnreadableKeys};
 use crate::status::table;
 
 /// Description of a user to create or provision. `Debug` omits the secret.
@@ -121,7 +121,7 @@ pub struct UserChangeResult {
 #[derive(Clone)]
 pub struct Users {
     accounts: Accounts,
-    master_key: Option<MasterKey>,
+    master_keys: Option<MasterKeys>,
     root_key: String,
     replaces_lost_key: bool,
 }
@@ -129,10 +129,10 @@ pub struct Users {
 impl Users {
     /// Creates a `Users` that manages the users in `accounts`. `root_key` is the access key id of the root
     /// user; no other user can have it. Without a master key, access keys cannot be created.
-    pub fn new(accounts: Accounts, master_key: Option<MasterKey>, root_key: String) -> Self {
+    pub fn new(accounts: Accounts, master_keys: Option<MasterKeys>, root_key: String) -> Self {
         Self {
             accounts,
-            master_key,
+            master_keys,
             root_key,
             replaces_lost_key: false,
         }
@@ -170,8 +170,9 @@ impl Users {
             return Err(refused(format!("user {id} already exists")));
         }
         check_free(&identities, &key_pair.0)?;
+        let put_key = self.sealed_key(&identities, &id, &key_pair).await?;
         self.put(account, true).await?;
-        self.put_key(&id, &key_pair).await?;
+        self.change(put_key).await?;
         Ok(with_secret(&id, key_pair, &format!("created user {id}")))
     }
 
@@ -185,7 +186,7 @@ impl Users {
         let account = account(spec, random_id)?;
         let key_pair = self.key(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
         let identities = self.identities().await?;
-        let master_key = self.checked_master_key(&identities)?;
+        let ring = &self.checked_master_key(&identities)?.ring;
         let id = account.id.clone();
         let entry = identities.account(&id);
         let desired = Account {
@@ -197,7 +198,7 @@ impl Users {
         let key = identities.key(&key_pair.0);
         let is_key_current = match key {
             Some((owner, issued)) if owner.id == id => {
-                issued.is_active && is_secret(master_key, &id, issued, &key_pair.1)?
+                issued.is_active && is_secret(ring, &id, issued, &key_pair.1)?
             }
             Some(_) => return Err(key_in_use(&key_pair.0)),
             None => false,
@@ -206,7 +207,8 @@ impl Users {
             self.put(desired, false).await?;
         }
         if !is_key_current {
-            self.put_key(&id, &key_pair).await?;
+            let put_key = self.sealed_key(&identities, &id, &key_pair).await?;
+            self.change(put_key).await?;
         }
         let changed = !(is_account_current && is_key_current);
         let text = match (changed, entry) {
@@ -303,7 +305,8 @@ impl Users {
         self.checked_master_key(&identities)?;
         identities.account(&id).ok_or_else(|| unknown_user(&id))?;
         check_free(&identities, &key_pair.0)?;
-        self.put_key(&id, &key_pair).await?;
+        let put_key = self.sealed_key(&identities, &id, &key_pair).await?;
+        self.change(put_key).await?;
         Ok(with_secret(
             &id,
             key_pair,
@@ -326,24 +329,24 @@ impl Users {
         Ok(done(&owner.id, true, text))
     }
 
-    /// Returns the master key after checking that it is the cluster's key.
+    /// Returns the master keys after checking that the cluster's key is among them.
     ///
-    /// The check fails if there are access keys and the master key decrypts none of them, because gateways
+    /// The check fails if there are access keys and the master keys decrypt none of them, because gateways
     /// with the real master key could then not decrypt new secrets. It is skipped if `replaces_lost_key` is
     /// set.
-    fn checked_master_key(&self, identities: &Identities) -> Result<&MasterKey, ChangeError> {
-        let master_key = self.master_key()?;
-        match UnreadableKeys::of_wrong_key(Some(master_key), identities) {
+    fn checked_master_key(&self, identities: &Identities) -> Result<&MasterKeys, ChangeError> {
+        let master_keys = self.master_keys()?;
+        match UnreadableKeys::of_wrong_key(Some(&master_keys.ring), identities) {
             Some(unreadable) if !self.replaces_lost_key => Err(refused(format!(
                 "the server {unreadable}: restart it with that master key, or with cluster.replace_lost_master_key if the \
                  key is lost"
             ))),
-            _ => Ok(master_key),
+            _ => Ok(master_keys),
         }
     }
 
-    fn master_key(&self) -> Result<&MasterKey, ChangeError> {
-        self.master_key.as_ref().ok_or_else(|| {
+    fn master_keys(&self) -> Result<&MasterKeys, ChangeError> {
+        self.master_keys.as_ref().ok_or_else(|| {
             refused(
                 "access keys of users require a master key: set cluster.master_key_file or CAIRN_MASTER_KEY to the same key for \
                  all processes"
@@ -381,13 +384,20 @@ impl Users {
         self.change(AccountMutation::Put { account, is_new }).await
     }
 
-    async fn put_key(
+    /// Seals a secret, and returns the mutation that stores its access key.
+    async fn sealed_key(
         &self,
+        identities: &Identities,
         account: &CanonicalId,
         (key, secret): &(AccessKeyId, Secret<String>),
-    ) -> Result<(), ChangeError> {
+    ) -> Result<AccountMutation, ChangeError> {
+        let master_key = self.master_keys()?.sealing_key(identities).await;
+        let master_key = master_key.ok_or_else(|| {
+            let reason = "the key was not stored: the master keys of the other processes are not known yet; try again";
+            ChangeError::Unavailable(reason.to_owned())
+        })?;
         let purpose = Purpose::AccessKeySecret { account, key };
-        let sealed = self.master_key()?.seal(purpose, secret.expose().as_bytes());
+        let sealed = master_key.seal(purpose, secret.expose().as_bytes());
         let issued = IssuedKey {
             id: key.clone(),
             secret: SealedSecret::new(sealed.into())
@@ -396,11 +406,10 @@ impl Users {
             is_active: true,
         };
         let account = account.clone();
-        let put = AccountMutation::PutKey {
+        Ok(AccountMutation::PutKey {
             account,
             key: issued,
-        };
-        self.change(put).await
+        })
     }
 
     async fn change(&self, change: AccountMutation) -> Result<(), ChangeError> {
@@ -540,9 +549,9 @@ fn check_free(identities: &Identities, key: &AccessKeyId) -> Result<(), ChangeEr
 }
 
 /// Returns whether an access key has this secret. Returns `false` if the stored secret was encrypted with
-/// another master key, and fails if it cannot be decrypted for any other reason.
+/// a master key that `ring` lacks, and fails if it cannot be decrypted for any other reason.
 fn is_secret(
-    master_key: &MasterKey,
+    ring: &KeyRing,
     account: &CanonicalId,
     issued: &IssuedKey,
     secret: &Secret<String>,
@@ -551,7 +560,7 @@ fn is_secret(
         account,
         key: &issued.id,
     };
-    match master_key.open(purpose, issued.secret.as_bytes()) {
+    match ring.open(purpose, issued.secret.as_bytes()) {
         Ok(opened) => Ok(opened.expose() == secret.expose().as_bytes()),
         // Counts as a mismatch, so that provisioning encrypts the secret again with the new master key.
         Err(OpenError::OtherKey { .. }) => Ok(false),
@@ -598,6 +607,8 @@ fn refused(reason: String) -> ChangeError {
 
 #[cfg(test)]
 mod tests {
+    use cairn_kms::MasterKey;
+
     use super::*;
 
     fn spec() -> UserSpec {
@@ -692,13 +703,15 @@ mod tests {
             created: Timestamp::from_millis(0),
             is_active: true,
         };
+        let ring = KeyRing::new(vec![other.clone(), master]);
         let has_secret = |secret: &str| {
             let secret = Secret::new(secret.to_owned());
-            is_secret(&master, &id, &issued, &secret)
+            is_secret(&ring, &id, &issued, &secret)
         };
         assert_eq!(has_secret("swordfish"), Ok(true));
         assert_eq!(has_secret("another"), Ok(false));
         let secret = Secret::new("swordfish".to_owned());
+        let other = KeyRing::new(vec![other]);
         assert_eq!(is_secret(&other, &id, &issued, &secret), Ok(false));
     }
 }

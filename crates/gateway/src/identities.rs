@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cairn_client::{Identities as ClusterIdentities, IdentityCache};
 use cairn_iam::{Credential, Identity, SecretKey};
-use cairn_kms::{MasterKey, Purpose};
+use cairn_kms::{KeyRing, Purpose};
 use cairn_s3::output::Owner;
 use cairn_types::account::{AccessKeyId, Account, CanonicalId, IssuedKey};
 
@@ -22,8 +22,8 @@ pub struct Identities {
     pub further_root_keys: Vec<(String, SecretKey)>,
     /// Users stored in the cluster.
     pub users: IdentityCache,
-    /// Key that encrypts the users' secret keys. Without it only the root user can sign.
-    pub master_key: Option<MasterKey>,
+    /// Keys that encrypt the users' secret keys. Without them only the root user can sign.
+    pub master_key: Option<KeyRing>,
 }
 
 impl Identities {
@@ -43,8 +43,10 @@ impl Identities {
         if let Some((_, secret)) = self.further_root_keys.iter().find(|(id, _)| id == key) {
             return self.further_root_credential(key, secret).await;
         }
+        // A failure is not final here: the cached secret may be sealed under a master key that has just been
+        // removed.
         if let Some(users) = self.users.fresh()
-            && let Some(credential) = self.user_credential(&users, key)?
+            && let Ok(Some(credential)) = self.user_credential(&users, key)
         {
             return Ok(Some(credential));
         }

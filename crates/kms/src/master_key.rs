@@ -21,7 +21,7 @@ pub struct MasterKey {
 }
 
 /// Id of a master key: the first 8 bytes of a SHA-256 hash of the key. It reveals nothing about the key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyId([u8; 8]);
 
 /// The text is not a valid master key. The error does not contain the text.
@@ -87,6 +87,16 @@ impl fmt::Debug for MasterKey {
 }
 
 impl KeyId {
+    /// Creates an id from the form that `to_u64` returns.
+    pub const fn from_u64(bits: u64) -> Self {
+        Self(bits.to_be_bytes())
+    }
+
+    /// Returns the id as a number, the form in which processes report it.
+    pub const fn to_u64(self) -> u64 {
+        u64::from_be_bytes(self.0)
+    }
+
     pub(crate) const fn from_bytes(bytes: [u8; 8]) -> Self {
         Self(bytes)
     }

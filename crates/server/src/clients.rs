@@ -10,10 +10,11 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_admin::buckets::{BucketAdmin, BucketOptions};
 use cairn_admin::manage::ClusterManager;
+use cairn_admin::master_key::MasterKeys;
 use cairn_admin::users::Users;
 use cairn_admin::{Admin, Monitor};
 use cairn_client::{
-    Accounts, Blobs, Buckets, IdentityCache, MetaClient, Peers, ShardClient, TopologyCache,
+    Accounts, Blobs, Buckets, IdentityCache, MetaClient, Peers, Reports, ShardClient, TopologyCache,
 };
 use cairn_engine::{Dependencies, Engine};
 use cairn_gateway::{DevOptions, Gateway, GatewayConfig, Identities};
@@ -168,7 +169,7 @@ impl Clients {
         };
         let users = Users::new(
             Accounts::new(self.meta.clone()),
-            secrets.master_key.clone(),
+            self.master_keys(secrets),
             secrets.root.primary.access_key.clone(),
         )
         .replacing_lost_key(config.cluster.replace_lost_master_key);
@@ -179,7 +180,8 @@ impl Clients {
         Admin {
             authenticate: Arc::new(move |parts| {
                 let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
-                // As in S3 requests, an additional root key stops working when a stored user has the same key.
+                // As in S3 requests, an additional root key stops working when a stored user has the same
+                // key.
                 let look_up = |key: &str| {
                     let is_taken =
                         key != primary_key && is_key_of_user(&identities.last_known(), key);
@@ -204,6 +206,16 @@ impl Clients {
         }
     }
 
+    /// Returns the master keys of the process, with access to the key ids of the other processes.
+    pub(crate) fn master_keys(&self, secrets: &Secrets) -> Option<MasterKeys> {
+        // Metadata nodes are registered unless one process runs all roles.
+        let is_cluster = !self.topology.current().topology().meta_nodes.is_empty();
+        Some(MasterKeys {
+            ring: secrets.ring()?.clone(),
+            reports: is_cluster.then(|| Reports::new(self.meta.clone())),
+        })
+    }
+
     /// Returns the root keys and the users with which a gateway authenticates requests.
     pub(crate) fn gateway_identities(&self, secrets: &Secrets, cluster: ClusterId) -> Identities {
         Identities {
@@ -211,7 +223,7 @@ impl Clients {
             root: root_credential(&secrets.root.primary, cluster),
             further_root_keys: secrets.root.further.iter().map(key_pair).collect(),
             users: self.identities.clone(),
-            master_key: secrets.master_key.clone(),
+            master_key: secrets.ring().cloned(),
         }
     }
 }

@@ -115,18 +115,26 @@ impl Roles {
         Ok(clients.admin(config, secrets, self.cluster, clock, monitor))
     }
 
-    /// Loads the access keys, and starts the tasks that keep them up to date and that monitor the cluster.
+    /// Loads the access keys, and starts the tasks that keep them and the master keys up to date and that
+    /// monitor the cluster.
     pub(crate) async fn start_watching(
         &self,
         admin: &Admin,
+        secrets: &Secrets,
         context: &ProcessContext,
     ) -> Result<()> {
         let (clients, tasks) = (&self.clients, &self.client_tasks);
-        // Only the first refresh is immediate; later ones are rate-limited. Both tasks refresh the access keys,
-        // so starting them earlier would delay this refresh, and with it the start, by up to 200 ms.
+        // Only the first refresh is immediate; later ones are rate-limited. Both tasks refresh the access
+        // keys, so starting them earlier would delay this refresh, and with it the start, by up to 200 ms.
         let refreshed = clients.identities.refresh().await;
         refreshed.context("read the access keys")?;
         clients.identities.watch(tasks);
+        if let Some(loaded) = &secrets.master_key {
+            loaded.watch(Accounts::new(clients.meta.clone()), tasks);
+        }
+        if let Some(keys) = clients.master_keys(secrets) {
+            tasks.spawn_essential("reseal secrets", keys.keep_resealing(clients.meta.clone()));
+        }
         DEV.start_monitor(admin.monitor.clone(), clients, &context.metrics, tasks);
         Ok(())
     }

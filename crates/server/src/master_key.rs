@@ -1,8 +1,10 @@
-//! Loads or generates the cluster's master key.
+//! Loads or generates the cluster's master keys: one, or several during a rotation.
 //!
-//! The key is in `CAIRN_MASTER_KEY` or in the file `cluster.master_key_file`. If neither is configured,
+//! The keys are in `CAIRN_MASTER_KEY` or in the file `cluster.master_key_file`. If neither is configured,
 //! `cairn dev` generates a key. It stores the key as `D/master.key` beside each metadata replica (`D/meta`),
 //! so that the key survives as long as the metadata does.
+
+mod reload;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -11,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use cairn_admin::master_key::UnreadableKeys;
 use cairn_client::Identities;
-use cairn_kms::{MasterKey, MasterKeyError};
+use cairn_kms::{KeyRing, KeyRingError, MasterKey, parse_keys};
 use cairn_runtime::text;
 
 use crate::config::{Config, Environment, RootKeys};
@@ -33,11 +35,20 @@ const LEN_MAX: u64 = 4096;
 #[derive(Debug, Clone)]
 pub(crate) struct Secrets {
     pub(crate) root: RootKeys,
-    /// Key that encrypts users' secret keys. Without it, users with access keys can be neither stored nor
+    /// Keys that encrypt users' secret keys. Without them, users with access keys can be neither stored nor
     /// authenticated.
-    pub(crate) master_key: Option<MasterKey>,
+    pub(crate) master_key: Option<LoadedKeys>,
     /// Files of `cairn dev` that should contain the master key, but do not exist yet.
     pub(crate) missing_key_files: Vec<PathBuf>,
+}
+
+/// Master keys of a process, with their source.
+#[derive(Debug, Clone)]
+pub(crate) struct LoadedKeys {
+    pub(crate) ring: KeyRing,
+    /// Files with equal contents that the keys are reloaded from; empty if the keys come from the
+    /// environment.
+    files: Vec<PathBuf>,
 }
 
 /// Failure to determine the master key. Except for I/O errors, each message explains how to fix the problem.
@@ -46,25 +57,22 @@ pub(crate) enum MasterKeySourceError {
     #[error("CAIRN_MASTER_KEY and cluster.master_key_file are both set: remove one of them")]
     Twice,
     #[error("invalid environment variable CAIRN_MASTER_KEY: {0}")]
-    Variable(MasterKeyError),
+    Variable(KeyRingError),
     #[error("invalid master key file {}: {reason}", path.display())]
-    File {
-        path: PathBuf,
-        reason: MasterKeyError,
-    },
+    File { path: PathBuf, reason: KeyRingError },
     /// A key file cannot be read or written.
     #[error("cannot use the master key file {}", path.display())]
     Unusable { path: PathBuf, source: io::Error },
     /// Two directories have different keys.
     #[error(
-        "{} and {} contain different master keys: remove the wrong one, which cannot decrypt the users' secret keys",
+        "{} and {} contain different master keys: remove the wrong one, which cannot decrypt the users' secret keys; during a rotation, give all copies the same lines",
         first.display(),
         second.display()
     )]
     TwoKeys { first: PathBuf, second: PathBuf },
     /// The configured key differs from the stored one.
     #[error(
-        "the configured master key differs from {}, which may have encrypted users' secret keys: configure the key from that file, or no key at all",
+        "the configured master key differs from {}, which may have encrypted users' secret keys: configure the key from that file, or no key at all; after a completed rotation, delete that file",
         path.display()
     )]
     ConflictsWithStored { path: PathBuf },
@@ -90,10 +98,10 @@ impl Secrets {
         let master_key = match (environment.get(VARIABLE), file.as_os_str().is_empty()) {
             (Some(_), false) => return Err(MasterKeySourceError::Twice),
             (Some(value), true) => {
-                let key = MasterKey::parse(text::unquote(value));
-                Some(key.map_err(MasterKeySourceError::Variable)?)
+                let keys = parse_keys(value).map_err(MasterKeySourceError::Variable)?;
+                Some(LoadedKeys::new(keys, Vec::new()))
             }
-            (None, false) => Some(read(file)?),
+            (None, false) => Some(LoadedKeys::new(read(file)?, vec![file.clone()])),
             (None, true) => None,
         };
         Ok(Self {
@@ -112,42 +120,37 @@ impl Secrets {
         mut self,
         directories: &Directories,
     ) -> Result<Self, MasterKeySourceError> {
-        let mut stored: Option<(PathBuf, MasterKey)> = None;
-        for disk in &directories.disks {
-            let path = key_path(disk);
-            if !path.exists() {
-                continue;
-            }
-            let key = read(&path)?;
-            match &stored {
-                Some((first, known)) if *known != key => {
-                    return Err(MasterKeySourceError::TwoKeys {
-                        first: first.clone(),
-                        second: path,
-                    });
-                }
-                Some(_) => {}
-                None => stored = Some((path, key)),
-            }
-        }
-        let key = match (self.master_key, stored) {
-            (Some(configured), Some((path, key))) if configured != key => {
-                return Err(MasterKeySourceError::ConflictsWithStored { path });
+        let mut files: Vec<PathBuf> = directories
+            .disks
+            .iter()
+            .map(|disk| key_path(disk))
+            .collect();
+        let configured = self.ring().map(KeyRing::keys);
+        let keys = match (configured, read_copies(&files)?) {
+            (Some(configured), Some((path, stored))) if configured != stored => {
+                // A rotation from the stored keys to configured ones begins with both in the configuration.
+                let has_stored = stored.iter().all(|key| configured.contains(key));
+                let conflict = MasterKeySourceError::ConflictsWithStored { path };
+                return if has_stored { Ok(self) } else { Err(conflict) };
             }
             // A configured key is not written to the directories: the operator keeps it.
-            (Some(configured), None) => {
-                self.master_key = Some(configured);
-                return Ok(self);
-            }
-            (_, Some((_, key))) => key,
-            (None, None) => MasterKey::generate(),
+            (Some(_), None) => return Ok(self),
+            (_, Some((_, keys))) => keys,
+            (None, None) => vec![MasterKey::generate()],
         };
         let known = directories.replicas.iter().map(|(_, replica)| replica);
         let replicas = known.chain(&directories.damaged).chain(&directories.vacant);
         let paths = replicas.map(|replica| key_path(replica));
         self.missing_key_files = paths.filter(|path| !path.exists()).collect();
-        self.master_key = Some(key);
+        files.extend(self.missing_key_files.iter().cloned());
+        self.master_key
+            .get_or_insert_with(|| LoadedKeys::new(keys, files));
         Ok(self)
+    }
+
+    /// Returns the master keys, if there are any.
+    pub(crate) fn ring(&self) -> Option<&KeyRing> {
+        self.master_key.as_ref().map(|loaded| &loaded.ring)
     }
 
     /// Checks the master key by trying to decrypt the access keys in `identities`. Any master key passes if
@@ -160,7 +163,7 @@ impl Secrets {
         identities: &Identities,
         replaces_lost: bool,
     ) -> Result<(), MasterKeySourceError> {
-        match UnreadableKeys::of_wrong_key(self.master_key.as_ref(), identities) {
+        match UnreadableKeys::of_wrong_key(self.ring(), identities) {
             Some(unreadable) if !replaces_lost => Err(MasterKeySourceError::Wrong(unreadable)),
             _ => Ok(()),
         }
@@ -171,11 +174,12 @@ impl Secrets {
     /// # Errors
     /// When a file cannot be written.
     pub(crate) fn store_master_key(&self) -> Result<(), MasterKeySourceError> {
-        let Some(key) = &self.master_key else {
+        let keys = self.ring().map(KeyRing::keys).unwrap_or_default();
+        let Some(key) = keys.first() else {
             return Ok(());
         };
         for path in &self.missing_key_files {
-            write(path, key).map_err(|source| MasterKeySourceError::Unusable {
+            write(path, &keys).map_err(|source| MasterKeySourceError::Unusable {
                 path: path.clone(),
                 source,
             })?;
@@ -185,29 +189,55 @@ impl Secrets {
     }
 }
 
+impl LoadedKeys {
+    fn new(keys: Vec<MasterKey>, files: Vec<PathBuf>) -> Self {
+        let ring = KeyRing::new(keys);
+        Self { ring, files }
+    }
+}
+
 /// Returns the path of the key in the directory that contains a disk or a replica.
 fn key_path(part: &Path) -> PathBuf {
     part.with_file_name(FILE)
 }
 
-fn read(path: &Path) -> Result<MasterKey, MasterKeySourceError> {
+/// Reads those of `files` that exist, and checks that they are equal. Returns the first one with its keys;
+/// `None` if none exists. Blocks.
+fn read_copies(
+    files: &[PathBuf],
+) -> Result<Option<(PathBuf, Vec<MasterKey>)>, MasterKeySourceError> {
+    let mut existing = files.iter().filter(|path| path.exists());
+    let Some(first) = existing.next() else {
+        return Ok(None);
+    };
+    let keys = read(first)?;
+    for second in existing {
+        if read(second)? != keys {
+            let (first, second) = (first.clone(), second.clone());
+            return Err(MasterKeySourceError::TwoKeys { first, second });
+        }
+    }
+    Ok(Some((first.clone(), keys)))
+}
+
+fn read(path: &Path) -> Result<Vec<MasterKey>, MasterKeySourceError> {
     let unusable = |source| MasterKeySourceError::Unusable {
         path: path.to_owned(),
         source,
     };
     let content = text::read_file(path, LEN_MAX).map_err(unusable)?;
-    MasterKey::parse(text::unquote(&content)).map_err(|reason| MasterKeySourceError::File {
+    parse_keys(&content).map_err(|reason| MasterKeySourceError::File {
         path: path.to_owned(),
         reason,
     })
 }
 
-/// Writes a key atomically and durably, readable by its owner only.
+/// Writes keys atomically and durably, readable by its owner only.
 #[expect(
     clippy::disallowed_methods,
     reason = "followed by a sync of the directory"
 )]
-fn write(path: &Path, key: &MasterKey) -> io::Result<()> {
+fn write(path: &Path, keys: &[MasterKey]) -> io::Result<()> {
     let draft = path.with_file_name(DRAFT);
     let mut file = OpenOptions::new()
         .write(true)
@@ -215,7 +245,9 @@ fn write(path: &Path, key: &MasterKey) -> io::Result<()> {
         .truncate(true)
         .mode(0o600)
         .open(&draft)?;
-    writeln!(file, "{}", key.to_text().expose())?;
+    for key in keys {
+        writeln!(file, "{}", key.to_text().expose())?;
+    }
     file.sync_all()?;
     fs::rename(&draft, path)?;
     let directory = path.parent().unwrap_or(path);
@@ -241,12 +273,12 @@ mod tests {
     fn master_key(
         paths: &[PathBuf],
         variables: &[(&str, &str)],
-    ) -> Result<MasterKey, MasterKeySourceError> {
+    ) -> Result<Vec<MasterKey>, MasterKeySourceError> {
         let directories = Directories::prepare(paths).unwrap();
         let secrets = secrets(&Config::default(), variables)?;
         let secrets = secrets.with_stored_key(&directories)?;
         secrets.store_master_key()?;
-        Ok(secrets.master_key.unwrap())
+        Ok(secrets.ring().unwrap().keys())
     }
 
     #[test]
@@ -254,16 +286,19 @@ mod tests {
         let text = "0f".repeat(32);
         let root = tempfile::tempdir().unwrap();
         let mut config = Config::default();
-        assert_eq!(secrets(&config, &[]).unwrap().master_key, None);
+        let keys = |config: &Config, variables: &[(&str, &str)]| {
+            secrets(config, variables)
+                .unwrap()
+                .ring()
+                .map(KeyRing::keys)
+        };
+        assert_eq!(keys(&config, &[]), None);
         let variable = [("CAIRN_MASTER_KEY", &*text)];
         let key = MasterKey::parse(&text).unwrap();
-        assert_eq!(
-            secrets(&config, &variable).unwrap().master_key,
-            Some(key.clone())
-        );
+        assert_eq!(keys(&config, &variable), Some(vec![key.clone()]));
         config.cluster.master_key_file = root.path().join("key");
         fs::write(root.path().join("key"), format!("{text}\n")).unwrap();
-        assert_eq!(secrets(&config, &[]).unwrap().master_key, Some(key));
+        assert_eq!(keys(&config, &[]), Some(vec![key]));
         assert!(matches!(
             secrets(&config, &variable),
             Err(MasterKeySourceError::Twice)
@@ -286,6 +321,17 @@ mod tests {
         fs::remove_dir_all(first).unwrap();
         assert_eq!(master_key(&paths, &[]).unwrap(), key);
         assert!(has_key(first));
+    }
+
+    #[test]
+    fn configured_keys_may_add_to_the_stored_one_and_are_not_stored() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = vec![root.path().to_owned()];
+        let stored = master_key(&paths, &[]).unwrap();
+        let both = format!("{},{}", "0f".repeat(32), stored[0].to_text().expose());
+        let keys = master_key(&paths, &[("CAIRN_MASTER_KEY", &both)]).unwrap();
+        assert_eq!(keys[1..], stored);
+        assert_eq!(master_key(&paths, &[]).unwrap(), stored);
     }
 
     #[test]

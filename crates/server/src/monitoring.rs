@@ -68,7 +68,7 @@ impl<'a> MonitoredProcess<'a> {
         let keys = KeyChecks {
             process: self.name.to_owned(),
             serves_s3: self.serves_s3,
-            master_key: secrets.master_key.clone(),
+            master_key: secrets.ring().cloned(),
             identities: clients.identities.clone(),
             root: Keys {
                 access_key: secrets.root.primary.access_key.clone(),

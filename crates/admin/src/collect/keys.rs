@@ -2,17 +2,20 @@
 
 use std::net::SocketAddr;
 
-use cairn_client::IdentityCache;
-use cairn_kms::MasterKey;
+use cairn_client::reports::ProcessList;
+use cairn_client::{Identities, IdentityCache};
+use cairn_kms::KeyRing;
+use cairn_types::cluster::MetaNode;
 use cairn_types::time::Timestamp;
 use futures::future::join_all;
+use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use super::STATUS_TIMEOUT;
 use super::metadata::MetadataReport;
 use crate::command::{AdminClient, Keys};
-use crate::master_key::UnreadableKeys;
-use crate::status::{Finding, FindingKind};
+use crate::master_key::{KeyHolders, UnreadableKeys, secret_counts};
+use crate::status::{Finding, FindingKind, MasterKeyStatus};
 
 /// The master key and root keys of a process, and the data needed to check them against the cluster.
 #[derive(Clone)]
@@ -22,7 +25,7 @@ pub struct KeyChecks {
     /// Whether the process authenticates users. Other processes need no master key.
     pub serves_s3: bool,
     /// `None` if no master key is configured.
-    pub master_key: Option<MasterKey>,
+    pub master_key: Option<KeyRing>,
     /// Stored access keys, which the master key must decrypt.
     pub identities: IdentityCache,
     /// Keys of the root user.
@@ -32,15 +35,27 @@ pub struct KeyChecks {
 }
 
 impl KeyChecks {
-    /// Reports access keys that this process cannot decrypt.
-    pub(super) async fn check_master_key(&self) -> Option<Finding> {
+    /// Returns the state of the cluster's master keys, and reports access keys that this process cannot
+    /// decrypt. `list` is `None` if this process runs all roles.
+    pub(super) async fn check_master_keys(
+        &self,
+        list: Option<&ProcessList>,
+    ) -> (Vec<MasterKeyStatus>, Option<Finding>) {
+        let refreshed = timeout(STATUS_TIMEOUT, self.identities.refresh()).await;
+        let identities = refreshed.ok().and_then(Result::ok);
+        let is_current = identities.is_some();
+        let identities = identities.unwrap_or_else(|| self.identities.last_known());
+        let own = || self.master_key.iter().flat_map(KeyRing::ids).collect();
+        let holders = list.map_or_else(|| KeyHolders::alone(own()), KeyHolders::listed);
+        let statuses = holders.statuses(&secret_counts(&identities), is_current);
+        (statuses, self.check_readable(&identities))
+    }
+
+    fn check_readable(&self, identities: &Identities) -> Option<Finding> {
         if self.master_key.is_none() && !self.serves_s3 {
             return None;
         }
-        let refreshed = timeout(STATUS_TIMEOUT, self.identities.refresh()).await;
-        let identities = refreshed.ok().and_then(Result::ok);
-        let identities = identities.unwrap_or_else(|| self.identities.last_known());
-        let unreadable = UnreadableKeys::find(self.master_key.as_ref(), &identities)?;
+        let unreadable = UnreadableKeys::find(self.master_key.as_ref(), identities)?;
         let message = format!(
             "{} {unreadable}: restart it with that master key; if the key is lost, replace these access keys",
             self.process
@@ -48,8 +63,8 @@ impl KeyChecks {
         Some(FindingKind::MasterKey.about(&self.process, message))
     }
 
-    /// Reports the metadata nodes that reject the root keys of this process. The metadata holds no root keys to
-    /// compare with, so the check sends a signed request to the console of each node.
+    /// Reports the metadata nodes that reject the root keys of this process. The metadata holds no root keys
+    /// to compare with, so the check sends a signed request to the console of each node.
     pub(super) async fn check_root_keys(
         &self,
         metadata: &MetadataReport,
@@ -57,14 +72,16 @@ impl KeyChecks {
     ) -> Option<Finding> {
         let reachable = metadata.nodes().iter().filter(|node| node.replicas.is_ok());
         let checks = reachable.map(|node| async move {
-            let console: SocketAddr = node.row.as_ref()?.admin_address.parse().ok()?;
-            let client = AdminClient {
-                consoles: vec![console],
-                region: self.region.clone(),
-                keys: self.root.clone(),
+            let asking = async {
+                let client = AdminClient {
+                    consoles: vec![console_of(node.row.as_ref()?).await?],
+                    region: self.region.clone(),
+                    keys: self.root.clone(),
+                };
+                Some(client.is_key_rejected(now).await)
             };
-            let is_rejected = timeout(STATUS_TIMEOUT, client.is_key_rejected(now)).await;
-            is_rejected.ok()?.then(|| node.name())
+            let is_rejected = timeout(STATUS_TIMEOUT, asking).await;
+            is_rejected.ok()??.then(|| node.name())
         });
         let mut others: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
         if others.is_empty() {
@@ -79,4 +96,15 @@ impl KeyChecks {
         );
         Some(FindingKind::RootKeysDiffer.about(&self.process, message))
     }
+}
+
+/// Resolves the console address of a node. Returns `None` if the console listens on loopback and the node may
+/// be on another machine, because the address would then lead to a port of this machine.
+async fn console_of(node: &MetaNode) -> Option<SocketAddr> {
+    let console = lookup_host(&node.admin_address).await.ok()?.next()?;
+    if console.ip().is_loopback() || console.ip().is_unspecified() {
+        let address = lookup_host(&node.address).await.ok()?.next()?;
+        return address.ip().is_loopback().then_some(console);
+    }
+    Some(console)
 }

@@ -108,6 +108,8 @@ impl<'a> StorageReport<'a> {
             role: NodeRole::Storage,
             id: node.id.get(),
             address: node.address.clone(),
+            release: None,
+            format: None,
             admin: node.admin_address.clone(),
             zone: node.location.zone.clone(),
             state: if report.is_ok() {

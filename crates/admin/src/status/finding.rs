@@ -58,6 +58,8 @@ pub(crate) enum FindingKind {
     DiskNearlyFull,
     /// Warning: the root keys of a metadata node differ from those of this process.
     RootKeysDiffer,
+    /// Warning: the next metadata format is not active yet.
+    UpgradeWaiting,
 }
 
 impl FindingKind {
@@ -81,6 +83,7 @@ impl FindingKind {
         Self::MasterKey,
         Self::DiskNearlyFull,
         Self::RootKeysDiffer,
+        Self::UpgradeWaiting,
     ];
 
     /// Returns the name that identifies this kind in JSON and in metric labels.
@@ -105,11 +108,15 @@ impl FindingKind {
             Self::MasterKey => "master-key",
             Self::DiskNearlyFull => "disk-nearly-full",
             Self::RootKeysDiffer => "root-keys-differ",
+            Self::UpgradeWaiting => "upgrade-waiting",
         }
     }
 
     pub(crate) const fn is_warning(self) -> bool {
-        matches!(self, Self::DiskNearlyFull | Self::RootKeysDiffer)
+        matches!(
+            self,
+            Self::DiskNearlyFull | Self::RootKeysDiffer | Self::UpgradeWaiting
+        )
     }
 
     /// Creates a finding of this kind, without a time.

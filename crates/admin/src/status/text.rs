@@ -3,20 +3,33 @@
 use std::fmt;
 
 use super::{
-    ClusterStatus, DiskStatus, Finding, GroupStatus, MetaDiskStatus, NodeRole, NodeState,
-    NodeStatus, PoolStatus, ReplicaStatus,
+    ClusterStatus, DiskStatus, Finding, GroupStatus, MasterKeyState, MasterKeyStatus,
+    MetaDiskStatus, NodeRole, NodeState, NodeStatus, PoolStatus, ReplicaStatus,
 };
+
+impl ClusterStatus {
+    /// Returns a table with a header line and one line per node and gateway.
+    pub fn processes_table(&self) -> String {
+        nodes_table(&[self.nodes.as_slice(), &self.gateways].concat())
+    }
+}
 
 impl fmt::Display for ClusterStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "cluster {} (cairn {})", self.cluster, self.version)?;
+        if let Some(format) = &self.format {
+            writeln!(f, "metadata format {}", format.active)?;
+        }
         for pool in &self.pools {
             writeln!(f, "{pool}")?;
         }
-        write!(f, "\n{}", nodes_table(&self.nodes))?;
+        write!(f, "\n{}", self.processes_table())?;
         write!(f, "\n{}", disks_table(&self.disks))?;
         if !self.meta_disks.is_empty() {
             write!(f, "\n{}", meta_disks_table(&self.meta_disks))?;
+        }
+        if !self.master_keys.is_empty() {
+            write!(f, "\n{}", master_keys_table(&self.master_keys))?;
         }
         write!(f, "\n{}\n", groups_table(&self.groups))?;
         for warning in self.findings.iter().filter(|finding| finding.warning) {
@@ -66,6 +79,7 @@ impl fmt::Display for NodeRole {
         f.write_str(match self {
             Self::Meta => "meta",
             Self::Storage => "storage",
+            Self::Gateway => "gateway",
         })
     }
 }
@@ -81,7 +95,9 @@ impl fmt::Display for NodeState {
 
 /// Returns a table with a header line and one line per node.
 pub fn nodes_table(nodes: &[NodeStatus]) -> String {
-    let head = ["NODE", "ROLE", "STATE", "ADDRESS", "ADMIN", "ZONE", "ID"];
+    let head = [
+        "NODE", "ROLE", "STATE", "ADDRESS", "ADMIN", "ZONE", "ID", "RELEASE", "FORMAT",
+    ];
     table(head, nodes, |node| {
         [
             node.name.clone(),
@@ -95,6 +111,8 @@ pub fn nodes_table(nodes: &[NodeStatus]) -> String {
             node.admin.clone(),
             node.zone.clone(),
             node.id.to_string(),
+            node.release.clone().unwrap_or_default(),
+            node.format.as_ref().map(u32::to_string).unwrap_or_default(),
         ]
     })
 }
@@ -116,6 +134,23 @@ pub fn disks_table(disks: &[DiskStatus]) -> String {
             Size(disk.available_bytes).to_string(),
             Size(disk.capacity_bytes).to_string(),
             disk.path.clone(),
+        ]
+    })
+}
+
+fn master_keys_table(keys: &[MasterKeyStatus]) -> String {
+    table(["MASTER-KEY", "SECRETS", "STATE", "NOTE"], keys, |key| {
+        let state = match key.state {
+            MasterKeyState::Current => "current",
+            MasterKeyState::Needed => "needed",
+            MasterKeyState::Unused => "unused",
+            MasterKeyState::Missing => "missing",
+        };
+        [
+            key.id.clone(),
+            key.secrets.to_string(),
+            state.to_owned(),
+            key.note.clone(),
         ]
     })
 }
@@ -242,6 +277,8 @@ pub(super) fn example() -> ClusterStatus {
         zone: String::new(),
         state,
         replaced: false,
+        release: (state == NodeState::Up).then(|| "0.1.0".to_owned()),
+        format: (state == NodeState::Up).then_some(4),
     };
     let group = |group, leader: Option<&str>, backlog| GroupStatus {
         group,
@@ -281,6 +318,9 @@ pub(super) fn example() -> ClusterStatus {
             node("meta-2", NodeRole::Meta, 22, NodeState::Down),
             node("storage-1", NodeRole::Storage, u64::MAX, NodeState::Up),
         ],
+        gateways: Vec::new(),
+        format: None,
+        master_keys: Vec::new(),
         disks: vec![example_disk()],
         pools: vec![PoolStatus {
             pool: 1,
@@ -337,10 +377,10 @@ mod tests {
         let status = example();
         assert_eq!(
             nodes_table(&status.nodes),
-            "NODE       ROLE     STATE  ADDRESS                         ADMIN  ZONE  ID\n\
-             meta-1     meta     up     127.0.0.1:1                     -      -     1\n\
-             meta-2     meta     down   127.0.0.1:22                    -      -     22\n\
-             storage-1  storage  up     127.0.0.1:18446744073709551615  -      -     18446744073709551615\n"
+            "NODE       ROLE     STATE  ADDRESS                         ADMIN  ZONE  ID                    RELEASE  FORMAT\n\
+             meta-1     meta     up     127.0.0.1:1                     -      -     1                     0.1.0    4\n\
+             meta-2     meta     down   127.0.0.1:22                    -      -     22                    -        -\n\
+             storage-1  storage  up     127.0.0.1:18446744073709551615  -      -     18446744073709551615  0.1.0    4\n"
         );
         let groups = groups_table(&status.groups);
         assert!(groups.contains("0      none    3     meta-1,meta-2  -         7        -\n"));

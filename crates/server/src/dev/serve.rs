@@ -10,7 +10,7 @@ use cairn_admin::console::Probe;
 use cairn_admin::{Admin, Console, Readiness};
 use cairn_gateway::faults::Faults;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener};
-use cairn_gateway::{DevOptions, Gateway};
+use cairn_gateway::{DevOptions, Gateway, TrustedProxies};
 use cairn_runtime::{SystemClock, Tasks};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -81,7 +81,9 @@ async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result
     let opening = async {
         let gateway = frontend.create_gateway(&plan, &roles, &admin, context);
         for port in [main_port].into_iter().chain(extra_ports) {
-            let listener = Listener::new(port.listen()?, tls.clone());
+            let s3 = &plan.config.s3;
+            let proxies = TrustedProxies::new(s3.trusted_proxies(), s3.proxy_protocol);
+            let listener = Listener::new(port.listen()?, tls.clone()).with_proxies(proxies);
             let tasks = frontend.s3_tasks.clone();
             let serving = listen::serve(listener, Arc::clone(&gateway), slots.clone(), tasks);
             frontend
@@ -224,8 +226,8 @@ impl Frontend {
     }
 }
 
-/// Installs the handler of SIGHUP. Returns `None`, and installs nothing, if the server runs in a terminal and has
-/// no file to reload. In that case, closing the terminal should end the server.
+/// Installs the handler of SIGHUP. Returns `None`, and installs nothing, if the server runs in a terminal and
+/// has no file to reload. In that case, closing the terminal should end the server.
 fn handle_hangups(setup: &Setup) -> io::Result<Option<Signal>> {
     let has_terminal = io::stdin().is_terminal() || io::stderr().is_terminal();
     let is_needed = setup.has_provisioning_files || !has_terminal;
@@ -265,7 +267,8 @@ fn connection_limit(config: &Config, directories: &Directories) -> Result<Connec
     };
     let limit = open_files::raise();
     let count = open_files::connections(limit, reserved, config.s3.max_connections)?;
-    // Each listener takes a slot before it waits for a connection, so extra listeners need slots of their own.
+    // Each listener takes a slot before it waits for a connection, so extra listeners need slots of their
+    // own.
     Ok(ConnectionSlots::new(count + config.dev.extra_ports.len()))
 }
 
@@ -293,8 +296,8 @@ async fn start_unless_stopped(
     Ok(None)
 }
 
-/// Starts all roles except the gateway, and provisions the users and buckets. Sets `s3.region` in the plan to the
-/// region that the store really has.
+/// Starts all roles except the gateway, and provisions the users and buckets. Sets `s3.region` in the plan to
+/// the region that the store really has.
 async fn start(
     plan: &mut Plan,
     directories: &Directories,
@@ -308,7 +311,7 @@ async fn start(
             .await?;
         plan.setup.provisioner.apply(&admin).await?;
         // The gateway must accept the keys of provisioned users from its first request on.
-        roles.start_watching(&admin, context).await?;
+        roles.start_watching(&admin, &plan.secrets, context).await?;
         anyhow::Ok(admin)
     };
     let opened = tokio::select! {
