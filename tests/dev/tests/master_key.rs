@@ -1,5 +1,5 @@
 //! The server refuses to start if the master key is missing or wrong. An operator can explicitly replace a
-//! lost key.
+//! lost key, and rotate a key that is not lost.
 
 use std::fs;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, REGION, Server, run_until_exit};
 use cairn_dev_tests::sign::Signer;
+use cairn_dev_tests::wait;
 
 use crate::fixture::runtime;
 use crate::status::wait_for_problems;
@@ -57,6 +58,39 @@ fn lost_master_key_is_a_problem_until_the_access_keys_are_replaced() {
     provision(&scratch, &server);
     wait_for_problems(&server, &[]);
     server.kill();
+    assert_eq!(status_for_user(&Server::start(&options)), 200);
+}
+
+#[test]
+fn master_key_is_rotated_once_all_its_copies_have_the_new_key() {
+    let scratch = Scratch::new("master-key-rotated");
+    let options = Options::new(&scratch, scratch.disks(3));
+    let server = Server::start(&options);
+    provision(&scratch, &server);
+    let files = options.disks.iter().map(|disk| disk.join("master.key"));
+    let files: Vec<_> = files.collect();
+    let new_key = "0f".repeat(32);
+    let both = format!("{new_key}\n{}", fs::read_to_string(&files[0]).unwrap());
+
+    fs::write(&files[0], &both).unwrap();
+    let is_refused = || server.log().contains("contain different master keys");
+    assert!(wait::until(TIMEOUT, is_refused));
+    for file in &files {
+        fs::write(file, &both).unwrap();
+    }
+    let is_unused = || {
+        server
+            .admin(&["status"])
+            .stdout
+            .contains("you can remove it")
+    };
+    assert!(wait::until(TIMEOUT, is_unused));
+    assert_eq!(status_for_user(&server), 200);
+
+    server.kill();
+    for file in &files {
+        fs::write(file, &new_key).unwrap();
+    }
     assert_eq!(status_for_user(&Server::start(&options)), 200);
 }
 

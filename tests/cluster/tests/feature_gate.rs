@@ -1,0 +1,100 @@
+//! Activation of the newest metadata format. `make upgrade-test` covers processes of older releases.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use cairn_cluster_tests::cluster::Cluster;
+use cairn_dev_tests::wait;
+use serde_json::{Value, json};
+
+use crate::fixture::TIMEOUT;
+
+/// Directories of `NODES` as release 23985c1 left them after `deploy/local/cluster up` with these arguments.
+const OLD_CLUSTER: &str = "data/cluster-of-format-3.tar.xz";
+const ARGUMENTS: [&str; 5] = [
+    "--meta=1",
+    "--storage=2",
+    "--gateways=1",
+    "--profile=1+1",
+    "--set=meta.data_groups=1",
+];
+const NODES: [&str; 3] = ["meta-1", "storage-1", "storage-2"];
+
+#[test]
+fn format_is_newest_in_a_new_cluster_and_waits_for_a_storage_node_in_an_old_one() {
+    let cluster = Cluster::start("feature-gate", &ARGUMENTS);
+    let status = wait_for_json(&cluster, "the newest format is active", is_upgraded);
+    let newest = &status["format"]["supported"];
+    let processes = ["nodes", "gateways"].map(|field| status[field].as_array().unwrap());
+    assert_eq!(processes.map(Vec::len), [3, 1]);
+    for process in processes.into_iter().flatten() {
+        assert_eq!(process["release"], status["version"], "{process}");
+        assert_eq!(&process["format"], newest, "{process}");
+    }
+    assert!(cluster.admin_stdout(&["nodes"]).contains("gateway-1"));
+    let log = fs::read_to_string(cluster.directory().join("logs/meta-1.log")).unwrap();
+    assert!(!log.contains("watches for older gateways"), "{log}");
+
+    replace_data_with_old_cluster(&cluster);
+    cluster.control("start", &["meta-1", "storage-1", "gateway-1"]);
+    let status = wait_for_json(&cluster, "only storage-2 holds the format back", |status| {
+        let reasons = status["format"]["waiting_for"].to_string();
+        reasons.contains("storage-2") && !reasons.contains("storage-1")
+    });
+    assert_eq!(status["format"]["active"], 3);
+    let text = String::from_utf8(cluster.admin(&["status"]).stdout).unwrap();
+    let warning = "warning: metadata format 4 is not active yet: storage node storage-2";
+    assert!(text.contains(warning), "{text}");
+    for (name, reason) in [("storage-1", "is running"), ("meta-1", "no storage node")] {
+        let refused = cluster.admin(&["upgrade-without", name]);
+        let message = String::from_utf8_lossy(&refused.stderr);
+        assert!(
+            !refused.status.success() && message.contains(reason),
+            "{message}"
+        );
+    }
+
+    cluster.admin_stdout(&["upgrade-without", "storage-2"]);
+    wait_for_json(&cluster, "the cluster watches for old gateways", |status| {
+        let reasons = status["format"]["waiting_for"].to_string();
+        status["format"]["active"] == 3 && reasons.contains("watches for older gateways")
+    });
+    wait_for_json(&cluster, "the newest format is active", is_upgraded);
+    cluster.finish(&[]);
+}
+
+/// Waits until the output of `cairn admin status --json` fulfils a condition, and returns it.
+#[track_caller]
+pub(crate) fn wait_for_json(
+    cluster: &Cluster,
+    what: &str,
+    holds: impl Fn(&Value) -> bool,
+) -> Value {
+    let mut last = Value::Null;
+    let is_fulfilled = wait::until(TIMEOUT, || {
+        let output = cluster.admin(&["status", "--json"]);
+        last = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        !last.is_null() && holds(&last)
+    });
+    assert!(is_fulfilled, "not fulfilled: {what}; last state: {last:#}");
+    last
+}
+
+fn is_upgraded(status: &Value) -> bool {
+    let format = &status["format"];
+    format["active"] == format["supported"] && format["waiting_for"] == json!([])
+}
+
+fn replace_data_with_old_cluster(cluster: &Cluster) {
+    cluster.control("kill", &[NODES.as_slice(), &["gateway-1"]].concat());
+    for node in NODES {
+        fs::remove_dir_all(cluster.directory().join(node)).unwrap();
+    }
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(OLD_CLUSTER);
+    let mut tar = Command::new("tar");
+    tar.arg("-xJf")
+        .arg(archive)
+        .current_dir(cluster.directory());
+    assert!(tar.status().unwrap().success());
+}
