@@ -307,6 +307,13 @@ impl Cluster {
             .sum()
     }
 
+    /// Returns the log of a process, from all its runs.
+    pub fn log_of(&self, name: &str) -> String {
+        let mut logs = self.logs().into_iter();
+        let log = logs.find(|(process, _)| process == name);
+        log.map(|(_, log)| log).unwrap_or_default()
+    }
+
     /// Returns the log lines that report a panic or an error, except those that contain one of `expected`.
     pub fn error_lines(&self, expected: &[&str]) -> Vec<String> {
         let mut error_lines = Vec::new();

@@ -25,6 +25,9 @@ pub struct Description {
     pub access_key: String,
     /// Secret key of the root user.
     pub secret_key: String,
+    /// Whether the roles use TLS between each other.
+    #[serde(default, rename = "tls")]
+    pub has_tls: bool,
     /// All processes, including stopped ones.
     pub processes: Vec<Process>,
 }
