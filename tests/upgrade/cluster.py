@@ -1,0 +1,239 @@
+"""Cluster of processes on this machine. They are configured by variables alone, as in a container."""
+
+import json
+import os
+import random
+import secrets
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Self
+
+import load
+
+CURRENT = Path(os.environ["CAIRN_BIN"])
+HAPROXY_CONFIG = Path(__file__).resolve().parents[2] / "deploy/load-balancers/haproxy.cfg"
+# Below Linux's range for outgoing connections, which could otherwise take the port of a restarting process.
+PORTS = range(10_240, 32_000)
+TIMEOUT_SECONDS = 300
+# HAProxy takes a gateway out after two failed checks, one second apart.
+DRAIN_DELAY_MS = 3000
+HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def wait_until(what: str, condition: Callable[[], Any]) -> Any:
+    """Returns the first true result of `condition`."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"timed out waiting until {what}"
+        time.sleep(0.2)
+    return result
+
+
+def in_parallel(action: Callable[[Any], Any], items: Iterable[Any]) -> list[Any]:
+    with ThreadPoolExecutor(16) as pool:
+        return list(pool.map(action, items))
+
+
+def get(url: str) -> str:
+    """Returns the body of a response with any status, or an empty text if there is no response."""
+    try:
+        with HTTP.open(url, timeout=10) as response:
+            return response.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.read().decode()
+    except OSError:
+        return ""
+
+
+@dataclass
+class Process:
+    """Process of a role, whether it runs or not."""
+
+    role: str
+    name: str
+    address: str
+    console: str
+    binary: Path
+    child: subprocess.Popen[bytes] | None = None
+
+    def health(self, probe: str = "ready") -> str:
+        return get(f"http://{self.console}/-/{probe}").strip()
+
+
+class Cluster:
+    """Three metadata nodes, four storage nodes and two gateways, which `start` starts.
+
+    Leaving the `with` block kills them. It keeps their directory only after a failure.
+    """
+
+    def __init__(self, binary: Path = CURRENT, *, host: str = "127.0.0.1", disks: int = 1) -> None:
+        self.directory = Path(tempfile.mkdtemp(prefix="cairn-upgrade-"))
+        self.host, self.disks = host, disks
+        self.ports = iter(random.sample(PORTS, 1000))
+        self.keys = ("root-key", secrets.token_hex(16))
+        self.master_key = secrets.token_hex(32)
+        self.has_tls = False
+        self.haproxy: subprocess.Popen[bytes] | None = None
+        self.processes: list[Process] = []
+        for role, count in (("meta", 3), ("storage", 4), ("gateway", 2)):
+            for _ in range(count):
+                self.add(role, binary)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, failure: object, *_: object) -> None:
+        for child in [self.haproxy, *(process.child for process in self.processes)]:
+            if child:
+                child.kill()
+                child.wait()
+        if failure:
+            print(f"\nlogs and data are in {self.directory}", flush=True)
+        else:
+            shutil.rmtree(self.directory)
+
+    def add(self, role: str, binary: Path = CURRENT) -> Process:
+        name = f"{role}-{len(self.of_role(role)) + 1}"
+        process = Process(role, name, f"{self.host}:{self.free_port()}", f"{self.host}:{self.free_port()}", binary)
+        self.processes.append(process)
+        return process
+
+    def of_role(self, role: str) -> list[Process]:
+        return [process for process in self.processes if process.role == role]
+
+    def free_port(self) -> int:
+        while True:
+            port = next(self.ports)
+            try:
+                socket.create_connection((self.host.strip("[]"), port), timeout=1).close()
+            except ConnectionRefusedError:
+                return port
+
+    def enable_tls(self) -> None:
+        """Issues the certificates that processes use from their next start on."""
+        self.has_tls = True
+        self.run_ca("init")
+
+    def run_ca(self, *arguments: str) -> None:
+        command = [CURRENT, "admin", "ca", *arguments, "--directory", self.directory / "ca"]
+        subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+
+    def environment(self, process: Process) -> dict[str, str]:
+        home = self.directory / process.name
+        settings = {
+            "ROOT_ACCESS_KEY": self.keys[0],
+            "ROOT_SECRET_KEY": self.keys[1],
+            "MASTER_KEY": self.master_key,
+            "NODE_NAME": process.name,
+            "NODE_WORKER_THREADS": "2",
+            "CLUSTER_MEMBERS": ",".join(f"{meta.name}={meta.address}" for meta in self.of_role("meta")),
+            "CONSOLE_ADDRESS": process.console,
+        }
+        if process.role == "gateway":
+            settings |= {"S3_ADDRESS": process.address, "S3_DRAIN_DELAY_MS": str(DRAIN_DELAY_MS)}
+        elif process.role == "meta":
+            settings |= {"NODE_ADDRESS": process.address, "META_DIRECTORY": str(home), "POOL_PROFILE": "2+2"}
+        else:
+            disks = ",".join(str(home / f"disk-{number}") for number in range(self.disks))
+            settings |= {"NODE_ADDRESS": process.address, "STORAGE_DIRECTORIES": disks}
+        if self.has_tls:
+            for setting, file in (("CA", "ca.crt"), ("CERTIFICATE", "tls.crt"), ("KEY", "tls.key")):
+                settings[f"TLS_{setting}_FILE"] = str(self.directory / "ca" / process.role / process.name / file)
+        return {f"CAIRN_{name}": value for name, value in settings.items()}
+
+    def start(self, *processes: Process) -> None:
+        """Starts these processes, or all, and waits until they are ready."""
+        for process in processes or self.processes:
+            if self.has_tls:
+                self.run_ca("issue", "--role", process.role, "--node", process.name)
+            command = [process.binary, process.role]
+            if process.binary != CURRENT:
+                # Earlier releases require a configuration file.
+                (self.directory / "empty.toml").touch()
+                command += ["--config", self.directory / "empty.toml"]
+            with self.log(process.name).open("ab") as log:
+                process.child = subprocess.Popen(command, env=self.environment(process), stdout=log, stderr=log)
+        for process in processes or self.processes:
+            wait_until(f"{process.name} is ready", lambda process=process: self.is_ready(process))
+
+    def is_ready(self, process: Process) -> bool:
+        assert process.child
+        assert process.child.poll() is None, f"{process.name} has ended: {self.log(process.name).read_text()[-2000:]}"
+        return process.health() == "ready"
+
+    def wait_until_writable(self) -> None:
+        for gateway in self.of_role("gateway"):
+            if gateway.child:
+                wait_until(
+                    "the cluster accepts writes", lambda gateway=gateway: gateway.health("writable") == "writable"
+                )
+
+    def admin(self, process: Process, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Runs `cairn admin` of the present release with the variables of a process, as a container would."""
+        command = [CURRENT, "admin", *arguments]
+        return subprocess.run(command, env=self.environment(process), capture_output=True, text=True, check=False)
+
+    def status(self, process: Process) -> dict[str, Any]:
+        result = self.admin(process, "status", "--json")
+        assert result.returncode in (0, 2), result.stderr
+        return json.loads(result.stdout)
+
+    def prepare_stop(self, process: Process) -> None:
+        result = self.admin(process, "prepare-stop")
+        assert result.returncode == 0, f"{process.name}: {result.stderr}"
+
+    def stop(self, process: Process) -> None:
+        """Stops a process gracefully, with a preparation if its release has one."""
+        if process.binary == CURRENT:
+            self.prepare_stop(process)
+        self.terminate(process)
+
+    def terminate(self, process: Process) -> None:
+        assert process.child
+        process.child.terminate()
+        assert process.child.wait(TIMEOUT_SECONDS) == 0, f"{process.name} failed during its stop"
+        process.child = None
+
+    def client(self, address: str) -> Any:
+        return load.client(f"http://{address}", *self.keys)
+
+    def start_haproxy(self) -> str:
+        """Starts HAProxy with the configuration of the manual, but without HTTPS. Returns its address."""
+        address = f"{self.host}:{self.free_port()}"
+        skipped = ("user ", "group ", "bind :443", "server ")
+        lines = [line for line in HAPROXY_CONFIG.read_text().splitlines() if not line.strip().startswith(skipped)]
+        for gateway in self.of_role("gateway"):
+            lines.append(f"    server {gateway.name} {gateway.address} port {gateway.console.rpartition(':')[2]}")
+        config = self.directory / "haproxy.cfg"
+        config.write_text("\n".join(lines).replace("bind :80", f"bind {address}") + "\n")
+        with self.log("haproxy").open("ab") as log:
+            self.haproxy = subprocess.Popen(["haproxy", "-db", "-f", config], stdout=log, stderr=log)
+        wait_until("HAProxy reaches a gateway", lambda: "AccessDenied" in get(f"http://{address}/"))
+        return address
+
+    def wait_for_haproxy(self, gateway: Process) -> None:
+        """Waits until HAProxy sends requests to a gateway again, as an operator must before stopping the other."""
+
+        def is_used() -> bool:
+            lines = self.log("haproxy").read_text().splitlines()
+            changes = [line for line in lines if f"/{gateway.name} is " in line]
+            return not changes or " is UP" in changes[-1]
+
+        wait_until(f"HAProxy uses {gateway.name}", is_used)
+
+    def log(self, name: str) -> Path:
+        return self.directory / f"{name}.log"
+
+    def assert_no_errors(self) -> None:
+        lines = (line for process in self.processes for line in self.log(process.name).read_text().splitlines())
+        errors = [line for line in lines if "ERROR" in line or "panicked" in line]
+        assert not errors, "\n".join(errors[:10])

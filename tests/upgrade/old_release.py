@@ -1,0 +1,49 @@
+"""Builds the oldest release from which a cluster can be upgraded, from the history of this repository."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+COMMIT = "7e8c088"
+REPOSITORY = Path(__file__).resolve().parents[2]
+DIRECTORY = Path(os.environ["CAIRN_CACHE"]) / f"release-{COMMIT}"
+BINARY = DIRECTORY / "cairn"
+
+
+def build() -> None:
+    """Builds `BINARY`, unless it exists. The sources and the other output of the build are removed afterwards."""
+    if BINARY.exists():
+        return
+    git = ["git", "-C", str(REPOSITORY)]
+    if subprocess.run([*git, "cat-file", "-e", f"{COMMIT}^{{commit}}"], capture_output=True, check=False).returncode:
+        sys.exit(
+            f"upgrade test: commit {COMMIT} is not in this checkout: "
+            "run `git fetch --unshallow`, or clone the repository with its whole history"
+        )
+    print(f"building {COMMIT} in {DIRECTORY}; later runs reuse it", flush=True)
+    source, target = DIRECTORY / "source", DIRECTORY / "target"
+    source.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.run([*git, "archive", COMMIT], stdout=subprocess.PIPE, check=True).stdout
+    subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+    # Only the dependencies and the erasure code are optimized, which shortens the build a lot.
+    settings = ["profile.release.debug=false"]
+    for crate in (source / "crates").iterdir():
+        if crate.is_dir():
+            settings.append(f"profile.release.package.cairn-{crate.name}.opt-level={int(crate.name == 'erasure')}")
+    # The release's own script finds the prebuilt RocksDB only if both releases use the same version of it.
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("ROCKSDB_")}
+    environment |= {"CARGO_TARGET_DIR": str(target), "RUSTC_WORKSPACE_WRAPPER": ""}
+    cargo = ["cargo", "build", "--locked", "--release", "--workspace", "--bin", "cairn"]
+    cargo += [f"--config={setting}" for setting in settings]
+    subprocess.run(
+        ["sh", "-c", '. .ci/environment && exec "$@"', "sh", *cargo], cwd=source, env=environment, check=True
+    )
+    (target / "release" / "cairn").rename(BINARY)
+    shutil.rmtree(source)
+    shutil.rmtree(target)
+
+
+if __name__ == "__main__":
+    build()
