@@ -56,7 +56,8 @@ async fn reload(ring: &KeyRing, files: Vec<PathBuf>, accounts: &Accounts) -> Res
     let read = read.map_err(|error| Rejection::Unreadable(error.to_string()))?;
     let read = read.map_err(|error| Rejection::Unreadable(error_chain(&error)))?;
     let (_, keys) = read.ok_or_else(|| Rejection::Unreadable("the file is missing".to_owned()))?;
-    let (loaded, found) = (ring.ids(), Vec::from_iter(keys.iter().map(MasterKey::id)));
+    let loaded = ring.ids();
+    let found: Vec<KeyId> = keys.iter().map(MasterKey::id).collect();
     if found == loaded {
         return Ok(());
     }
