@@ -41,3 +41,8 @@ fn log_of_apply_version_2_gives_recorded_state_hashes() {
 fn log_of_apply_version_3_gives_recorded_state_hashes() {
     replay(GROUP, include_str!("../golden/log-v3.txt"));
 }
+
+#[test]
+fn log_of_apply_version_4_gives_recorded_state_hashes() {
+    replay(GroupId::ROOT, include_str!("../golden/log-v4.txt"));
+}
