@@ -177,6 +177,8 @@ pub(crate) enum Figure {
     SmallWrites,
     /// Bytes sent between roles per object byte, for large objects.
     LargeObjects,
+    /// Large objects with TLS between roles, compared with the same cluster without. Restarts the cluster.
+    Tls,
     /// Mixed load through one gateway, and through all gateways.
     Gateways,
     /// Reads while `--parity` storage nodes are down, compared with reads while all are up.

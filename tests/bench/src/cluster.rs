@@ -3,6 +3,7 @@
 mod idle;
 mod leader_loss;
 mod load;
+mod tls;
 mod usage;
 
 use cairn_cluster_tests::cluster::Cluster;
@@ -13,11 +14,12 @@ use crate::report::Report;
 use crate::target::TargetError;
 
 /// All benchmarks in order: the idle cluster is measured before any load, and processes are killed last.
-const ALL: [Figure; 6] = [
+const ALL: [Figure; 7] = [
     Figure::Idle,
     Figure::SmallWrites,
     Figure::LargeObjects,
     Figure::Gateways,
+    Figure::Tls,
     Figure::DeadStorage,
     Figure::LeaderLoss,
 ];
@@ -49,6 +51,7 @@ pub(crate) async fn perform(
             Figure::SmallWrites => load::small_writes(&cluster, target, args).await?,
             Figure::LargeObjects => load::large_objects(&cluster, target, args).await?,
             Figure::Gateways => load::gateways(&cluster, target, args).await?,
+            Figure::Tls => tls::measure(&cluster, target, args).await?,
             Figure::DeadStorage => load::dead_storage(&cluster, target, args).await?,
             Figure::LeaderLoss => leader_loss::measure(&cluster, args).await?,
         });

@@ -125,7 +125,8 @@ pub(crate) async fn dead_storage(
     Ok(vec![healthy, degraded])
 }
 
-async fn run(
+/// Measures a workload in a closed loop. `label` is appended to the name of the report.
+pub(super) async fn run(
     target: &Target,
     workload: &Workload,
     clients: u32,
