@@ -361,8 +361,13 @@ class Nginx(HttpCases):
 
 
 class HaproxyWithHttp2Backends(CommonCases):
+    """The changes are those that docs/load-balancers.md describes."""
+
     file = "haproxy.cfg"
-    changes: ClassVar = {":9000": ":9000 proto h2 check-proto h1"}
+    changes: ClassVar = {
+        ":9000": ":9000 proto h2 check-proto h1",
+        "    balance": "    option http-buffer-request\n    balance",
+    }
 
 
 class HaproxyWithProxyProtocol(Balanced):
