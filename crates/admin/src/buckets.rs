@@ -21,7 +21,7 @@ use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 
 pub use canned_policy::CannedPolicy;
-use desired::DesiredBucket;
+use desired::{DesiredBucket, DesiredPolicy};
 pub use spec::{
     BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec, VersioningSpec,
 };
@@ -205,6 +205,10 @@ impl BucketAdmin {
         users: &Tenants,
     ) -> Result<BucketChangeResult, ProvisionError> {
         let (mut desired, owner) = self.resolve(spec, users)?;
+        if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy {
+            let allowed = self.buckets.require_format(parsed.min_format()).await;
+            allowed.map_err(ChangeError::from)?;
+        }
         let name = desired.name.clone();
         let mut is_created = false;
         for _ in 0..ATTEMPTS {
