@@ -3,6 +3,7 @@
 import base64
 import json
 import re
+import socket
 import sys
 import tempfile
 import unittest
@@ -95,7 +96,7 @@ class Release:
         return {name: pod["status"]["containerStatuses"][0]["containerID"] for name, pod in self.pods().items()}
 
     def wait_for_pods(self) -> None:
-        """Waits until all wanted pods are ready, and all others have gone."""
+        """Waits until all wanted pods are ready, all others have gone, and the Service leads to one."""
 
         def is_settled() -> bool:
             wanted = sum(item["spec"]["replicas"] for item in self.get("statefulsets,deployments")["items"])
@@ -103,6 +104,8 @@ class Release:
             return len(pods) == wanted and all(map(is_ready, pods))
 
         wait_until(is_settled, "the pods are ready")
+        address = self.get("service", NAME)["spec"]["clusterIP"]
+        wait_until(lambda: accepts_connections(address, 9000), "kube-proxy knows the ready pods")
 
     def secret(self, name: str) -> dict[str, str]:
         return {key: base64.b64decode(value).decode() for key, value in self.get("secret", name)["data"].items()}
@@ -164,6 +167,12 @@ def documented(heading: str) -> list[str]:
 def is_ready(pod: Object) -> bool:
     conditions = {condition["type"]: condition["status"] for condition in pod["status"].get("conditions", [])}
     return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
+
+
+def accepts_connections(address: str, port: int) -> bool:
+    with socket.socket() as connection:
+        connection.settimeout(2)
+        return connection.connect_ex((address, port)) == 0
 
 
 def store(s3: Any, bucket: str) -> None:

@@ -54,11 +54,13 @@ class Growth(ReleaseTest):
         self.assertLessEqual(before.items(), self.release.processes().items())
         assert_stored(s3, "scaling")
 
+        revision = json.loads(run(*self.release.helm_command("status", NAME, "--output=json")))["version"]
         rollback = attempt(*self.release.helm_command("rollback", NAME))
         self.assertNotEqual(rollback.returncode, 0)
         self.assertIn("would shrink", self.release.kubectl("logs", "job/cairn-setup"))
         self.assertEqual(len(self.release.pods()), 13)
-        # The next upgrade works, and removes the failed hook.
+        # Helm leaves a refused rollback pending, and accepts no upgrade until another rollback has succeeded.
+        self.release.helm("rollback", NAME, str(revision))
         self.release.upgrade()
 
     def test_upgrades_that_would_lose_data_are_refused(self) -> None:
