@@ -2,7 +2,7 @@
 
 mod spread;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,6 +14,7 @@ use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::{RootQuery, RootView};
 
 use crate::meta::{MetaClient, QueryError};
+use spread::Spread;
 
 /// Interval of background refreshes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -28,7 +29,7 @@ pub struct Layout {
     slots: HashMap<DiskId, usize>,
     pools: HashMap<PoolId, usize>,
     placement_groups: HashMap<PlacementGroupId, usize>,
-    crowded_groups: HashSet<PlacementGroupId>,
+    spread: Spread,
 }
 
 impl Layout {
@@ -40,10 +41,10 @@ impl Layout {
             slots: slots(&topology.disks),
             pools: positions(topology.pools.iter().map(|pool| pool.id)),
             placement_groups: positions(topology.placement_groups.iter().map(|group| group.id)),
-            crowded_groups: HashSet::new(),
+            spread: Spread::default(),
             topology,
         };
-        layout.crowded_groups = spread::crowded_groups(&layout);
+        layout.spread = Spread::of(&layout);
         layout
     }
 
@@ -82,12 +83,6 @@ impl Layout {
         self.topology
             .placement_groups
             .get(*self.placement_groups.get(&id)?)
-    }
-
-    /// Whether the group's pool has groups that are spread better over nodes, hosts and zones. A crowded group
-    /// should get no new blobs.
-    pub fn is_crowded(&self, id: PlacementGroupId) -> bool {
-        self.crowded_groups.contains(&id)
     }
 }
 

@@ -70,7 +70,7 @@ impl DiskStates for cairn_client::ShardClient {
 /// choice. `draw` returns a random index below its argument.
 ///
 /// If no group has a write quorum of live members, the result is an existing fallback group over live disks,
-/// or the disks for a new one.
+/// or the disks for a new one. If too few nodes are live for that, crowded groups become candidates too.
 ///
 /// On a single node with fewer than two live disks, no fallback group is possible. Then a group of the write
 /// pool is chosen anyway, because the known state of its disks may be outdated.
@@ -86,14 +86,26 @@ pub(crate) fn choose(
     let pool = layout
         .pool(write_pool)
         .ok_or(NoPlacement::Pool(write_pool))?;
-    let groups: Vec<_> = groups_of(layout, pool)
-        .filter(|group| !layout.is_crowded(group.id))
+    let well_spread = groups_of(layout, pool).filter(|group| !layout.is_crowded(group.id));
+    choose_among(well_spread, layout, pool, disks, &mut draw)
+        .or_else(|_| choose_among(groups_of(layout, pool), layout, pool, disks, &mut draw))
+}
+
+/// Like `choose`, with these groups of the write pool as the candidates.
+fn choose_among<'a>(
+    groups: impl Iterator<Item = &'a PlacementGroup>,
+    layout: &Layout,
+    pool: &Pool,
+    disks: &impl DiskStates,
+    draw: &mut impl FnMut(usize) -> usize,
+) -> Result<Choice, NoPlacement> {
+    let groups: Vec<_> = groups
         .map(|group| (group, live_count(group, disks)))
         .collect();
     let most = groups.iter().map(|(_, live)| *live).max();
     let most = most.ok_or(NoPlacement::Empty(pool.id))?;
     if most < pool.profile.write_quorum()
-        && let Some(choice) = choose_fallback(layout, pool, disks, &mut draw)?
+        && let Some(choice) = choose_fallback(layout, pool, disks, draw)?
     {
         return Ok(choice);
     }
@@ -308,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_from_before_the_last_node_joined_get_no_blobs() {
+    fn groups_from_before_the_last_node_joined_are_the_last_resort() {
         // Four nodes with three disks each. Disks 1 to 3 are on node 1, and so on.
         let groups = [[1, 2, 3, 4], [1, 2, 4, 7], [1, 4, 7, 10], [2, 5, 8, 11]];
         let groups = groups.map(|members| (1, members.to_vec()));
@@ -333,6 +345,10 @@ mod tests {
             });
             assert_eq!(chosen.collect::<BTreeSet<_>>(), BTreeSet::from([3, 4]));
         }
+        let last_resort = choose(&layout, &unavailable(4..=12), |_| 0);
+        assert!(
+            matches!(last_resort, Ok(Choice::Placement(placement)) if placement.group.id.get() == 1)
+        );
     }
 
     const WRITE_POOL: (PoolId, &str, bool) = (PoolId::new(1), "4+2", false);

@@ -132,7 +132,10 @@ fn extension(
         return Ok(None);
     }
     let used = disks_of(layout, pool.id);
-    let has_unused_disk = |group: &Vec<DiskId>| group.iter().any(|disk| !used.contains(disk));
+    // A crowded group leaves its disks unused, so planning such groups would never end.
+    let has_unused_disk = |group: &Vec<DiskId>| {
+        group.iter().any(|disk| !used.contains(disk)) && !layout.would_be_crowded(pool.id, group)
+    };
     let candidates = candidates(layout, present);
     let usual = plan(pool.profile, &candidates, usual_count(pool, &candidates))?;
     if usual.iter().any(has_unused_disk) {
@@ -146,11 +149,11 @@ fn extension(
     }))
 }
 
-/// Returns the disks that are in any placement group of the pool.
+/// Returns the disks that are in any placement group of the pool that is not crowded.
 pub fn disks_of(layout: &Layout, pool: PoolId) -> BTreeSet<DiskId> {
     let groups = layout.topology().placement_groups.iter();
     groups
-        .filter(|group| group.pool == pool)
+        .filter(|group| group.pool == pool && !layout.is_crowded(group.id))
         .flat_map(|group| group.members.iter().copied())
         .collect()
 }
@@ -163,10 +166,11 @@ fn find_pool(layout: &Layout, profile: Profile) -> Option<&Pool> {
 }
 
 /// Returns a placement candidate for each disk in `present`. A candidate records how many placement groups,
-/// in any pool, already use its disk.
+/// in any pool, already use its disk. Crowded groups do not count, because they get no new blobs.
 fn candidates(layout: &Layout, present: &[DiskId]) -> Vec<Candidate> {
     let mut group_counts: HashMap<DiskId, u32> = HashMap::new();
-    for group in &layout.topology().placement_groups {
+    let groups = layout.topology().placement_groups.iter();
+    for group in groups.filter(|group| !layout.is_crowded(group.id)) {
         for disk in &group.members {
             *group_counts.entry(*disk).or_default() += 1;
         }
@@ -197,7 +201,7 @@ async fn create_groups(
 
 #[cfg(test)]
 mod tests {
-    use cairn_types::cluster::{Disk, PlacementGroup, Topology};
+    use cairn_types::cluster::{Disk, Location, PlacementGroup, StorageNode, Topology};
     use cairn_types::id::{ClusterId, Epoch, NodeId, PlacementGroupId};
 
     use super::*;
@@ -235,6 +239,34 @@ mod tests {
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),
         })
+    }
+
+    #[test]
+    fn disks_of_crowded_groups_get_new_groups_unless_those_are_crowded_too() {
+        // Disks 1 to 3 form a group on node 1. Disks 4 to 6 form a group with a node each.
+        let mut topology = layout(&[1 << 40; 6]).topology().clone();
+        for (id, disk) in (1..).zip(topology.disks.iter_mut().skip(2)) {
+            disk.node = NodeId::new(id);
+            topology.nodes.push(StorageNode {
+                id: disk.node,
+                name: format!("storage-{id}"),
+                address: String::new(),
+                admin_address: String::new(),
+                incarnation: 1,
+                location: Location::default(),
+            });
+        }
+        let present: Vec<_> = (1..=6).map(DiskId::new).collect();
+        topology.placement_groups.push(PlacementGroup {
+            id: PlacementGroupId::new(2),
+            members: present[3..].to_vec(),
+            ..topology.placement_groups[0].clone()
+        });
+        let layout = Layout::new(topology);
+        let pool = layout.pool(PoolId::new(1)).unwrap();
+        let members = extension(&layout, pool, &present).unwrap().unwrap();
+        assert!(present.iter().all(|disk| members.concat().contains(disk)));
+        assert_eq!(extension(&layout, pool, &present[..4]), Ok(None));
     }
 
     #[test]

@@ -5,8 +5,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use cairn_types::cluster::PlacementGroup;
-use cairn_types::id::{NodeId, PlacementGroupId, PoolId};
+use cairn_types::id::{DiskId, NodeId, PlacementGroupId, PoolId};
 
 use super::Layout;
 
@@ -19,29 +18,53 @@ struct Crowding {
     members_per_node: usize,
 }
 
-/// Returns the groups for which their pool has a group with a better spread. Cost: quadratic in the width of
-/// a group, linear in the number of groups.
-pub(super) fn crowded_groups(layout: &Layout) -> HashSet<PlacementGroupId> {
-    let groups = layout.topology().placement_groups.iter();
-    let rated: Vec<_> = groups
-        .filter_map(|group| Some((group, crowding(layout, group)?)))
-        .collect();
-    let mut best: HashMap<PoolId, Crowding> = HashMap::new();
-    for (group, crowding) in &rated {
-        let least = best.entry(group.pool).or_insert(*crowding);
-        *least = (*least).min(*crowding);
-    }
-    rated
-        .iter()
-        .filter(|(group, crowding)| best.get(&group.pool) != Some(crowding))
-        .map(|(group, _)| group.id)
-        .collect()
+/// Ratings of all groups of a topology.
+#[derive(Debug, Default)]
+pub(super) struct Spread {
+    /// Least crowding of any group, by pool.
+    best: HashMap<PoolId, Crowding>,
+    crowded: HashSet<PlacementGroupId>,
 }
 
-/// Rates a group. Returns `None` if the topology lacks the group's pool or one of its nodes.
-fn crowding(layout: &Layout, group: &PlacementGroup) -> Option<Crowding> {
-    let parity = layout.pool(group.pool)?.profile.m();
-    let nodes = group.members.iter().map(|disk| layout.node_of(*disk));
+impl Spread {
+    /// Rates the groups. Cost: quadratic in the width of a group, linear in the number of groups.
+    pub(super) fn of(layout: &Layout) -> Self {
+        let groups = layout.topology().placement_groups.iter();
+        let rated: Vec<_> = groups
+            .filter_map(|group| Some((group, crowding(layout, group.pool, &group.members)?)))
+            .collect();
+        let mut best: HashMap<PoolId, Crowding> = HashMap::new();
+        for (group, crowding) in &rated {
+            let least = best.entry(group.pool).or_insert(*crowding);
+            *least = (*least).min(*crowding);
+        }
+        let crowded = rated
+            .iter()
+            .filter(|(group, crowding)| best.get(&group.pool) != Some(crowding))
+            .map(|(group, _)| group.id)
+            .collect();
+        Self { best, crowded }
+    }
+}
+
+impl Layout {
+    /// Whether the group's pool has groups that are spread better over nodes, hosts and zones. A crowded group
+    /// gets new blobs only if nothing else can take them.
+    pub fn is_crowded(&self, id: PlacementGroupId) -> bool {
+        self.spread.crowded.contains(&id)
+    }
+
+    /// Whether a new group of the pool with these members would be crowded.
+    pub fn would_be_crowded(&self, pool: PoolId, members: &[DiskId]) -> bool {
+        let ratings = crowding(self, pool, members).zip(self.spread.best.get(&pool));
+        ratings.is_some_and(|(crowding, best)| crowding > *best)
+    }
+}
+
+/// Rates the members of a group. Returns `None` if the topology lacks the pool or one of the nodes.
+fn crowding(layout: &Layout, pool: PoolId, members: &[DiskId]) -> Option<Crowding> {
+    let parity = layout.pool(pool)?.profile.m();
+    let nodes = members.iter().map(|disk| layout.node_of(*disk));
     let nodes: Vec<_> = nodes.collect::<Option<_>>()?;
     let ids: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
     // As in the planning of groups, a node without a host name is a host of its own, and all nodes without a
