@@ -74,7 +74,7 @@ class Cluster(unittest.TestCase):
         ssh = cls.workstation.root / "root/.ssh"
         ssh.mkdir(exist_ok=True)
         run("chroot", cls.workstation.root, "sh", "-c", "mknod /dev/null c 1 3 || test -c /dev/null")
-        run("chroot", cls.workstation.root, "ssh-keygen", "-t", "ed25519", "-N", "", "-f", "/root/.ssh/id_ed25519")
+        run("chroot", cls.workstation.root, "ssh-keygen", "-t", "ed25519", "-N", "", "-f", "root/.ssh/id_ed25519")
         host_key = (cls.workstation.root / "etc/ssh/ssh_host_ed25519_key.pub").read_text()
         (ssh / "known_hosts").write_text(f"cairn* {host_key}")
         for machine in machines:

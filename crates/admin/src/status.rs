@@ -76,7 +76,7 @@ pub struct MasterKeyStatus {
     pub note: String,
 }
 
-/// State of a master key.
+/// Result of comparing the stored secrets with the keys of the running processes, for one master key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MasterKeyState {

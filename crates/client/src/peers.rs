@@ -10,7 +10,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::proto::storage::DescribeRequest;
+use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::socket::Dialer;
+use cairn_rpc::status::is_wrong_role;
 use cairn_types::cluster::StorageNode;
 use cairn_types::id::NodeId;
 
@@ -58,6 +61,16 @@ impl Peers {
                 dialed: Mutex::default(),
             }),
         }
+    }
+
+    /// Whether `node` itself responds at its address, if only to refuse the caller's role. Has no timeout.
+    pub async fn responds(&self, node: &StorageNode) -> bool {
+        let Some(channel) = self.channel(node, 0) else {
+            return false;
+        };
+        let mut client = StorageClient::with_interceptor(channel, self.caller(node.id));
+        let reply = client.describe(DescribeRequest {}).await;
+        reply.err().is_none_or(|status| is_wrong_role(&status))
     }
 
     /// Returns the interceptor that identifies the caller to `node`.

@@ -34,7 +34,6 @@ mod meta;
 mod monitor;
 mod node;
 mod open;
-mod processes;
 mod recovery;
 mod salvage;
 mod service;

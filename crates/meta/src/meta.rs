@@ -28,10 +28,11 @@ use crate::label::{ClusterIdentity, LabelError};
 use crate::node::Node;
 use crate::open::{OpenError, Opened, open};
 use crate::service::members::Members;
+use crate::service::processes;
 use crate::service::{
     self, GroupStatus, MetadataServer, ReplicationServer, ReportServer, ReportService,
 };
-use crate::{damage, monitor, processes, space, upgrade};
+use crate::{damage, monitor, space, upgrade};
 
 /// Timeout for the groups of a new cluster to elect leaders. It is long because the other members may not
 /// have started yet.

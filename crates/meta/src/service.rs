@@ -3,6 +3,7 @@
 pub(crate) mod members;
 pub(crate) mod messages;
 pub(crate) mod peers;
+pub(crate) mod processes;
 
 pub mod bootstrap;
 

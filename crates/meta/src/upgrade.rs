@@ -23,7 +23,7 @@ use futures::future::join_all;
 
 use crate::group::Group;
 use crate::node::Node;
-use crate::processes::{SILENCE_TIMEOUT, Streak};
+use crate::service::processes::{SILENCE_TIMEOUT, Streak};
 
 /// Time between two attempts to activate newer rules.
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
@@ -37,7 +37,7 @@ const REASONS_MAX: usize = 20;
 /// State of the feature gate on one node.
 #[derive(Default)]
 pub(crate) struct Gate {
-    /// Storage nodes that an operator has told the gate not to wait for.
+    /// Storage nodes that the gate does not wait for, at the request of an operator.
     skipped: BTreeSet<NodeId>,
     /// Time for which all metadata and storage nodes have supported the next version.
     nodes_ready: Streak,

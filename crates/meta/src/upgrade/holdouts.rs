@@ -6,7 +6,7 @@ use cairn_rpc::identity::Role;
 use cairn_types::cluster::{StorageNode, Topology};
 use cairn_types::id::NodeId;
 
-use crate::processes::Process;
+use crate::service::processes::Process;
 
 /// Describes the `members` that do not support `version`. A member's version is `None` if it is unreachable.
 pub(super) fn metadata_nodes(

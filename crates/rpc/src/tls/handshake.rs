@@ -62,7 +62,7 @@ impl Tls {
 
     /// Runs the handshake of a server. Calls `on_failure` as soon as it fails, and then waits until the client
     /// closes the connection: closing it with unread data would reset it, and the client could lose the alert
-    /// that tells the reason.
+    /// with the reason.
     pub(crate) async fn accept(
         &self,
         stream: CountedStream,

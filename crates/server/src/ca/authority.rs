@@ -50,7 +50,7 @@ impl Authority {
             let key = KeyPair::generate()?;
             files::write(directory, CA_KEY, SECRET, &key.serialize_pem())?;
         }
-        // The random part tells two CAs of the same cluster apart.
+        // The random part distinguishes two CAs of the same cluster.
         let subject = format!("Cairn CA {:08x}", random::u32());
         let mut params = params(&subject, &format!("{SCHEME}{cluster}"), period)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -3,12 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_client::{MetaClient, MutateError, TopologyCache};
+use cairn_client::{MetaClient, MutateError, Peers, TopologyCache};
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::proto::storage::DescribeRequest;
-use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::socket::Dialer;
-use cairn_rpc::status::is_wrong_role;
 use cairn_types::cluster::{Disk, MetaNode, StorageNode};
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::namespace::{Refusal, RootMutation};
@@ -90,12 +87,9 @@ pub(super) async fn check_storage(
 
 /// Whether a storage node responds at its address. A node with another id does not count.
 async fn is_running(node: &StorageNode, caller: &CallerIdentity, dialer: &Dialer) -> bool {
-    let Ok(channel) = dialer.connect_named(Role::Storage, &node.name, &node.address) else {
-        return false;
-    };
-    let mut client = StorageClient::with_interceptor(channel, caller.to(node.id));
-    let reply = tokio::time::timeout(RIVAL_TIMEOUT, client.describe(DescribeRequest {})).await;
-    reply.is_ok_and(|reply| reply.err().is_none_or(|status| is_wrong_role(&status)))
+    let peers = Peers::new(caller.clone(), dialer.clone(), []);
+    let responds = tokio::time::timeout(RIVAL_TIMEOUT, peers.responds(node)).await;
+    responds.unwrap_or(false)
 }
 
 /// Returns the incarnation number for a new run of a node. This is the start time `started`, raised if
