@@ -155,13 +155,15 @@ class Cluster:
         for process in processes or self.processes:
             if self.has_tls:
                 self.run_ca("issue", "--role", process.role, "--node", process.name)
-            command = [process.binary, process.role]
+            command, environment = [process.binary, process.role], self.environment(process)
             if process.binary != CURRENT:
                 # Earlier releases require a configuration file.
                 (self.directory / "empty.toml").touch()
                 command += ["--config", self.directory / "empty.toml"]
+                # They are built without optimization, which makes their stack frames large.
+                environment["RUST_MIN_STACK"] = str(32 * 1024 * 1024)
             with self.log(process.name).open("ab") as log:
-                process.child = subprocess.Popen(command, env=self.environment(process), stdout=log, stderr=log)
+                process.child = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
         for process in processes or self.processes:
             wait_until(f"{process.name} is ready", lambda process=process: self.is_ready(process))
 
