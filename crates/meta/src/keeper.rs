@@ -11,8 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_rpc::proto::stop::turns_client::TurnsClient;
-use cairn_rpc::proto::stop::{GetTurnRequest, Phase};
+use cairn_rpc::turns::{Phase, get_turn};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{Epoch, GroupId, NodeId};
 use cairn_types::namespace::{Query, RootQuery, RootView, View};
@@ -30,9 +29,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for which leaders must be unevenly spread before the keeper moves one. After a start, they usually
 /// spread out on their own.
 const UNEVEN_GRACE: Duration = Duration::from_secs(5);
-
-/// Timeout for a node to report whether it is stopping.
-const TURN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Source of the members that every group should have.
 pub(crate) enum MemberSource {
@@ -205,9 +201,8 @@ impl Keeper {
         let Ok((channel, caller)) = connection else {
             return false;
         };
-        let mut client = TurnsClient::with_interceptor(channel, caller);
-        let response = tokio::time::timeout(TURN_TIMEOUT, client.get_turn(GetTurnRequest {})).await;
-        matches!(response, Ok(Ok(turn)) if turn.get_ref().phase() == Phase::Stopping)
+        let turn = get_turn(channel, caller).await;
+        turn.is_some_and(|turn| turn.phase() == Phase::Stopping)
     }
 
     /// Plans one leadership transfer if an available voter leads too few groups. Returns `None` while any

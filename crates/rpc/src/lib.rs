@@ -13,6 +13,7 @@ pub mod server;
 pub mod socket;
 pub mod status;
 pub mod tls;
+pub mod turns;
 mod warnings;
 
 /// Code generated from `proto/`.

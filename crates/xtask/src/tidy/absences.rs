@@ -87,6 +87,7 @@ const ABSENCES: &[Absence] = &[
             "crates/client/",
             "crates/catalog/src/record",
             "crates/*/src/service",
+            "crates/server/src/roles/stopping/service.rs",
         ]),
         reason: "generated protobuf types are for the network and stored records; use the types of the crate `types` elsewhere",
     },

@@ -9,21 +9,16 @@ use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::proto::stop::turns_client::TurnsClient;
-use cairn_rpc::proto::stop::{Absence, GetTurnRequest, GetTurnResponse, Phase};
 use cairn_rpc::socket::Dialer;
+use cairn_rpc::turns::{Absence, GetTurnResponse, Phase, get_turn};
 use cairn_types::cluster::StorageNode;
 use cairn_types::id::NodeId;
 use futures::future::join_all;
-use tonic::Code;
 
 use super::TurnsService;
 
 /// Interval of surveys while this node does not wait. They measure for how long a neighbor has been down.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Timeout for the response of a neighbor.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time within which a voter must apply the entries that this node has applied, to count as caught up.
 const CATCH_UP_GRACE: Duration = Duration::from_millis(500);
@@ -170,7 +165,8 @@ impl Neighbors {
                 was_available: false,
                 absence: None,
             });
-            queries.push(query(history.channel.clone(), self.caller.to(node.id)));
+            let (channel, caller) = (history.channel.clone(), self.caller.to(node.id));
+            queries.push(async move { get_turn(channel?, caller).await });
         }
         let responses = join_all(queries).await;
         let responded = || responses.iter().flatten();
@@ -224,18 +220,6 @@ impl History {
         }
         self.absence = Some((now, duration));
         duration
-    }
-}
-
-/// Requests the state of a neighbor. Returns `None` if the neighbor does not respond.
-async fn query(channel: Option<Channel>, caller: CallerIdentity) -> Option<GetTurnResponse> {
-    let mut client = TurnsClient::with_interceptor(channel?, caller);
-    let response = tokio::time::timeout(RESPONSE_TIMEOUT, client.get_turn(GetTurnRequest {})).await;
-    match response.ok()? {
-        Ok(response) => Some(response.into_inner()),
-        // A node of an earlier release takes no turns. The default describes a serving node with gateways.
-        Err(status) if status.code() == Code::Unimplemented => Some(GetTurnResponse::default()),
-        Err(_) => None,
     }
 }
 
