@@ -235,8 +235,8 @@ async fn handshake_is_refused_unless_both_sides_are_the_expected_ones() {
         assert_eq!(server.calls(), 0, "{reason}");
     }
     let server = Server::start(Some(&ca.tls("cairn://test/storage/storage-*"))).await;
-    let served = call(&server.channel(Some(&gateway()))).await;
-    assert_eq!(served.unwrap(), GATEWAY);
+    let caller = call(&server.channel(Some(&gateway()))).await;
+    assert_eq!(caller.unwrap(), GATEWAY);
 }
 
 #[tokio::test]

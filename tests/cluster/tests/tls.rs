@@ -118,7 +118,7 @@ fn certificates_and_their_ca_are_exchanged_under_load_without_a_failed_request()
     );
     let issue_all = |directory: &Path| {
         exchange(&cluster, |process, out| {
-            issue(directory, &role(process), &process.name, out)
+            issue(directory, &role(process), &process.name, out);
         });
     };
     let traffic = Traffic::start(&runtime, &cluster, &mut rng, 4, DEFAULT_MIX);
@@ -127,7 +127,7 @@ fn certificates_and_their_ca_are_exchanged_under_load_without_a_failed_request()
     // Connections are made with certificates that expire soon. The rest of the test renews them in time.
     let expiry = now() + SHORT_LIFETIME_SECONDS;
     exchange(&cluster, |process, out| {
-        issue_until(&old, process, out, expiry)
+        issue_until(&old, process, out, expiry);
     });
     let gateway = cluster.description().process("gateway-1").clone();
     assert_eq!(gateway.scrape().unwrap().count(EXPIRY, &[]), expiry);

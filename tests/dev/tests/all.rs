@@ -29,6 +29,7 @@ mod metrics;
 mod open_files;
 mod overload;
 mod provisioning;
+mod proxies;
 mod quotas;
 mod reclaim;
 mod released;

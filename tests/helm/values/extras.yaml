@@ -32,7 +32,7 @@ gateway:
   sidecars:
     - {<<: *helper, name: beside}
   topologySpreadConstraints:
-    - {topologyKey: rack, maxSkew: 2, whenUnsatisfiable: ScheduleAnyway}
+    - {topologyKey: rack, maxSkew: 2, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {team: storage}}}
 jobs:
   podLabels: {sidecar.istio.io/inject: "false"}
 networkPolicy:
