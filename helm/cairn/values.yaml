@@ -241,11 +241,15 @@ ingress:
     hosts: []
     # Secret with the certificate of these hosts. With cert-manager's annotation, cert-manager creates it.
     tlsSecret: ""
-    # Without these, ingress-nginx refuses bodies above 1 MiB and buffers whole objects. Others ignore them.
+    # Without these, ingress-nginx refuses bodies above 1 MiB, buffers whole objects, gives up after a minute, and
+    # repeats writes. Other controllers ignore them.
     annotations:
       nginx.ingress.kubernetes.io/proxy-body-size: "0"
       nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
       nginx.ingress.kubernetes.io/proxy-buffering: "off"
+      nginx.ingress.kubernetes.io/proxy-read-timeout: "300"
+      nginx.ingress.kubernetes.io/proxy-send-timeout: "300"
+      nginx.ingress.kubernetes.io/proxy-next-upstream: "off"
   console:
     enabled: false
     className: ""

@@ -336,16 +336,19 @@ class Scripts(Case):
                 self.assertIn(reason, setup.stderr)
         self.assertEqual(self.changed_since(before), set())
 
-    def test_setup_gives_a_running_cluster_no_new_master_key(self) -> None:
+    def test_setup_gives_a_running_cluster_no_new_keys(self) -> None:
         self.store.install(self.release)
-        del self.api.objects["secrets"]["cairn-master-key"]
         self.api.objects["statefulsets"]["cairn-meta"] = self.release.get("StatefulSet", "cairn-meta") | {
             "status": {"readyReplicas": 3}
         }
-        setup = self.store.run_job(self.release, "Job", "setup")
-        self.assertEqual(setup.returncode, 1)
-        self.assertIn("Restore the Secret", setup.stderr)
-        self.assertNotIn("cairn-master-key", self.api.objects["secrets"])
+        secrets = self.api.objects["secrets"]
+        for name in ("cairn-root", "cairn-master-key", "cairn-ca"):
+            with self.subTest(name):
+                lost = secrets.pop(name)
+                setup = self.store.run_job(self.release, "Job", "setup")
+                self.assertIs(secrets.setdefault(name, lost), lost)
+                self.assertEqual(setup.returncode, 1)
+                self.assertIn(f"its Secret {name} is missing", setup.stderr)
 
     def test_pods_trust_each_other_during_every_step_of_replacing_the_ca(self) -> None:
         self.store.install(self.release)

@@ -40,7 +40,7 @@ check_statefulset() {
 
 check_statefulsets() {
     local path=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets names name
-    get "$path?labelSelector=app.kubernetes.io/name%3Dcairn,app.kubernetes.io/instance%3D$INSTANCE" ||
+    get "$path?labelSelector=cairn/release%3D$INSTANCE" ||
         fail "cannot list the StatefulSets"
     # In this list, only the StatefulSets themselves have a namespace after their name.
     names=$(grep -o '"metadata":{"name":"[^"]*","namespace"' <<<"$response" | cut -d '"' -f 6) || true
@@ -70,21 +70,29 @@ random_hex() {
     head -c "$1" /dev/urandom | od -A n -v -t x1 | tr -d ' \n'
 }
 
+# Usage: refuse_if_running SECRET CONSEQUENCE REMEDY
+refuse_if_running() {
+    [ "$is_running" = false ] || fail "the cluster runs, but its Secret $1 is missing, and $2. $3"
+}
+
 generate_root_keys() {
+    refuse_if_running "$ROOT_SECRET" "new root keys would lock out all clients of the old ones" \
+        "Create the Secret, or set rootKeys.existingSecret again."
     random_hex 10 >"$1/$ACCESS_KEY_ENTRY"
     random_hex 20 >"$1/$SECRET_KEY_ENTRY"
 }
 
 generate_master_key() {
     # A new key would replace the file in the running pods, which may be the last copy of the old one.
-    [ "$is_running" = false ] ||
-        fail "the cluster runs, but its Secret $MASTER_KEY_SECRET is missing, and a new master key could not decrypt" \
-            "the secrets of users. Restore the Secret from your backup or from /etc/cairn/master-key in a running" \
-            "pod, or set masterKey.existingSecret again."
+    local sources="from your backup or from /etc/cairn/master-key in a running pod"
+    refuse_if_running "$MASTER_KEY_SECRET" "a new master key could not decrypt the secrets of users" \
+        "Restore the Secret $sources, or set masterKey.existingSecret again."
     { random_hex 32 && echo; } >"$1/$MASTER_KEY_ENTRY"
 }
 
 generate_ca() {
+    refuse_if_running "$CA_SECRET" "a new CA would cut the pods off from each other until all have loaded it" \
+        "Restore the Secret. To accept the interruption, fill it with the files of 'cairn admin ca init'."
     cairn admin ca init --directory "$1" --name "$CLUSTER_NAME" >/dev/null
 }
 

@@ -17,6 +17,11 @@ fail() {
     exit 1
 }
 
+# Prints the root keys in the syntax of curl's configuration file.
+user_option() {
+    printf '%s:%s\n' "$CAIRN_ROOT_ACCESS_KEY" "$CAIRN_ROOT_SECRET_KEY" | sed 's/[\\"]/\\&/g; s/.*/user = "&"/'
+}
+
 # Usage: s3 METHOD URL [CURL_OPTION...]
 # Sends a signed request, and writes the body of the response to $scratch/response.
 s3() {
@@ -25,8 +30,9 @@ s3() {
     # A certificate for the public names of the store need not name the Service.
     [[ $url != "$service"/* ]] || set -- --insecure "$@"
     : >"$scratch/response"
+    # The keys are passed as a file, to keep them out of the list of processes.
     curl --silent --show-error --fail-with-body --max-time 60 --request "$method" --output "$scratch/response" \
-        --aws-sigv4 "aws:amz:$CAIRN_S3_REGION:s3" --user "$CAIRN_ROOT_ACCESS_KEY:$CAIRN_ROOT_SECRET_KEY" \
+        --aws-sigv4 "aws:amz:$CAIRN_S3_REGION:s3" --config <(user_option) \
         --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@" "$url" && return
     echo "failed: $method $url: $(head -c 1000 "$scratch/response")" >&2
     return 1

@@ -136,7 +136,7 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
   {{- $name := .metadata.name -}}
   {{- $volumes := dig "metadata" "annotations" "cairn/volumes" "" . -}}
-  {{- if and $volumes (eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $.Release.Name) -}}
+  {{- if and $volumes (eq (dig "metadata" "labels" "cairn/release" "" .) $.Release.Name) -}}
     {{- $new := get $wanted $name -}}
     {{- if not $new -}}
       {{- fail (printf "%s would be removed. %s" $name $refusals.CANNOT_REMOVE) -}}

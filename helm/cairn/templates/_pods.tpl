@@ -87,7 +87,10 @@ resources:
 {{- define "cairn.spread" -}}
 {{- $root := first . -}}
 {{- $workload := last . -}}
-{{- range $level, $label := dict "host" "kubernetes.io/hostname" "zone" $root.Values.zones.nodeLabel }}
+{{- $labels := dict "host" "kubernetes.io/hostname" -}}
+{{- /* Kubernetes refuses two constraints for one label. */ -}}
+{{- if ne $root.Values.zones.nodeLabel $labels.host }}{{ $_ := set $labels "zone" $root.Values.zones.nodeLabel }}{{ end -}}
+{{- range $level, $label := $labels }}
 - topologyKey: {{ $label }}
   maxSkew: 1
   whenUnsatisfiable: {{ get $workload.spread $level }}
@@ -126,7 +129,9 @@ podAntiAffinity:
 {{- $servesS3 := has $role (list "gateway" "dev") -}}
 {{- /* Secrets are mounted as directories, because files with a subPath are never updated. */ -}}
 {{- $secrets := dict -}}
-{{- with include "cairn.masterKeySecret" $root }}{{ $_ := set $secrets "master-key" . }}{{ end -}}
+{{- if ne $role "storage" -}}
+  {{- with include "cairn.masterKeySecret" $root }}{{ $_ := set $secrets "master-key" . }}{{ end -}}
+{{- end -}}
 {{- if $servesS3 -}}
   {{- $_ := set $secrets "provisioning" ($values.provisioning.existingSecret | default (printf "%s-provisioning" $name)) -}}
   {{- with include "cairn.s3Secret" $root }}{{ $_ = set $secrets "s3-tls" . }}{{ end -}}

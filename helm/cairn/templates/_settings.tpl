@@ -49,7 +49,7 @@ engine:
   spool_directory: /var/spool/cairn
 {{- end }}
 cluster:
-  {{- if include "cairn.masterKeySecret" $root }}
+  {{- if and (ne $role "storage") (include "cairn.masterKeySecret" $root) }}
   master_key_file: /etc/cairn/master-key/{{ $values.masterKey.entry }}
   {{- end }}
 {{- if eq $role "dev" }}

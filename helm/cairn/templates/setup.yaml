@@ -93,6 +93,8 @@ metadata:
 spec:
   {{- /* The script retries its requests, and a refusal is final. */}}
   backoffLimit: 0
+  {{- /* Ends the wait for an image that does not exist. */}}
+  activeDeadlineSeconds: 600
   ttlSecondsAfterFinished: 3600
   template:
     {{- include "cairn.jobPod" (dict "root" . "component" "setup" "scripts" "setup" "usesAPI" true "env" (include "cairn.variables" $variables)) | nindent 4 }}

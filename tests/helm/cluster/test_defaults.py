@@ -159,12 +159,12 @@ class Defaults(ReleaseTest):
         s3 = self.release.s3(user["access_key"], user["secret_key"])
         store(s3, "rotation")
         old_key = self.release.secret("cairn-master-key")["master.key"]
-        *add_new_key, _, remove_old_key = documented("Rotate the master key")
+        umask, function, *add_new_key, _, remove_old_key = documented("Rotate the master key")
 
         with Load(s3, "rotation", clients=2, pause_seconds=0.1) as load:
-            self.release.shell(*add_new_key)
+            self.release.shell(umask, function, *add_new_key)
             wait_until(lambda: key_states() == ["current", "unused"], "the old key is unused")
-            self.release.shell(remove_old_key)
+            self.release.shell(function, remove_old_key)
             wait_until(lambda: key_states() == ["current"], "no process has the old key")
 
         load.assert_nothing_failed()
