@@ -85,7 +85,7 @@ class Growth(ReleaseTest):
         self.release.kubectl("create", "--filename=-", stdin=hook)
         try:
             job = wait_until(lambda: self.release.get("job/cairn-setup")["status"].get("conditions"), "the hook ends")
-            self.assertIn("PodFailurePolicy", [condition["reason"] for condition in job])
+            self.assertIn("BackoffLimitExceeded", [condition["reason"] for condition in job])
             return self.release.kubectl("logs", "job/cairn-setup")
         finally:
             self.release.kubectl("delete", "--cascade=foreground", "--filename=-", stdin=hook)
