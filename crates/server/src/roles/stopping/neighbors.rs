@@ -20,6 +20,9 @@ use super::TurnsService;
 /// Interval of surveys while this node does not wait. They measure for how long a neighbor has been down.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Timeout for refreshing the topology. It is short, because a whole cluster may be shutting down.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Time within which a voter must apply the entries that this node has applied, to count as caught up.
 const CATCH_UP_GRACE: Duration = Duration::from_millis(500);
 
@@ -121,6 +124,15 @@ impl Neighbors {
             Neighborhood::Voters(_) => absent == 0 || (count - absent) * 2 > count + 1,
             // Blobs that were written during an earlier restart may have only one shard to spare.
             Neighborhood::PlacementGroups => absent == 0,
+        }
+    }
+
+    /// Loads the current topology, because the cached one may lack the newest nodes and placement groups. Keeps
+    /// the cached one if the root group does not respond in time.
+    pub(super) async fn refresh(&self) {
+        let refreshed = tokio::time::timeout(REFRESH_TIMEOUT, self.topology.refresh()).await;
+        if !matches!(refreshed, Ok(Ok(_))) {
+            tracing::info!("failed to refresh the topology; taking turns with the known nodes");
         }
     }
 

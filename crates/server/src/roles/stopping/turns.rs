@@ -23,6 +23,7 @@ const GATEWAY_GRACE: Duration = Duration::from_secs(10);
 /// Waits until this node may stop, or until the timeout of the request. Records the risk if the node goes on
 /// although the cluster needs it. Returns at once if the request is cancelled.
 pub(super) async fn wait(reporter: &Reporter<'_>, neighbors: &mut Neighbors) {
+    neighbors.refresh().await;
     while let Some(preparation) = reporter.preparation() {
         let timeout = preparation.timeout;
         let ticket = (preparation.requested_at.as_millis(), neighbors.me());
