@@ -183,6 +183,13 @@ pub struct Topology {
     pub write_pool: PoolId,
 }
 
+/// Whether `text` is a valid name of a node: 1 to 63 characters of a–z, 0–9, `.` and `-`. The catalog applies
+/// this rule to registrations, so a change needs a new apply version.
+pub fn is_node_name(text: &str) -> bool {
+    let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+    (1..=63).contains(&text.len()) && text.bytes().all(is_allowed)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use cairn_types::cluster::{Disk, MetaNode, PlacementGroup, Pool, Profile, StorageNode};
+use cairn_types::cluster::{
+    Disk, MetaNode, PlacementGroup, Pool, Profile, StorageNode, is_node_name,
+};
 use cairn_types::id::{BucketId, DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::root::ClusterInfo;
 use cairn_types::namespace::{Refusal, RootReply};
@@ -26,9 +28,6 @@ const MAX_POOLS: usize = 1_024;
 
 /// Maximum length in bytes of a region name, pool name, zone, host or address.
 const MAX_TEXT_LEN: usize = 255;
-
-/// Maximum length of a node name, in bytes.
-const MAX_NAME_LEN: usize = 63;
 
 const MAX_CELL_LEN: u32 = 64 << 20;
 
@@ -134,10 +133,7 @@ fn check_registration(node: &StorageNode, disks: &[Disk]) -> Result<(), Refusal>
 
 /// Checks the name and the addresses of a storage or metadata node.
 pub(super) fn check_node(name: &str, address: &str, admin: &str) -> Result<(), Refusal> {
-    let allowed = |byte: u8| {
-        byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'.' || byte == b'-'
-    };
-    if !(1..=MAX_NAME_LEN).contains(&name.len()) || !name.bytes().all(allowed) {
+    if !is_node_name(name) {
         return Err(limits::malformed(
             "node name must have 1 to 63 characters of a-z, 0-9, '.' and '-'",
         ));

@@ -1,5 +1,6 @@
 //! Name in a certificate: `cairn://CLUSTER/ROLE/NODE`.
 
+use cairn_types::cluster::is_node_name;
 use tonic::Status;
 use x509_parser::extensions::GeneralName;
 
@@ -45,7 +46,7 @@ impl Holder {
     /// When a name is invalid.
     pub fn new(cluster: &str, role: Role, node: &str) -> Result<Self, HolderError> {
         Self::check_cluster(cluster)?;
-        if node != "*" && !is_name(node.strip_suffix('*').unwrap_or(node)) {
+        if node != "*" && !is_node_name(node.strip_suffix('*').unwrap_or(node)) {
             return Err(HolderError::Node(node.to_owned()));
         }
         Ok(Self {
@@ -55,12 +56,12 @@ impl Holder {
         })
     }
 
-    /// Checks the name of a cluster.
+    /// Checks the name of a cluster, which follows the same rule as that of a node.
     ///
     /// # Errors
     /// When the name is invalid.
     pub fn check_cluster(name: &str) -> Result<(), HolderError> {
-        if is_name(name) {
+        if is_node_name(name) {
             Ok(())
         } else {
             Err(HolderError::Cluster(name.to_owned()))
@@ -139,11 +140,6 @@ impl std::fmt::Display for Holder {
         } = self;
         write!(f, "{SCHEME}{cluster}/{}/{node}", role.name())
     }
-}
-
-fn is_name(text: &str) -> bool {
-    let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
-    (1..=63).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
 #[cfg(test)]

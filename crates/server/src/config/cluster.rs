@@ -1,6 +1,6 @@
 //! Sections for the processes of a cluster, and the checks of their settings.
 
-use cairn_types::cluster::Profile;
+use cairn_types::cluster::{Profile, is_node_name};
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::num::NonZeroU16;
@@ -95,7 +95,7 @@ impl Config {
             let (name, address) = text
                 .split_once('=')
                 .map(|(name, address)| (name.trim(), address.trim()))
-                .filter(|(name, address)| is_name(name) && is_address(address))
+                .filter(|(name, address)| is_node_name(name) && is_address(address))
                 .ok_or_else(|| invalid(format!("has {text:?}, which is not name=host:port")))?;
             let twice = |known: &Member| known.name == name || known.address == address;
             if members.iter().any(twice) {
@@ -133,7 +133,7 @@ impl Config {
             setting,
             reason: reason.to_owned(),
         };
-        if !is_name(&self.node.name) {
+        if !is_node_name(&self.node.name) {
             let reason = format!(
                 "must be 1 to 63 characters of a-z, 0-9, - and ., such as meta-1, not {:?}",
                 self.node.name
@@ -200,11 +200,6 @@ pub(super) fn parse_profile(
         }
     })?;
     Ok(Some(profile))
-}
-
-fn is_name(text: &str) -> bool {
-    let is_letter = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
-    (1..=63).contains(&text.len()) && text.bytes().all(is_letter)
 }
 
 /// Whether a text is `host:port`. Port 0 is refused, because other processes could not find the selected
