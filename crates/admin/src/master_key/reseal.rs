@@ -1,11 +1,12 @@
 //! Background task that seals stored secrets again under the newest master key.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use cairn_client::{Accounts, Identities, IdentityCache, MetaClient};
 use cairn_kms::package::sealed_under;
 use cairn_kms::{KeyRing, MasterKey, Purpose};
-use cairn_types::account::{AccountEntry, IssuedKey, SealedSecret};
+use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
 use cairn_types::namespace::{AccountMutation, ResealedKey};
 
 use super::MasterKeys;
@@ -19,6 +20,7 @@ impl MasterKeys {
     /// and one of them does the work. Makes no requests while the process has only one key. Runs forever.
     pub async fn keep_resealing(self, meta: MetaClient) {
         let (accounts, cache) = (Accounts::new(meta.clone()), IdentityCache::new(meta));
+        let mut damaged = HashSet::new();
         loop {
             tokio::time::sleep(BATCH_INTERVAL).await;
             if self.ring.ids().len() == 1 {
@@ -28,10 +30,14 @@ impl MasterKeys {
             let Some(target) = target.and_then(|id| self.ring.get(id)) else {
                 continue;
             };
-            let Ok(identities) = cache.refresh().await else {
-                continue;
+            let identities = match cache.refresh().await {
+                Ok(identities) => identities,
+                Err(error) => {
+                    tracing::warn!(%error, "failed to read the secrets to seal them again; retrying");
+                    continue;
+                }
             };
-            let keys = next_batch(&self.ring, &target, &identities);
+            let keys = next_batch(&self.ring, &target, &identities, &mut damaged);
             let (secrets, key) = (keys.len(), target.id());
             if secrets == 0 {
                 continue;
@@ -45,13 +51,27 @@ impl MasterKeys {
 }
 
 /// Seals some of the secrets that are under other keys with `target`. Secrets that cannot be opened are left
-/// out, so that they do not hold up the others.
-fn next_batch(ring: &KeyRing, target: &MasterKey, identities: &Identities) -> Vec<ResealedKey> {
+/// out, so that they do not hold up the others. Each is logged once, and then remembered in `damaged`.
+fn next_batch(
+    ring: &KeyRing,
+    target: &MasterKey,
+    identities: &Identities,
+    damaged: &mut HashSet<AccessKeyId>,
+) -> Vec<ResealedKey> {
     let mut batch = Vec::new();
     for entry in identities.entries() {
         let is_old = |key: &&IssuedKey| sealed_under(key.secret.as_bytes()) != Some(target.id());
-        let old = entry.keys.iter().filter(is_old);
-        batch.extend(old.filter_map(|key| reseal(ring, target, entry, key)));
+        for key in entry.keys.iter().filter(is_old) {
+            if let Some(resealed) = reseal(ring, target, entry, key) {
+                batch.push(resealed);
+            } else if damaged.insert(key.id.clone()) {
+                let access_key = key.id.as_str();
+                tracing::error!(
+                    access_key,
+                    "failed to decrypt a secret; replace its access key"
+                );
+            }
+        }
         if batch.len() >= ResealedKey::MAX_PER_MUTATION {
             break;
         }
