@@ -1,13 +1,18 @@
 """Starts servers and containers for the tests of the image and the packages, and sends S3 requests to them."""
 
+import functools
 import os
 import socket
 import subprocess
+import sys
 import tempfile
-import time
 import unittest
 from collections.abc import Callable
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+
+import waiting
 
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parent.parent
@@ -16,6 +21,8 @@ IMAGE = Path(os.environ.get("CAIRN_IMAGE", REPOSITORY / "target/image/cairn.tar.
 CONTAINER_ADDRESS = "192.0.2.2"
 DEFAULT_KEYS = "cairnadmin:cairnadmin"
 TIMEOUT_SECONDS = 120
+
+wait_until = functools.partial(waiting.wait_until, timeout_seconds=TIMEOUT_SECONDS)
 
 
 def container_name(launch_pid: int) -> str:
@@ -29,14 +36,6 @@ def run(*command: str | Path, **options: object) -> str:
         words = " ".join(map(str, command))
         raise AssertionError(f"{words}: exit code {done.returncode}\n{done.stdout[-3000:]}{done.stderr[-3000:]}")
     return done.stdout
-
-
-def wait_until(condition: Callable[[], object], description: str) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise AssertionError(f"timed out waiting until {description}")
-        time.sleep(0.05)
 
 
 def free_port() -> int:

@@ -9,14 +9,14 @@ import shutil
 import socket
 import subprocess
 import tempfile
-import time
 import urllib.request
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import boto3
+import waiting
 from botocore.config import Config
 from network import Host, Network, ip
 
@@ -29,18 +29,8 @@ ACCESS_KEY, SECRET_KEY = "BALANCERTESTACCESSKEY", "only-for-tests-7c1e5a90b3d2"
 TIMEOUT_SECONDS = 120
 GATEWAYS = ("gateway-1", "gateway-2")
 
-
-def wait_until(condition: Callable[[], object], what: str) -> None:
-    """Polls until `condition` is true. A connection error counts as false."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while True:
-        try:
-            if condition():
-                return
-        except OSError:
-            pass
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.05)
+# A connection error counts as false.
+wait_until = functools.partial(waiting.wait_until, timeout_seconds=TIMEOUT_SECONDS, ignored=(OSError,))
 
 
 @dataclass(frozen=True)

@@ -1,5 +1,6 @@
 """Cluster of processes on this machine. They are configured by variables alone, as in a container."""
 
+import functools
 import json
 import os
 import random
@@ -8,7 +9,6 @@ import shutil
 import socket
 import subprocess
 import tempfile
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterable
@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any, Self
 
 import load
+import waiting
 
 CURRENT = Path(os.environ["CAIRN_BIN"])
 HAPROXY_CONFIG = Path(__file__).resolve().parents[2] / "deploy/load-balancers/haproxy.cfg"
@@ -28,14 +29,7 @@ TIMEOUT_SECONDS = 300
 DRAIN_DELAY_MS = 3000
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
-
-def wait_until(what: str, condition: Callable[[], Any]) -> Any:
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.2)
-    return result
+wait_until = functools.partial(waiting.wait_until, timeout_seconds=TIMEOUT_SECONDS, interval_seconds=0.2)
 
 
 def in_parallel(action: Callable[[Any], Any], items: Iterable[Any]) -> list[Any]:
@@ -165,7 +159,7 @@ class Cluster:
             with self.log(process.name).open("ab") as log:
                 process.child = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
         for process in processes or self.processes:
-            wait_until(f"{process.name} is ready", lambda process=process: self.is_ready(process))
+            wait_until(lambda process=process: self.is_ready(process), f"{process.name} is ready")
 
     def is_ready(self, process: Process) -> bool:
         assert process.child
@@ -176,7 +170,7 @@ class Cluster:
         for gateway in self.of_role("gateway"):
             if gateway.child:
                 wait_until(
-                    "the cluster accepts writes", lambda gateway=gateway: gateway.health("writable") == "writable"
+                    lambda gateway=gateway: gateway.health("writable") == "writable", "the cluster accepts writes"
                 )
 
     def admin(self, process: Process, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -219,7 +213,7 @@ class Cluster:
         config.write_text("\n".join(lines).replace("bind :80", f"bind {address}") + "\n")
         with self.log("haproxy").open("ab") as log:
             self.haproxy = subprocess.Popen(["haproxy", "-db", "-f", config], stdout=log, stderr=log)
-        wait_until("HAProxy reaches a gateway", lambda: "AccessDenied" in get(f"http://{address}/"))
+        wait_until(lambda: "AccessDenied" in get(f"http://{address}/"), "HAProxy reaches a gateway")
         return address
 
     def wait_for_haproxy(self, gateway: Process) -> None:
@@ -230,7 +224,7 @@ class Cluster:
             changes = [line for line in lines if f"/{gateway.name} is " in line]
             return not changes or " is UP" in changes[-1]
 
-        wait_until(f"HAProxy uses {gateway.name}", is_used)
+        wait_until(is_used, f"HAProxy uses {gateway.name}")
 
     def log(self, name: str) -> Path:
         return self.directory / f"{name}.log"

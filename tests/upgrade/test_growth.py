@@ -18,7 +18,7 @@ class Growth(unittest.TestCase):
             def all_vote() -> bool:
                 return all(len(group["voters"]) == 5 for group in cluster.status(gateway)["groups"])
 
-            wait_until("all five nodes are voters", all_vote)
+            wait_until(all_vote, "all five nodes are voters")
             cluster.assert_no_errors()
 
     def test_objects_are_spread_over_storage_nodes_that_started_one_by_one(self) -> None:
@@ -32,7 +32,7 @@ class Growth(unittest.TestCase):
             for node in cluster.of_role("storage"):
                 before = count_groups()
                 cluster.start(node)
-                wait_until(f"the pool uses {node.name}", lambda before=before: count_groups() > before)
+                wait_until(lambda before=before: count_groups() > before, f"the pool uses {node.name}")
             s3 = cluster.client(gateway.address)
             s3.create_bucket(Bucket="spread")
             bodies = {f"key-{number}": random.randbytes(50_000) for number in range(40)}

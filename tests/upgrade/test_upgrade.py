@@ -48,7 +48,7 @@ class Upgrade(unittest.TestCase):
                         self.exchange_samples(f"after-{process.name}")
                 self.check_format_waits_for(last, seen_by=others[0])
                 self.upgrade(last, traffic)
-                wait_until("the newest format is active", self.is_format_newest)
+                wait_until(self.is_format_newest, "the newest format is active")
                 self.exchange_samples("new")
             print(traffic, end=" ", flush=True)
             traffic.assert_nothing_failed()

@@ -1,14 +1,16 @@
 """Runs programs, and waits for conditions."""
 
+import functools
 import json
 import subprocess
-import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
+
+import waiting
 
 TIMEOUT_SECONDS = 600
-Result = TypeVar("Result")
+
+wait_until = functools.partial(waiting.wait_until, timeout_seconds=TIMEOUT_SECONDS, interval_seconds=1)
 
 
 def attempt(*command: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:
@@ -27,12 +29,3 @@ def run(*command: str | Path, stdin: str = "") -> str:
 def create(*objects: dict[str, Any]) -> None:
     """Creates objects in Kubernetes."""
     run("kubectl", "create", "--filename=-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-
-
-def wait_until(condition: Callable[[], Result], description: str) -> Result:
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {description}"
-        time.sleep(1)
-    return result
