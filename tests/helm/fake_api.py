@@ -25,7 +25,8 @@ class FakeAPI(HTTPServer):
 
     def __init__(self, directory: Path) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
-        self.objects: dict[str, dict[str, Object]] = {"secrets": {}, "statefulsets": {}, "nodes": {}}
+        kinds = ("secrets", "statefulsets", "persistentvolumeclaims", "nodes")
+        self.objects: dict[str, dict[str, Object]] = {kind: {} for kind in kinds}
         self_signed(directory)
         self.certificate = (directory / "tls.crt").read_bytes()
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 import tempfile
+import time
 import unittest
 from pathlib import Path
 
@@ -349,6 +350,30 @@ class Scripts(Case):
                 self.assertIs(secrets.setdefault(name, lost), lost)
                 self.assertEqual(setup.returncode, 1)
                 self.assertIn(f"its Secret {name} is missing", setup.stderr)
+
+    def test_setup_makes_no_new_master_key_for_old_volumes(self) -> None:
+        self.store.install(self.release)
+        objects, name = self.api.objects, "data-cairn-meta-2"
+        meta = objects["statefulsets"]["cairn-meta"]
+        labels = meta["spec"]["selector"]["matchLabels"]
+        for situation, age_seconds, claim_labels, statefulsets, is_refused in (
+            ("upgrade while no pod is ready", 3600, labels, {"cairn-meta": meta}, True),
+            ("installation over kept volumes", 3600, labels, {}, True),
+            ("installation over restored volumes", 0, labels, {}, True),
+            ("first installation with kubectl apply", 600, labels, {"cairn-meta": meta}, False),
+            ("first installation with prepared claims", 3600, {}, {}, False),
+        ):
+            with self.subTest(situation):
+                created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - age_seconds))
+                claim = {"metadata": {"name": name, "creationTimestamp": created, "labels": claim_labels}}
+                objects.update(persistentvolumeclaims={name: claim}, statefulsets=statefulsets)
+                objects["secrets"].pop("cairn-master-key", None)
+                setup = self.store.run_job(self.release, "Job", "setup")
+                self.assertEqual(setup.returncode, int(is_refused), setup.stderr)
+                self.assertEqual(f"the volume claim {name} exists" in setup.stderr, is_refused)
+                self.assertEqual("cairn-master-key" not in objects["secrets"], is_refused)
+                self.api.put_secret("cairn-master-key", {"master.key": b"0f" * 32})
+                self.assertEqual(self.store.run_job(self.release, "Job", "setup").returncode, 0)
 
     def test_pods_trust_each_other_during_every_step_of_replacing_the_ca(self) -> None:
         self.store.install(self.release)

@@ -5,6 +5,7 @@
 # WORKLOADS                            one line per StatefulSet: NAME REPLICAS VOLUMES
 # ROOT_SECRET, MASTER_KEY_SECRET       Secrets to generate, if set
 # MASTER_KEY_ENTRY                     entry of the master key
+# META_WORKLOAD, META_CLAIMS           StatefulSet of the metadata nodes, and the names of its claims
 # ACCESS_KEY_ENTRY, SECRET_KEY_ENTRY   entries of the root keys
 # EXISTING_ROOT_SECRET                 Secret that must not contain one of WELL_KNOWN_KEYS, if set
 # CLUSTER_NAME                         name for a new CA, if the CA is to be generated
@@ -16,6 +17,7 @@ shopt -s inherit_errexit
 # shellcheck source=secrets.sh
 . "$(dirname "$0")/secrets.sh"
 
+statefulsets=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets
 is_running=false
 
 # Usage: check_statefulset NAME
@@ -39,13 +41,13 @@ check_statefulset() {
 }
 
 check_statefulsets() {
-    local path=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets names name
-    get "$path?labelSelector=cairn/release%3D$INSTANCE" ||
+    local names name
+    get "$statefulsets?labelSelector=cairn/release%3D$INSTANCE" ||
         fail "cannot list the StatefulSets"
     # In this list, only the StatefulSets themselves have a namespace after their name.
     names=$(grep -o '"metadata":{"name":"[^"]*","namespace"' <<<"$response" | cut -d '"' -f 6) || true
     for name in $names; do
-        if get "$path/$name"; then
+        if get "$statefulsets/$name"; then
             check_statefulset "$name"
         fi
     done
@@ -82,11 +84,33 @@ generate_root_keys() {
     random_hex 20 >"$1/$SECRET_KEY_ENTRY"
 }
 
+# Usage: may_hold_metadata CLAIM
+# Succeeds if the claim is left from an earlier installation or upgrade. With `kubectl apply`, the first
+# installation creates the StatefulSet and its claims beside this Job, which ends within ten minutes.
+may_hold_metadata() {
+    local pattern='"creationTimestamp":"([^"]+)"' recently
+    get "/api/v1/namespaces/$NAMESPACE/persistentvolumeclaims/$1" || return 1
+    # A claim without the labels of the StatefulSet was prepared by hand.
+    [ "$(field labels app.kubernetes.io/component)" = meta ] || return 1
+    TZ=UTC0 printf -v recently '%(%FT%TZ)T' $(($(date +%s) - 15 * 60))
+    [[ $response =~ $pattern && ${BASH_REMATCH[1]} > $recently ]] || return 0
+    ! get "$statefulsets/$META_WORKLOAD"
+}
+
 generate_master_key() {
     # A new key would replace the file in the running pods, which may be the last copy of the old one.
     local sources="from your backup or from /etc/cairn/master-key in a running pod"
     refuse_if_running "$MASTER_KEY_SECRET" "a new master key could not decrypt the secrets of users" \
         "Restore the Secret $sources, or set masterKey.existingSecret again."
+    local claim
+    for claim in $META_CLAIMS; do
+        if may_hold_metadata "$claim"; then
+            fail "the volume claim $claim exists, but the Secret $MASTER_KEY_SECRET is missing, and a new master" \
+                "key could not decrypt the secrets of users on that volume. Restore the Secret from your backup," \
+                "or set masterKey.existingSecret again. If the key is lost or the data is not needed, see" \
+                '"Secrets" in docs/kubernetes.md.'
+        fi
+    done
     { random_hex 32 && echo; } >"$1/$MASTER_KEY_ENTRY"
 }
 

@@ -16,7 +16,10 @@
     {{- $_ = merge $variables (dict "EXISTING_ROOT_SECRET" .existingSecret "WELL_KNOWN_KEYS" (include "cairn.wellKnownKeys" $)) }}
   {{- end }}
 {{- end }}
+{{- $claims := list }}
 {{- if not (or .Values.masterKey.existingSecret .Values.dev.enabled) }}
+  {{- range until (int .Values.meta.replicas) }}{{ $claims = append $claims (printf "data-%s-meta-%d" $name .) }}{{ end }}
+  {{- $_ = merge $variables (dict "META_WORKLOAD" (printf "%s-meta" $name) "META_CLAIMS" (join " " $claims)) }}
   {{- $_ = merge $variables (dict "MASTER_KEY_SECRET" (include "cairn.masterKeySecret" .) "MASTER_KEY_ENTRY" .Values.masterKey.entry) }}
 {{- end }}
 {{- if and (include "cairn.hasBuiltinCA" .) (not .Values.tls.builtin.existingCASecret) }}
@@ -36,6 +39,12 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list]
+  {{- with $claims }}
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames: {{ toJson . }}
+    verbs: [get]
+  {{- end }}
   {{- with list $variables.ROOT_SECRET $variables.EXISTING_ROOT_SECRET $variables.MASTER_KEY_SECRET | compact }}
   - apiGroups: [""]
     resources: [secrets]
