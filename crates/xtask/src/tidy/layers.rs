@@ -29,6 +29,11 @@ const LAYERS: &[Crate] = &[
         may_use: &["types"],
     },
     Crate {
+        folder: "compute",
+        layer: 1,
+        may_use: &[],
+    },
+    Crate {
         folder: "iam",
         layer: 1,
         may_use: &["types"],
@@ -52,7 +57,7 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "rpc",
         layer: 2,
-        may_use: &["types", "iam", "runtime", "schema"],
+        may_use: &["compute", "types", "iam", "runtime", "schema"],
     },
     Crate {
         folder: "catalog",
@@ -62,17 +67,19 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "client",
         layer: 3,
-        may_use: &["types", "rpc", "runtime", "schema"],
+        may_use: &["compute", "types", "rpc", "runtime", "schema"],
     },
     Crate {
         folder: "engine",
         layer: 4,
-        may_use: &["types", "client", "erasure", "kms", "runtime"],
+        may_use: &["compute", "types", "client", "erasure", "kms", "runtime"],
     },
     Crate {
         folder: "gateway",
         layer: 5,
-        may_use: &["s3", "engine", "client", "iam", "kms", "types", "runtime"],
+        may_use: &[
+            "s3", "engine", "client", "iam", "kms", "compute", "types", "runtime",
+        ],
     },
     Crate {
         folder: "workers",
@@ -87,7 +94,7 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "storage",
         layer: 5,
-        may_use: &["rpc", "client", "erasure", "types", "runtime"],
+        may_use: &["rpc", "client", "erasure", "compute", "types", "runtime"],
     },
     Crate {
         folder: "admin",
@@ -99,7 +106,7 @@ const LAYERS: &[Crate] = &[
         layer: 6,
         may_use: &[
             "gateway", "workers", "meta", "storage", "admin", "engine", "client", "s3", "rpc",
-            "iam", "kms", "erasure", "types", "runtime",
+            "iam", "kms", "erasure", "compute", "types", "runtime",
         ],
     },
 ];

@@ -1,0 +1,10 @@
+//! Tests of reductions over plain arrays.
+
+mod reduce {
+    mod edge_cases;
+    mod model;
+    mod partials;
+    mod random_arrays;
+    mod support;
+    mod validation;
+}
