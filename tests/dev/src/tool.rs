@@ -1,7 +1,7 @@
 //! Runs external programs for tests. Each run has a timeout, and no program is left running.
 
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::Duration;
@@ -57,6 +57,27 @@ pub fn run(program: &Path, configure: impl FnOnce(&mut Command), timeout: Durati
         stdout,
         stderr,
     }
+}
+
+/// Returns the Python interpreter that has boto3 and `NumPy`.
+///
+/// # Panics
+/// If the interpreter does not exist.
+#[track_caller]
+pub fn python() -> PathBuf {
+    let given = std::env::var_os("CAIRN_TEST_PYTHON").map(PathBuf::from);
+    let path = given.unwrap_or_else(|| {
+        let home = std::env::var_os("HOME").map_or_else(|| "/root".into(), PathBuf::from);
+        let cache = std::env::var_os("CAIRN_CACHE").map(PathBuf::from);
+        let cache = cache.unwrap_or_else(|| home.join(".cache/cairn"));
+        cache.join("venv/bin/python")
+    });
+    assert!(
+        path.is_file(),
+        "no Python with boto3 at {}: run `make setup-test`, or set CAIRN_TEST_PYTHON",
+        path.display()
+    );
+    path
 }
 
 /// Reads a pipe to its end.

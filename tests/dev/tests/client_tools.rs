@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{ACCESS_KEY, Options, REGION, SECRET_KEY, Server};
-use cairn_dev_tests::tool;
+use cairn_dev_tests::tool::{self, python};
 
 use crate::fixture::{MIB, six_disks};
 
@@ -108,24 +108,6 @@ fn installed(name: &str) -> PathBuf {
         .map(|directory| directory.join(name))
         .find(|candidate| candidate.is_file());
     found.unwrap_or_else(|| panic!("{name} is not installed: run `make setup-test`"))
-}
-
-/// Returns the Python interpreter that has boto3.
-#[track_caller]
-pub(crate) fn python() -> PathBuf {
-    let given = std::env::var_os("CAIRN_TEST_PYTHON").map(PathBuf::from);
-    let path = given.unwrap_or_else(|| {
-        let home = std::env::var_os("HOME").map_or_else(|| "/root".into(), PathBuf::from);
-        let cache = std::env::var_os("CAIRN_CACHE").map(PathBuf::from);
-        let cache = cache.unwrap_or_else(|| home.join(".cache/cairn"));
-        cache.join("venv/bin/python")
-    });
-    assert!(
-        path.is_file(),
-        "no Python with boto3 at {}: run `make setup-test`, or set CAIRN_TEST_PYTHON",
-        path.display()
-    );
-    path
 }
 
 /// Creates a file tree with the sources of this package, and with empty files, large files and unusual names.

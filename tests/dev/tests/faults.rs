@@ -13,7 +13,6 @@ use cairn_dev_tests::server::{ACCESS_KEY, SECRET_KEY};
 use cairn_dev_tests::{tool, xml};
 use serde_json::json;
 
-use crate::client_tools::python;
 use crate::fixture::{BUCKET, MIB};
 use crate::wire::{Received, Wire};
 
@@ -240,6 +239,6 @@ fn boto3_retries_injected_faults() {
             .arg(&script)
             .args([&format!("http://{}", wire.host()), ACCESS_KEY, SECRET_KEY]);
     };
-    let output = tool::run(&python(), configure, Duration::from_mins(2));
+    let output = tool::run(&tool::python(), configure, Duration::from_mins(2));
     assert!(output.status.success(), "{}", output.stderr);
 }

@@ -8,8 +8,6 @@ use std::time::Duration;
 use cairn_dev_tests::server::binary;
 use cairn_dev_tests::tool;
 
-use crate::client_tools::python;
-
 #[test]
 fn data_of_every_release_opens_whole_and_accepts_writes() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../released");
@@ -27,7 +25,7 @@ fn data_of_every_release_opens_whole_and_accepts_writes() {
                 .arg("-B")
                 .args([folder.join("check.py"), binary().unwrap(), release]);
         };
-        let output = tool::run(&python(), arguments, Duration::from_mins(5));
+        let output = tool::run(&tool::python(), arguments, Duration::from_mins(5));
         assert!(
             output.status.success(),
             "{}{}",

@@ -7,8 +7,6 @@ use std::time::Duration;
 use cairn_dev_tests::server::binary;
 use cairn_dev_tests::tool;
 
-use crate::client_tools::python;
-
 #[test]
 fn every_replayed_caller_starts_the_server_and_uses_the_store() {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../testcontainers/replays.py");
@@ -18,7 +16,7 @@ fn every_replayed_caller_starts_the_server_and_uses_the_store() {
             .arg(script)
             .env("CAIRN_BIN", binary().unwrap());
     };
-    let output = tool::run(&python(), configure, Duration::from_mins(5));
+    let output = tool::run(&tool::python(), configure, Duration::from_mins(5));
     print!("{}", output.stdout);
     assert!(output.status.success(), "{}", output.stderr);
 }
