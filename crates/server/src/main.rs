@@ -1,6 +1,7 @@
 //! `cairn`: an S3-compatible distributed object store.
 
 mod arguments;
+mod atomic_file;
 mod ca;
 mod certificate;
 mod clients;

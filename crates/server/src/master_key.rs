@@ -6,9 +6,7 @@
 
 mod reload;
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use cairn_admin::master_key::UnreadableKeys;
@@ -16,14 +14,12 @@ use cairn_client::Identities;
 use cairn_kms::{KeyRing, KeyRingError, MasterKey, parse_keys};
 use cairn_runtime::text;
 
+use crate::atomic_file;
 use crate::config::{Config, Environment, RootKeys};
 use crate::directories::Directories;
 
 /// File name of the key in a directory of `cairn dev`.
 const FILE: &str = "master.key";
-
-/// Temporary file name while the key is written.
-const DRAFT: &str = "master.key.new";
 
 /// Environment variable with the key, without the prefix `CAIRN_`.
 const VARIABLE: &str = "MASTER_KEY";
@@ -233,29 +229,18 @@ fn read(path: &Path) -> Result<Vec<MasterKey>, MasterKeySourceError> {
 }
 
 /// Writes keys atomically and durably, readable by its owner only.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "followed by a sync of the directory"
-)]
 fn write(path: &Path, keys: &[MasterKey]) -> io::Result<()> {
-    let draft = path.with_file_name(DRAFT);
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&draft)?;
+    let mut lines = String::new();
     for key in keys {
-        writeln!(file, "{}", key.to_text().expose())?;
+        lines.push_str(key.to_text().expose());
+        lines.push('\n');
     }
-    file.sync_all()?;
-    fs::rename(&draft, path)?;
-    let directory = path.parent().unwrap_or(path);
-    File::open(directory)?.sync_all()
+    atomic_file::write(path, 0o600, &lines)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
