@@ -102,6 +102,15 @@ pub struct StorageNode {
     pub location: Location,
 }
 
+impl StorageNode {
+    /// Returns whether a newer one of the `registered` nodes has the same name. A node's id is stored on its
+    /// disks, so a node that loses all of them registers again with its old name and a new id.
+    pub fn is_replaced(&self, registered: &[Self]) -> bool {
+        let mut namesakes = registered.iter().filter(|other| other.name == self.name);
+        namesakes.any(|other| other.incarnation > self.incarnation)
+    }
+}
+
 /// Metadata node as registered in the root group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaNode {

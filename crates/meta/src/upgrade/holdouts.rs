@@ -42,16 +42,12 @@ pub(super) fn storage_nodes(
         let report = processes.iter().find(is_node)?.report.as_ref()?;
         Some(report.apply_version)
     };
-    let is_replaced = |node: &StorageNode| {
-        let mut namesakes = registered.iter().filter(|other| other.name == node.name);
-        namesakes.any(|other| other.incarnation > node.incarnation)
-    };
     let describe = |node: &StorageNode| {
         let name = &node.name;
         match supported(node) {
             Some(supported) if supported >= version => None,
             Some(_) => Some(format!("storage node {name} runs an older release")),
-            None if skipped.contains(&node.id) || is_replaced(node) => None,
+            None if skipped.contains(&node.id) || node.is_replaced(registered) => None,
             None => Some(format!(
                 "storage node {name} runs an older release or is down (if it is gone for good, run `cairn admin \
                  upgrade-without {name}`)"

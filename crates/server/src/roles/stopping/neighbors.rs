@@ -11,7 +11,6 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::turns::{Absence, GetTurnResponse, Phase, get_turn};
-use cairn_types::cluster::StorageNode;
 use cairn_types::id::NodeId;
 use futures::future::join_all;
 
@@ -305,14 +304,11 @@ fn sharing_a_group(layout: &Layout, me: NodeId) -> Vec<Registration> {
             sharing.extend(nodes);
         }
     }
-    let is_replaced = |node: &StorageNode| {
-        let mut others = topology.nodes.iter();
-        others.any(|other| other.name == node.name && other.incarnation > node.incarnation)
-    };
     topology
         .nodes
         .iter()
-        .filter(|node| node.id != me && sharing.contains(&node.id) && !is_replaced(node))
+        .filter(|node| node.id != me && sharing.contains(&node.id))
+        .filter(|node| !node.is_replaced(&topology.nodes))
         .map(|node| Registration {
             id: node.id,
             incarnation: node.incarnation,
