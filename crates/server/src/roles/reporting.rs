@@ -11,7 +11,7 @@ use cairn_kms::{KeyId, KeyRing};
 use cairn_runtime::Tasks;
 use cairn_types::namespace::APPLY_VERSION;
 
-use super::{Process, Role};
+use super::{Process, Role, SharedProbe};
 
 /// Pause between two reports. The metadata nodes forget a process after ten seconds.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -52,20 +52,7 @@ pub(super) async fn start(
         report: describe(process, role),
         ring: keys.map(|keys| keys.ring.clone()),
     };
-    reporter.send().await?;
-    let readiness = process.readiness.clone();
-    tasks.spawn_essential("report", async move {
-        let mut is_logged = false;
-        loop {
-            tokio::time::sleep(REPORT_INTERVAL).await;
-            if let Err(error) = reporter.send().await {
-                readiness.set(|| Readiness::NotReady("release-too-old"));
-                if !std::mem::replace(&mut is_logged, true) {
-                    tracing::error!(%error, "this process must be upgraded");
-                }
-            }
-        }
-    });
+    reporter.start(process.readiness.clone(), tasks).await?;
     let Some(keys) = keys else {
         return Ok(());
     };
@@ -81,6 +68,24 @@ pub(super) async fn start(
 }
 
 impl Reporter {
+    /// Sends the first report, and starts the task that repeats it.
+    async fn start(self, readiness: SharedProbe, tasks: &Tasks) -> Result<(), ReleaseTooOld> {
+        self.send().await?;
+        tasks.spawn_essential("report", async move {
+            let mut is_logged = false;
+            loop {
+                tokio::time::sleep(REPORT_INTERVAL).await;
+                if let Err(error) = self.send().await {
+                    readiness.set(|| Readiness::NotReady("release-too-old"));
+                    if !std::mem::replace(&mut is_logged, true) {
+                        tracing::error!(%error, "this process must be upgraded");
+                    }
+                }
+            }
+        });
+        Ok(())
+    }
+
     async fn send(&self) -> Result<(), ReleaseTooOld> {
         let ids = self.ring.iter().flat_map(KeyRing::ids);
         let report = ProcessReport {
@@ -109,4 +114,95 @@ fn describe(process: &Process, role: Role) -> ProcessReport {
         report.admin_address = config.console.address.to_string();
     }
     report
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use cairn_rpc::channel::in_process;
+    use cairn_rpc::identity::{self, CallerIdentity};
+    use cairn_rpc::proto::meta::reports_server::{self, ReportsServer};
+    use cairn_rpc::proto::meta::{
+        ListProcessesRequest, ProcessList, ReportResponse, UpgradeWithoutRequest,
+        UpgradeWithoutResponse,
+    };
+    use cairn_runtime::{Metrics, SystemClock};
+    use cairn_types::id::{ClusterId, NodeId};
+    use tonic::{Request, Response, Status};
+
+    use super::super::Stop;
+    use super::*;
+
+    /// Metadata node that responds to reports with this active format.
+    struct ActiveFormat(Arc<AtomicU32>);
+
+    #[tonic::async_trait]
+    impl reports_server::Reports for ActiveFormat {
+        async fn report(
+            &self,
+            _: Request<ProcessReport>,
+        ) -> Result<Response<ReportResponse>, Status> {
+            let apply_version = self.0.load(Ordering::SeqCst);
+            Ok(Response::new(ReportResponse { apply_version }))
+        }
+
+        async fn list_processes(
+            &self,
+            _: Request<ListProcessesRequest>,
+        ) -> Result<Response<ProcessList>, Status> {
+            Err(Status::unimplemented("only reports are accepted"))
+        }
+
+        async fn upgrade_without(
+            &self,
+            _: Request<UpgradeWithoutRequest>,
+        ) -> Result<Response<UpgradeWithoutResponse>, Status> {
+            Err(Status::unimplemented("only reports are accepted"))
+        }
+    }
+
+    fn reporter(active: &Arc<AtomicU32>, tasks: &Tasks) -> Reporter {
+        let (connection, incoming) = in_process();
+        let service = ReportsServer::new(ActiveFormat(Arc::clone(active)));
+        let server = cairn_rpc::server::builder(&Metrics::new()).add_service(service);
+        tasks.spawn("serve", async move {
+            server.serve_with_incoming(incoming).await.unwrap();
+        });
+        let role = identity::Role::Gateway;
+        let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(2), role);
+        let nodes = vec![(NodeId::new(1), connection.channel())];
+        let client = MetaClient::new(caller, nodes, SystemClock::shared(), REPORT_INTERVAL);
+        Reporter {
+            reports: Reports::new(client),
+            report: ProcessReport::default(),
+            ring: None,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn process_does_not_start_if_a_newer_format_is_active() {
+        let (active, tasks) = (Arc::new(AtomicU32::new(APPLY_VERSION + 1)), Tasks::new());
+        let started = reporter(&active, &tasks).start(SharedProbe::starting(), &tasks);
+        let message = started.await.unwrap_err().to_string();
+        let expected = format!("the cluster uses metadata format {},", APPLY_VERSION + 1);
+        assert!(message.starts_with(&expected), "{message}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn process_stops_being_ready_when_a_newer_format_becomes_active() {
+        let (active, tasks) = (Arc::new(AtomicU32::new(APPLY_VERSION)), Tasks::new());
+        let readiness = SharedProbe::starting();
+        readiness.set(|| Readiness::Ready);
+        let probe = readiness.probe(Stop::new(SystemClock::shared()));
+        let started = reporter(&active, &tasks).start(readiness, &tasks);
+        started.await.unwrap();
+        tokio::time::sleep(2 * REPORT_INTERVAL).await;
+        assert_eq!(probe(), Readiness::Ready);
+
+        active.store(APPLY_VERSION + 1, Ordering::SeqCst);
+        tokio::time::sleep(2 * REPORT_INTERVAL).await;
+        assert_eq!(probe(), Readiness::NotReady("release-too-old"));
+    }
 }
