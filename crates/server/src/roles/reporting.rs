@@ -1,5 +1,7 @@
 //! Reports this process to the metadata nodes, and keeps its master keys up to date.
 
+mod own_address;
+
 use std::time::Duration;
 
 use anyhow::Result;
@@ -49,7 +51,7 @@ pub(super) async fn start(
     let keys = keys.filter(|_| role != Role::Storage);
     let reporter = Reporter {
         reports: Reports::new(client.clone()),
-        report: describe(process, role),
+        report: describe(process, role).await?,
         ring: keys.map(|keys| keys.ring.clone()),
     };
     reporter.start(process.readiness.clone(), tasks).await?;
@@ -101,7 +103,7 @@ impl Reporter {
 
 /// Returns the report of the process, without its master keys. Only gateways report addresses, because the
 /// other roles register theirs.
-fn describe(process: &Process, role: Role) -> ProcessReport {
+async fn describe(process: &Process, role: Role) -> Result<ProcessReport> {
     let config = &process.config;
     let mut report = ProcessReport {
         name: config.node.name.clone(),
@@ -110,10 +112,16 @@ fn describe(process: &Process, role: Role) -> ProcessReport {
         ..ProcessReport::default()
     };
     if role == Role::Gateway {
-        report.address = config.s3.address.to_string();
-        report.admin_address = config.console.address.to_string();
+        let members = config.members()?.into_iter();
+        let peers: Vec<String> = members.map(|member| member.address).collect();
+        let (s3, console) = tokio::join!(
+            own_address::of_listener(config.s3.address, &peers),
+            own_address::of_listener(config.console.address, &peers),
+        );
+        report.address = s3.to_string();
+        report.admin_address = console.to_string();
     }
-    report
+    Ok(report)
 }
 
 #[cfg(test)]
