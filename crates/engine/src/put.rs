@@ -323,10 +323,10 @@ async fn write_blobs<S: Source>(
     let mut extents = Vec::new();
     let mut rest = len;
     while rest > 0 {
-        let blob_len = rest.min(BLOB_LEN_MAX);
-        let length = BlobLength::Exactly(blob_len);
-        extents.push(blob::write(shared, body, length, digest, uncommitted).await?);
-        rest -= blob_len;
+        let length = BlobLength::Exactly(rest.min(BLOB_LEN_MAX));
+        let extent = blob::write(shared, body, length, digest, uncommitted).await?;
+        rest -= extent.plain_len;
+        extents.push(extent);
     }
     Ok(Content::Extents(extents))
 }

@@ -12,6 +12,10 @@ pub const BLOB_LEN_MAX: u64 = 1 << 30;
 /// Maximum length of a cell: 1 MiB, which fits one message on the wire.
 pub const CELL_LEN_MAX: u32 = 1 << 20;
 
+/// Maximum number of stripes in a blob, and so of cells in a shard. The limit bounds the memory for a shard's
+/// row in the index. It shortens blobs only if cells have less than 64 KiB.
+pub const STRIPES_MAX: u32 = 16_384;
+
 /// Alignment of cell lengths in bytes: a cache line, which suits SIMD kernels and disk records.
 pub const CELL_ALIGN: u32 = 64;
 

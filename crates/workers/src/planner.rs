@@ -38,6 +38,8 @@ pub struct Planner {
     pub shards: ShardClient,
     /// Profile of the write pool. If `None`, the planner chooses it by the number of nodes and disks.
     pub profile: Option<Profile>,
+    /// Length of the write pool's cells in bytes.
+    pub cell_len: u32,
 }
 
 /// Result of a planning round.
@@ -107,10 +109,10 @@ impl Planner {
                     .unwrap_or(fitting)
             }
         };
-        if pool.is_some_and(|pool| pool.profile == wanted) {
+        if pool.is_some_and(|pool| pool.profile == wanted && pool.cell_len == self.cell_len) {
             return self.extend_write_pool(&layout, &present, history).await;
         }
-        let pool = ensure_pool(&self.meta, &self.topology, wanted, &present).await?;
+        let pool = ensure_pool(&self.meta, &self.topology, wanted, self.cell_len, &present).await?;
         tracing::info!(profile = %wanted, pool = pool.get(), disks = present.len(), "selected write pool");
         Ok(RoundResult::Unfinished)
     }

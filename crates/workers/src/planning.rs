@@ -17,9 +17,9 @@ const GROUPS_PER_DISK: usize = 8;
 /// Maximum number of placement groups per change of the topology.
 const MAX_GROUPS: usize = 512;
 
-/// Maximum length of a cell in bytes. With 1 MiB cells, reading a small range of a large object touches only
+/// Default length of a cell in bytes. With 1 MiB cells, reading a small range of a large object touches only
 /// a few disks.
-const CELL_LEN: u32 = 1024 * 1024;
+pub const DEFAULT_CELL_LEN: u32 = 1024 * 1024;
 
 /// Reason why a pool was not created, selected or extended.
 #[derive(Debug, thiserror::Error)]
@@ -45,8 +45,8 @@ impl From<PlacementError> for PlanningError {
     }
 }
 
-/// Makes a pool with this profile the write pool, creating it if necessary, and returns its id. Adds
-/// placement groups if none of the existing ones consists entirely of `present` disks.
+/// Makes a pool with this profile and cell length the write pool, creating it if necessary, and returns its
+/// id. Adds placement groups if none of the existing ones consists entirely of `present` disks.
 ///
 /// If fewer disks are present than the profile needs, a pool that already has groups is used unchanged. New
 /// objects can be written if enough disks for a write quorum are present.
@@ -59,16 +59,17 @@ pub async fn ensure_pool(
     meta: &MetaClient,
     topology: &TopologyCache,
     profile: Profile,
+    cell_len: u32,
     present: &[DiskId],
 ) -> Result<PoolId, PlanningError> {
     for _ in 0..pools::ATTEMPTS {
         let layout = topology.refresh().await?;
-        let Some(pool) = find_pool(&layout, profile) else {
+        let Some(pool) = find_pool(&layout, profile, cell_len) else {
             let create = RootMutation::CreatePool {
                 id: pools::next_pool_id(&layout),
-                name: profile.to_string(),
+                name: pool_name(profile, cell_len),
                 profile,
-                cell_len: CELL_LEN,
+                cell_len,
                 is_fallback: false,
             };
             pools::change_topology(meta, create).await?;
@@ -158,11 +159,19 @@ pub fn disks_of(layout: &Layout, pool: PoolId) -> BTreeSet<DiskId> {
         .collect()
 }
 
-fn find_pool(layout: &Layout, profile: Profile) -> Option<&Pool> {
+/// Returns the name of a new pool, which must be unique in the cluster.
+fn pool_name(profile: Profile, cell_len: u32) -> String {
+    if cell_len == DEFAULT_CELL_LEN {
+        return profile.to_string();
+    }
+    format!("{profile} with cells of {cell_len} bytes")
+}
+
+fn find_pool(layout: &Layout, profile: Profile, cell_len: u32) -> Option<&Pool> {
     let pools = &layout.topology().pools;
     pools
         .iter()
-        .find(|pool| pool.profile == profile && !pool.is_fallback)
+        .find(|pool| pool.profile == profile && pool.cell_len == cell_len && !pool.is_fallback)
 }
 
 /// Returns a placement candidate for each disk in `present`. A candidate records how many placement groups,
@@ -227,7 +236,7 @@ mod tests {
                 id: PoolId::new(1),
                 name: String::new(),
                 profile: Profile::parse("2+1").unwrap(),
-                cell_len: CELL_LEN,
+                cell_len: DEFAULT_CELL_LEN,
                 is_fallback: false,
             }],
             placement_groups: vec![PlacementGroup {

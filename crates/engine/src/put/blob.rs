@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_erasure::geometry::STRIPES_MAX;
 use cairn_erasure::{CodecError, Geometry, codec, frame};
 use cairn_runtime::random;
 use cairn_types::cluster::Profile;
@@ -57,7 +58,8 @@ impl<E: std::error::Error + Send + Sync + 'static> From<BudgetExhausted> for Fai
     }
 }
 
-/// Writes the next bytes of the body as one blob, durable on a write quorum of disks.
+/// Writes the next bytes of the body as one blob, durable on a write quorum of disks. The blob is shorter than
+/// `length` if the pool's cells are so small that it would have too many stripes.
 ///
 /// If too many disks fail while all bytes that were read for the blob are still in memory, the blob is
 /// written again to other disks.
@@ -74,6 +76,7 @@ pub(super) async fn write<S: Source>(
             .await
             .map_err(|error| unavailable(&error))?;
         let mut md5 = digest.clone();
+        let length = limit_stripes(length, &placement);
         let written = write_to(&placement, shared, body, length, &mut md5, uncommitted);
         let failed = match written.await {
             Ok(extent) => {
@@ -90,6 +93,16 @@ pub(super) async fn write<S: Source>(
             Some(_) | None => return Err(failed.error),
         }
         attempt += 1;
+    }
+}
+
+/// Shortens `length` to `STRIPES_MAX` stripes of this placement.
+fn limit_stripes(length: BlobLength, placement: &Placement) -> BlobLength {
+    let stripe_len = u64::from(placement.cell_len) * placement.profile.k() as u64;
+    let len_max = stripe_len * u64::from(STRIPES_MAX);
+    match length {
+        BlobLength::Exactly(len) => BlobLength::Exactly(len.min(len_max)),
+        BlobLength::UpTo(len) => BlobLength::UpTo(len.min(len_max)),
     }
 }
 

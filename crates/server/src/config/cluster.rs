@@ -44,12 +44,24 @@ pub(crate) struct ClusterSection {
     pub(crate) provision_file: PathBuf,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct PoolSection {
     /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of storage nodes. A
     /// changed profile applies to new objects only.
     pub(crate) profile: String,
+    /// Length of a cell for new objects: a multiple of 64, from 64 to 1,048,576. Small cells are slow, and
+    /// meant for tests.
+    pub(crate) cell_len_bytes: u32,
+}
+
+impl Default for PoolSection {
+    fn default() -> Self {
+        Self {
+            profile: String::new(),
+            cell_len_bytes: cairn_workers::planning::DEFAULT_CELL_LEN,
+        }
+    }
 }
 
 /// Entry of `cluster.members`.

@@ -136,7 +136,8 @@ async fn join(
         meta.is_some_and(|meta| meta.leads(group))
     });
     let profile = process.config.pool_profile()?;
-    clients.start_planner(profile, Arc::clone(&is_responsible), tasks);
+    let cell_len = process.config.pool.cell_len_bytes;
+    clients.start_planner(profile, cell_len, Arc::clone(&is_responsible), tasks);
     clients.start_workers(&process.config, is_responsible, &process.context, tasks);
     process.open_admin(super::Role::Meta, cluster, &clients, tasks);
     turns.set_in_service();
