@@ -7,6 +7,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed={root}");
     let files = [
         "cairn/storage/v1/storage.proto",
+        "cairn/storage/v1/compute.proto",
         "cairn/meta/v1/meta.proto",
         "cairn/meta/v1/reports.proto",
         "cairn/stop/v1/stop.proto",

@@ -6,6 +6,7 @@
 pub mod accounts;
 pub mod blobs;
 pub mod buckets;
+mod decoder;
 pub mod meta;
 pub mod objects;
 pub mod outages;
@@ -21,6 +22,7 @@ pub mod versions;
 pub use accounts::{Accounts, Identities, IdentityCache};
 pub use blobs::Blobs;
 pub use buckets::Buckets;
+pub use decoder::Decoder;
 pub use meta::{Indexed, MetaClient, MutateError, QueryError};
 pub use objects::Objects;
 pub use peers::Peers;

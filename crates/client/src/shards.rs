@@ -3,6 +3,7 @@
 //! A read returns bytes together with the hashes that the disk stores for them. The caller must verify the
 //! bytes: this client never inspects them, and does no erasure coding.
 
+mod compute;
 mod error;
 mod health;
 mod reader;
@@ -31,6 +32,7 @@ use crate::outages::OutageLog;
 use crate::peers::{CONNECTIONS_MAX, Peers};
 use crate::topology::{Layout, TopologyCache};
 
+pub use compute::{CellRange, DecodedCells, Decoding, ReducedCells, ShardAddress};
 pub use error::{ShardError, ShardErrorKind};
 use health::DiskHealth;
 pub use reader::{FrameStream, Frames, ShardList, Slice};
@@ -295,7 +297,8 @@ impl ShardClient {
     ) -> Result<NodeDescription, ShardError> {
         let no_disk = DiskId::new(0);
         let mut stub = self
-            .stub(node, 0)
+            .route(node, 0)
+            .map(storage_stub)
             .ok_or_else(|| ShardError::unavailable(no_disk, "the node has no valid address"))?;
         let mut request = Request::new(DescribeRequest {});
         request.set_timeout(DESCRIBE_TIMEOUT);
@@ -320,20 +323,19 @@ impl ShardClient {
 
     /// Returns the gRPC stub through which a disk is reached.
     fn stub_of(&self, disk: DiskId) -> Result<NodeStub, ShardError> {
-        let layout = self.topology.current();
-        let stub = layout.node_of(disk).zip(layout.slot_of(disk));
-        stub.and_then(|(node, slot)| self.stub(node, slot))
-            .ok_or_else(|| ShardError::unavailable(disk, "the topology has no node address"))
+        self.route_to(disk).map(storage_stub)
     }
 
-    fn stub(&self, node: &StorageNode, slot: usize) -> Option<NodeStub> {
-        let channel = self.peers.channel(node, slot)?;
-        let caller = self.peers.caller(node.id);
-        Some(
-            StorageClient::with_interceptor(channel, caller)
-                .max_decoding_message_size(MAX_MESSAGE_LEN)
-                .max_encoding_message_size(MAX_MESSAGE_LEN),
-        )
+    /// Returns the channel through which a disk is reached, and the identity for calls to its node.
+    fn route_to(&self, disk: DiskId) -> Result<(Channel, CallerIdentity), ShardError> {
+        let layout = self.topology.current();
+        let place = layout.node_of(disk).zip(layout.slot_of(disk));
+        let route = place.and_then(|(node, slot)| self.route(node, slot));
+        route.ok_or_else(|| ShardError::unavailable(disk, "the topology has no node address"))
+    }
+
+    fn route(&self, node: &StorageNode, slot: usize) -> Option<(Channel, CallerIdentity)> {
+        Some((self.peers.channel(node, slot)?, self.peers.caller(node.id)))
     }
 
     /// Unwraps a disk's reply. If it is an error, also records the failure in the disk's health state.
@@ -444,6 +446,12 @@ impl std::fmt::Debug for ShardClient {
 fn is_replaced(layout: &Layout, node: &StorageNode) -> bool {
     let mut nodes = layout.topology().nodes.iter();
     nodes.any(|other| other.name == node.name && other.incarnation > node.incarnation)
+}
+
+fn storage_stub((channel, caller): (Channel, CallerIdentity)) -> NodeStub {
+    StorageClient::with_interceptor(channel, caller)
+        .max_decoding_message_size(MAX_MESSAGE_LEN)
+        .max_encoding_message_size(MAX_MESSAGE_LEN)
 }
 
 fn small_request<T>(message: T) -> Request<T> {

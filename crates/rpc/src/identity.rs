@@ -39,6 +39,9 @@ pub const RAFT_CALLERS: &[Role] = &[Role::Meta];
 /// Roles that may call the storage service.
 pub const STORAGE_CALLERS: &[Role] = &[Role::Gateway, Role::Meta];
 
+/// Roles that may make a storage node reduce arrays.
+pub const COMPUTE_CALLERS: &[Role] = &[Role::Gateway];
+
 /// Roles that may call the metadata service.
 pub const META_CALLERS: &[Role] = &[Role::Gateway, Role::Meta, Role::Storage];
 

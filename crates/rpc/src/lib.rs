@@ -7,6 +7,7 @@
 pub mod bytes;
 mod certificate_check;
 pub mod channel;
+pub mod compute;
 mod connector;
 pub mod identity;
 pub mod server;
@@ -27,7 +28,7 @@ mod warnings;
     reason = "generated from proto/"
 )]
 pub mod proto {
-    /// `proto/cairn/storage/v1/storage.proto`
+    /// `proto/cairn/storage/v1/storage.proto` and `compute.proto`
     pub mod storage {
         tonic::include_proto!("cairn.storage.v1");
     }

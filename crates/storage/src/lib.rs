@@ -3,6 +3,7 @@
 //! The layers, from the outermost to the innermost:
 //!
 //! - [`Storage`]: all disks of a node, and their gRPC [`service`].
+//! - [`Compute`]: reduces arrays that are stored in the shards.
 //! - [`shards`]: one disk in service, with its writers, readers and garbage collector.
 //! - [`ledger`]: the [`index`] and the state that changes together with it. Defines the order of the steps in
 //!   writes and removals.
@@ -17,6 +18,7 @@
 //! - Every byte that is returned matches the hash that its writer computed.
 //! - If the index is lost, every intact shard can be recovered from the segments.
 
+mod compute;
 pub mod config;
 pub mod disk;
 pub mod epochs;
@@ -34,6 +36,7 @@ pub mod shards;
 pub mod storage;
 pub mod threads;
 
+pub use compute::Compute;
 pub use config::StorageConfig;
 pub use identity::{identify, identify_all};
 pub use intake::{Intake, IntakeMode};

@@ -1,5 +1,6 @@
 //! gRPC service of the disks: converts messages to calls and errors to statuses.
 
+mod compute;
 mod pieces;
 
 use std::pin::Pin;
@@ -16,6 +17,7 @@ use futures::future::join_all;
 use futures::{Stream, StreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 
+pub use self::compute::ComputeService;
 use self::pieces::CellAssembler;
 use crate::ledger::WriteConflict;
 use crate::shards::{

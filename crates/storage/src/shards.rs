@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::frame::{FrameError, HASH_LEN, ShardRoot, verify_frames};
+use cairn_erasure::geometry::STRIPES_MAX;
 use cairn_runtime::{Metrics, SharedClock};
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
@@ -22,13 +23,16 @@ use crate::threads::{DiskThreads, ThreadsClosed};
 mod collector;
 mod damage;
 mod metrics;
+mod ranges;
 mod reader;
 mod writer;
 
+pub(crate) use ranges::{RangeBytes, frames_of};
 pub use reader::{CellFrames, CellSlice, LocatedShard, ReadError};
 
 use damage::DamagedCells;
 use metrics::DiskMetrics;
+use ranges::RangeReaders;
 use writer::{CellRecord, Command, Failure, SegmentWriter};
 
 /// Number of segment writers per disk. Each has its own segment and thread, so that one can accept cells
@@ -37,10 +41,6 @@ const WRITERS: usize = 2;
 
 /// Number of threads per disk for reads and other blocking calls.
 const THREADS: usize = 3;
-
-/// Maximum number of cells in a shard. The limit bounds memory use, but is high enough to store the largest
-/// blob in the smallest sensible cells.
-const STRIPES_MAX: u32 = 16_384;
 
 /// Maximum number of blobs that a writer removes in one step. All tombstones of a step must fit into one
 /// segment. These take 1 MiB, and the smallest segment has 4 MiB.
@@ -133,6 +133,7 @@ pub struct Shards {
     core: Arc<Core>,
     writers: Vec<SegmentWriter>,
     threads: DiskThreads,
+    range_readers: RangeReaders,
 }
 
 /// State that the threads of a disk share.
@@ -206,6 +207,7 @@ impl Shards {
                 core,
                 writers,
                 threads,
+                range_readers: RangeReaders::default(),
             },
             recovered.report,
         ))

@@ -270,6 +270,11 @@ impl Storage {
         self.read_grace
     }
 
+    /// Returns the tasks that end before the disks are closed.
+    pub(crate) fn tasks(&self) -> &Tasks {
+        &self.tasks
+    }
+
     pub(crate) fn slots(&self) -> &[DiskSlot] {
         &self.slots
     }

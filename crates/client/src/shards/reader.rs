@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_rpc::proto::storage::peer_reads_client::PeerReadsClient;
 use cairn_rpc::proto::storage::{
     CellSlice, ListBlobsResponse, ReadShardRequest, ReadShardResponse,
     ShardSummary as ShardSummaryMessage,
@@ -10,7 +11,10 @@ use cairn_rpc::proto::storage::{
 use cairn_types::id::{BlobId, DiskId};
 use tonic::{Request, Streaming};
 
-use super::{SMALL_REQUEST_TIMEOUT, ShardClient, ShardError, ShardSummary, blob_bytes, id_bytes};
+use super::{
+    SMALL_REQUEST_TIMEOUT, ShardAddress, ShardClient, ShardError, ShardSummary, blob_bytes,
+    id_bytes,
+};
 
 /// Requested frames of one cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,17 +72,7 @@ impl ShardClient {
         slices: &[Slice],
         timeout: Duration,
     ) -> Result<FrameStream, ShardError> {
-        let slices = slices.iter().map(|slice| CellSlice {
-            stripe: slice.stripe,
-            first_frame: slice.first_frame,
-            frame_count: slice.frame_count,
-        });
-        let request = Request::new(ReadShardRequest {
-            disk: id_bytes(disk),
-            blob: blob_bytes(&blob),
-            shard: shard.into(),
-            slices: slices.collect(),
-        });
+        let request = read_request(ShardAddress { disk, blob, shard }, slices);
         let mut stub = self.stub_of(disk)?;
         let reply = tokio::time::timeout(timeout, stub.read_shard(request))
             .await
@@ -88,6 +82,30 @@ impl ShardClient {
             client: self.clone(),
             disk,
         })
+    }
+
+    /// Reads one slice of a shard on behalf of another storage node. Has no timeout.
+    ///
+    /// # Errors
+    /// When the disk does not return the frames.
+    pub async fn read_peer_shard(
+        &self,
+        address: ShardAddress,
+        slice: Slice,
+    ) -> Result<Frames, ShardError> {
+        let disk = address.disk;
+        let (channel, caller) = self.route_to(disk)?;
+        let mut stub = PeerReadsClient::with_interceptor(channel, caller);
+        let reply = stub.read_peer_shard(read_request(address, &[slice])).await;
+        let mut stream = FrameStream {
+            messages: self.record_reply(disk, reply)?,
+            client: self.clone(),
+            disk,
+        };
+        match (stream.next().await?, stream.next().await?) {
+            (Some(frames), None) => Ok(frames),
+            _ => Err(ShardError::malformed(disk, "not one message for one slice")),
+        }
     }
 }
 
@@ -130,6 +148,20 @@ impl ShardList {
         };
         message.map(summaries).transpose()
     }
+}
+
+fn read_request(address: ShardAddress, slices: &[Slice]) -> Request<ReadShardRequest> {
+    let slices = slices.iter().map(|slice| CellSlice {
+        stripe: slice.stripe,
+        first_frame: slice.first_frame,
+        frame_count: slice.frame_count,
+    });
+    Request::new(ReadShardRequest {
+        disk: id_bytes(address.disk),
+        blob: blob_bytes(&address.blob),
+        shard: address.shard.into(),
+        slices: slices.collect(),
+    })
 }
 
 fn shard_summary(disk: DiskId, message: &ShardSummaryMessage) -> Result<ShardSummary, ShardError> {

@@ -1,6 +1,8 @@
 //! Tests of the storage role over gRPC, on real files, and on a simulated disk with power cuts.
 
 #[cfg(test)]
+mod compute;
+#[cfg(test)]
 mod crash;
 #[cfg(test)]
 mod golden;

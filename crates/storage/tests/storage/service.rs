@@ -23,7 +23,7 @@ struct Node {
     tasks: Tasks,
 }
 
-fn open(
+pub(crate) fn open(
     paths: Vec<PathBuf>,
     node: u64,
     cluster: u128,
@@ -147,7 +147,7 @@ impl Node {
     }
 }
 
-fn messages(disk: Bytes, shard: &TestShard) -> Vec<proto::WriteShardRequest> {
+pub(crate) fn messages(disk: Bytes, shard: &TestShard) -> Vec<proto::WriteShardRequest> {
     use proto::write_shard_request::Message;
     let header = Message::Header(proto::ShardHeader {
         disk,

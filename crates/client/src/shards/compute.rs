@@ -1,0 +1,217 @@
+//! Requests that make a storage node reduce an array.
+//!
+//! A failure counts against the disk's health only if the disk or its node is unavailable or silent. A node
+//! that is busy, or whose release lacks these calls, still serves reads.
+
+use std::time::Duration;
+
+use cairn_compute::{DecodeError, Encoding, Missing, Output, Partial, Reduction};
+use cairn_rpc::compute::PIECES_MAX;
+use cairn_rpc::proto::storage as proto;
+use cairn_rpc::proto::storage::compute_client::ComputeClient;
+use cairn_rpc::proto::storage::decoded_cells::Outcome;
+use cairn_types::id::{BlobId, DiskId};
+use tonic::{Code, Response, Status, Streaming};
+
+use super::{ShardClient, ShardError, blob_bytes, id_bytes};
+
+/// Time without a message after which a node counts as paused. A working node sends four per second.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum number of missing values in a request. Each call repeats them.
+const MISSING_VALUES_MAX: usize = 1024;
+
+/// Location of a shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShardAddress {
+    /// Disk that holds the shard.
+    pub disk: DiskId,
+    /// Blob that the shard belongs to.
+    pub blob: BlobId,
+    /// Number of the shard in the blob, from 0.
+    pub shard: u8,
+}
+
+/// Bytes of one cell of a shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CellRange {
+    /// Stripe of the cell.
+    pub stripe: u32,
+    /// Position of the first byte in the cell.
+    pub start: usize,
+    /// Number of bytes, at least 1.
+    pub len: usize,
+}
+
+/// Reply to `ShardClient::reduce_cells`.
+#[derive(Debug)]
+pub struct ReducedCells {
+    /// Result of all pieces but the skipped ones.
+    pub partial: Partial,
+    /// Ascending indexes of the pieces that the node could not read.
+    pub skipped: Vec<usize>,
+    /// Bytes that the node read from its disk.
+    pub read_bytes: u64,
+}
+
+/// Description of an encoded array and of its reduction.
+#[derive(Debug, Clone)]
+pub struct Decoding {
+    /// Computation, and the layout of the decoded array.
+    pub reduction: Reduction,
+    /// Compression and filters of the stored bytes.
+    pub encoding: Encoding,
+    /// Length of the stored bytes.
+    pub stored_len: u64,
+    /// Length in bytes at which decoding fails.
+    pub decoded_len_max: u64,
+}
+
+/// Reply to `ShardClient::decode_cells`.
+#[derive(Debug)]
+pub struct DecodedCells {
+    /// Result, or the reason why the stored bytes are not the described array.
+    pub output: Result<Output, DecodeError>,
+    /// Bytes that were read from disks.
+    pub read_bytes: u64,
+    /// Part of `read_bytes` that came from other nodes.
+    pub peer_bytes: u64,
+}
+
+impl ShardClient {
+    /// Returns whether a request with this reduction and this number of pieces is short enough to be sent.
+    pub fn can_send(reduction: &Reduction, piece_count: usize) -> bool {
+        let has_long_list = matches!(
+            &reduction.spec().missing,
+            Some(Missing::Values(values)) if values.len() > MISSING_VALUES_MAX
+        );
+        piece_count <= PIECES_MAX && !has_long_list
+    }
+
+    /// Reduces pieces of a shard on its node. Each piece comes with its position in the array. Waits for as
+    /// long as the node shows that it is alive; dropping the future stops the node's work.
+    ///
+    /// # Errors
+    /// When the node returned no result. Nothing was reduced then.
+    pub async fn reduce_cells(
+        &self,
+        shard: ShardAddress,
+        reduction: &Reduction,
+        pieces: &[(u64, CellRange)],
+    ) -> Result<ReducedCells, ShardError> {
+        let messages = pieces.iter().map(|(offset, range)| proto::ArrayPiece {
+            range: Some(range_message(*range)),
+            offset: *offset,
+        });
+        let request = proto::ReduceCellsRequest {
+            reduction: Some(reduction.into()),
+            shard: Some(address_message(shard)),
+            pieces: messages.collect(),
+        };
+        let (channel, caller) = self.route_to(shard.disk)?;
+        let mut stub = ComputeClient::with_interceptor(channel, caller);
+        let call = stub.reduce_cells(request);
+        let reply = self.await_result(shard.disk, call, |message| message.result);
+        let reply = reply.await?;
+        let skipped: Vec<usize> = reply.skipped.iter().map(|at| *at as usize).collect();
+        let is_valid = skipped.is_sorted_by(|first, second| first < second)
+            && skipped.last().is_none_or(|last| *last < pieces.len());
+        let partial = reply.partial.filter(|_| is_valid);
+        let partial = partial.ok_or_else(|| ShardError::malformed(shard.disk, "partial result"))?;
+        Ok(ReducedCells {
+            partial: partial.into(),
+            skipped,
+            read_bytes: reply.read_bytes,
+        })
+    }
+
+    /// Decodes and reduces an array on the node of `disk`. `pieces` are all its stored bytes in order, on any
+    /// disks. Waits like `reduce_cells`.
+    ///
+    /// # Errors
+    /// When the node neither returned a result nor found the stored bytes invalid.
+    pub async fn decode_cells(
+        &self,
+        disk: DiskId,
+        decoding: &Decoding,
+        pieces: &[(ShardAddress, CellRange)],
+    ) -> Result<DecodedCells, ShardError> {
+        let messages = pieces.iter().map(|(shard, range)| proto::StoredPiece {
+            shard: Some(address_message(*shard)),
+            range: Some(range_message(*range)),
+        });
+        let request = proto::DecodeCellsRequest {
+            reduction: Some((&decoding.reduction).into()),
+            encoding: Some((&decoding.encoding).into()),
+            decoded_len_max: decoding.decoded_len_max,
+            pieces: messages.collect(),
+        };
+        let (channel, caller) = self.route_to(disk)?;
+        let mut stub = ComputeClient::with_interceptor(channel, caller);
+        let call = stub.decode_cells(request);
+        let reply = self.await_result(disk, call, |message| message.result);
+        let reply = reply.await?;
+        let output = match reply.outcome {
+            Some(Outcome::Output(output)) => output.try_into().ok().map(Ok),
+            Some(Outcome::Invalid(invalid)) => invalid.try_into().ok().map(Err),
+            None => None,
+        };
+        Ok(DecodedCells {
+            output: output.ok_or_else(|| ShardError::malformed(disk, "decoded result"))?,
+            read_bytes: reply.read_bytes,
+            peer_bytes: reply.peer_bytes,
+        })
+    }
+
+    /// Makes a call, and returns the first of its messages that has a result.
+    async fn await_result<M, R>(
+        &self,
+        disk: DiskId,
+        call: impl Future<Output = Result<Response<Streaming<M>>, Status>>,
+        result_of: fn(M) -> Option<R>,
+    ) -> Result<R, ShardError> {
+        let mut messages = self.unless_silent(disk, call).await?.into_inner();
+        while let Some(message) = self.unless_silent(disk, messages.message()).await? {
+            if let Some(result) = result_of(message) {
+                // Dropping a stream before its end would make the connection send a reset.
+                let _ = tokio::time::timeout(SILENCE_TIMEOUT, messages.message()).await;
+                return Ok(result);
+            }
+        }
+        Err(ShardError::malformed(disk, "no result"))
+    }
+
+    async fn unless_silent<T>(
+        &self,
+        disk: DiskId,
+        reply: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, ShardError> {
+        let Ok(reply) = tokio::time::timeout(SILENCE_TIMEOUT, reply).await else {
+            self.report_read(disk, true);
+            return Err(ShardError::late(disk));
+        };
+        reply.map_err(|status| {
+            if status.code() == Code::Unavailable {
+                return self.record_failure(disk, &status);
+            }
+            ShardError::from_status(disk, &status)
+        })
+    }
+}
+
+fn address_message(address: ShardAddress) -> proto::ShardAddress {
+    proto::ShardAddress {
+        disk: id_bytes(address.disk),
+        blob: blob_bytes(&address.blob),
+        shard: address.shard.into(),
+    }
+}
+
+fn range_message(range: CellRange) -> proto::CellRange {
+    let within_cell = |len: usize| u32::try_from(len).expect("a cell has at most 1 MiB");
+    proto::CellRange {
+        stripe: range.stripe,
+        start: within_cell(range.start),
+        len: within_cell(range.len),
+    }
+}

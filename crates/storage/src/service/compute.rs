@@ -1,0 +1,214 @@
+//! gRPC services for reductions: `Compute` for gateways, and `PeerReads` for other storage nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_client::shards::{CellRange, Decoding, ShardAddress};
+use cairn_compute::Reduction;
+use cairn_erasure::CELL_LEN_MAX;
+use cairn_rpc::bytes::{blob, disk};
+use cairn_rpc::compute::PIECES_MAX;
+use cairn_rpc::proto::storage as proto;
+use cairn_rpc::proto::storage::compute_server::ComputeServer;
+use cairn_rpc::proto::storage::decoded_cells::Outcome;
+use cairn_rpc::proto::storage::peer_reads_server::{PeerReads, PeerReadsServer};
+use futures::stream;
+use tokio::sync::oneshot;
+use tonic::{Request, Response, Status};
+
+use super::{ResponseStream, StorageService, read_status, shard_index};
+use crate::compute::{Compute, ComputeError, StoredPiece};
+use crate::storage::{DiskSlot, Storage};
+
+/// Interval of the empty messages that precede a result.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Implementation of the gRPC service `Compute`.
+#[derive(Debug, Clone)]
+pub struct ComputeService {
+    disks: StorageService,
+    compute: Arc<Compute>,
+}
+
+impl Storage {
+    /// Creates the gRPC service that reduces arrays on these disks.
+    pub fn compute_service(&self, compute: Compute) -> ComputeServer<ComputeService> {
+        ComputeServer::new(ComputeService {
+            disks: StorageService::new(self.clone()),
+            compute: Arc::new(compute),
+        })
+    }
+
+    /// Creates the gRPC service through which other storage nodes read these disks.
+    pub fn peer_service(&self) -> PeerReadsServer<StorageService> {
+        PeerReadsServer::new(StorageService::new(self.clone()))
+    }
+}
+
+#[tonic::async_trait]
+impl PeerReads for StorageService {
+    type ReadPeerShardStream = ResponseStream<proto::ReadShardResponse>;
+
+    async fn read_peer_shard(
+        &self,
+        request: Request<proto::ReadShardRequest>,
+    ) -> Result<Response<Self::ReadPeerShardStream>, Status> {
+        proto::storage_server::Storage::read_shard(self, request).await
+    }
+}
+
+#[tonic::async_trait]
+impl proto::compute_server::Compute for ComputeService {
+    type ReduceCellsStream = ResponseStream<proto::ReduceCellsResponse>;
+    type DecodeCellsStream = ResponseStream<proto::DecodeCellsResponse>;
+
+    async fn reduce_cells(
+        &self,
+        request: Request<proto::ReduceCellsRequest>,
+    ) -> Result<Response<Self::ReduceCellsStream>, Status> {
+        let request = request.into_inner();
+        check_count(request.pieces.len())?;
+        let reduction = Reduction::try_from(required(request.reduction)?)?;
+        if reduction.array_len().is_none() || reduction.partial_len(&[]).is_none() {
+            return Err(Status::invalid_argument(
+                "the reduction has no partial results",
+            ));
+        }
+        let shard = required(request.shard)?;
+        let (disk, shard) = (self.disks.shards(&shard.disk)?, address(&shard)?);
+        let pieces = request.pieces.iter();
+        let pieces = pieces.map(|piece| Ok((piece.offset, cell_range(piece.range)?)));
+        let pieces = pieces.collect::<Result<_, Status>>()?;
+        let compute = Arc::clone(&self.compute);
+        Ok(self.respond(async move {
+            let reduced = compute.reduce(&disk, shard, reduction, pieces).await?;
+            let index = |at: &usize| u32::try_from(*at).expect("below PIECES_MAX");
+            let result = Some(proto::ReducedCells {
+                partial: Some(reduced.partial.into()),
+                skipped: reduced.skipped.iter().map(index).collect(),
+                read_bytes: reduced.read_bytes,
+            });
+            Ok(proto::ReduceCellsResponse { result })
+        }))
+    }
+
+    async fn decode_cells(
+        &self,
+        request: Request<proto::DecodeCellsRequest>,
+    ) -> Result<Response<Self::DecodeCellsStream>, Status> {
+        let request = request.into_inner();
+        check_count(request.pieces.len())?;
+        let pieces = request.pieces.into_iter();
+        let pieces = pieces.map(|piece| self.stored_piece(piece));
+        let pieces: Vec<StoredPiece> = pieces.collect::<Result<_, _>>()?;
+        let decoding = Decoding {
+            reduction: required(request.reduction)?.try_into()?,
+            encoding: required(request.encoding)?.try_into()?,
+            stored_len: pieces.iter().map(|piece| piece.range.len as u64).sum(),
+            decoded_len_max: request.decoded_len_max,
+        };
+        let compute = Arc::clone(&self.compute);
+        Ok(self.respond(async move {
+            let decoded = compute.decode(&decoding, &pieces).await?;
+            let result = Some(proto::DecodedCells {
+                outcome: Some(match decoded.output {
+                    Ok(output) => Outcome::Output(output.into()),
+                    Err(error) => Outcome::Invalid(error.try_into()?),
+                }),
+                read_bytes: decoded.read_bytes,
+                peer_bytes: decoded.peer_bytes,
+            });
+            Ok(proto::DecodeCellsResponse { result })
+        }))
+    }
+}
+
+impl ComputeService {
+    /// Starts `work`, and returns a stream of empty messages that ends with its result. Dropping the stream
+    /// stops the work.
+    ///
+    /// The work has a task of its own. Otherwise a caller that stops reading could suspend it while it holds
+    /// memory that other calls need.
+    fn respond<M: Default + Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<M, Status>> + Send + 'static,
+    ) -> Response<ResponseStream<M>> {
+        let (mut sender, result) = oneshot::channel();
+        self.disks.storage.tasks().spawn("compute", async move {
+            tokio::select! {
+                // Sending fails if the call was cancelled.
+                result = work => drop(sender.send(result)),
+                () = sender.closed() => {}
+            }
+        });
+        let messages = stream::unfold(Some(result), |result| async {
+            let mut result = result?;
+            Some(
+                match tokio::time::timeout(HEARTBEAT_INTERVAL, &mut result).await {
+                    Ok(Ok(last)) => (last, None),
+                    Ok(Err(_)) => (Err(Status::aborted("the work has stopped")), None),
+                    Err(_) => (Ok(M::default()), Some(result)),
+                },
+            )
+        });
+        Response::new(Box::pin(messages))
+    }
+
+    fn stored_piece(&self, piece: proto::StoredPiece) -> Result<StoredPiece, Status> {
+        let shard = address(&required(piece.shard)?)?;
+        let mut slots = self.disks.storage.slots().iter();
+        let disk = slots.find(|slot| slot.id() == Some(shard.disk));
+        // The status must not be UNAVAILABLE, because this may not be the disk that the caller addressed.
+        let disk = disk.map(DiskSlot::shards).transpose();
+        Ok(StoredPiece {
+            shard,
+            range: cell_range(piece.range)?,
+            disk: disk.map_err(|error| Status::aborted(error.to_string()))?,
+        })
+    }
+}
+
+impl From<ComputeError> for Status {
+    fn from(error: ComputeError) -> Self {
+        match &error {
+            ComputeError::Read(error) => read_status(error),
+            ComputeError::Busy(_) | ComputeError::Late | ComputeError::Cell(_) => {
+                Self::aborted(error.to_string())
+            }
+            ComputeError::Pieces(_) => Self::invalid_argument(error.to_string()),
+        }
+    }
+}
+
+fn address(message: &proto::ShardAddress) -> Result<ShardAddress, Status> {
+    Ok(ShardAddress {
+        disk: disk(&message.disk)?,
+        blob: blob(&message.blob)?,
+        shard: shard_index(message.shard)?,
+    })
+}
+
+fn cell_range(message: Option<proto::CellRange>) -> Result<CellRange, Status> {
+    let proto::CellRange { stripe, start, len } = required(message)?;
+    if len == 0 || start.saturating_add(len) > CELL_LEN_MAX {
+        return Err(Status::invalid_argument(
+            "a range must be within a cell, and not empty",
+        ));
+    }
+    Ok(CellRange {
+        stripe,
+        start: start as usize,
+        len: len as usize,
+    })
+}
+
+fn check_count(pieces: usize) -> Result<(), Status> {
+    if pieces > PIECES_MAX {
+        return Err(Status::invalid_argument("too many pieces"));
+    }
+    Ok(())
+}
+
+fn required<T>(field: Option<T>) -> Result<T, Status> {
+    field.ok_or_else(|| Status::invalid_argument("a required field is missing"))
+}

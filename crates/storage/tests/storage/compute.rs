@@ -1,0 +1,394 @@
+//! Reductions on real disks over gRPC, with one node reading from another.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use cairn_client::shards::{CellRange, Decoding, ShardAddress};
+use cairn_client::{Peers, ShardClient, ShardErrorKind, TopologyCache};
+use cairn_compute::{
+    Compression, DataType, DecodeError, Encoding, Filter, Operation, Reducer, Reduction,
+    ReductionSpec,
+};
+use cairn_rpc::bytes::from_u128;
+use cairn_rpc::channel::{InProcess, in_process};
+use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::proto::storage::storage_client::StorageClient;
+use cairn_rpc::socket::Dialer;
+use cairn_runtime::{LowPriorityPool, Metrics, SystemClock, Tasks};
+use cairn_storage::{Compute, Storage};
+use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
+use cairn_types::id::{ClusterId, DiskId, Epoch, NodeId, PoolId};
+
+use crate::service::{messages, open};
+use crate::shard::{TestShard, blob};
+
+const MIB: usize = 1 << 20;
+const CELL_LENS: [usize; 3] = [MIB, MIB, 640];
+const MEMORY_BYTES: u64 = 64 << 20;
+
+/// Three nodes with one disk and one shard each. The last has the services of the first release only.
+struct Cluster {
+    directory: tempfile::TempDir,
+    nodes: Vec<Storage>,
+    shards: Vec<TestShard>,
+    client: ShardClient,
+    /// The one computing thread, which all nodes share.
+    pool: LowPriorityPool,
+    metrics: Metrics,
+}
+
+impl Cluster {
+    async fn start() -> Self {
+        let (directory, tasks, metrics) =
+            (tempfile::tempdir().unwrap(), Tasks::new(), Metrics::new());
+        let open = |node: u64| {
+            open(
+                vec![directory.path().join(node.to_string())],
+                node,
+                1,
+                &tasks,
+            )
+        };
+        let nodes: Vec<Storage> = (0..3).map(|node| open(node).unwrap()).collect();
+        let (connectors, listeners): (Vec<_>, Vec<_>) = (0..3).map(|_| in_process()).unzip();
+        let pool = LowPriorityPool::new("test", 1);
+        let mut shards = Vec::new();
+        for ((number, storage), incoming) in (0_u8..).zip(&nodes).zip(listeners) {
+            let peers = Some(client(&nodes, &connectors));
+            let compute = Compute::new(pool.clone(), MEMORY_BYTES, peers, &metrics);
+            let is_new = number < 2;
+            let router = cairn_rpc::server::builder(&metrics)
+                .add_service(storage.service())
+                .add_optional_service(is_new.then(|| storage.compute_service(compute)))
+                .add_optional_service(is_new.then(|| storage.peer_service()));
+            tasks.spawn("serve", async move {
+                router.serve_with_incoming(incoming).await.unwrap();
+            });
+            let shard = TestShard::new(blob(number.into()), number, &CELL_LENS);
+            let messages = messages(from_u128(storage.disks()[0].id.get()), &shard);
+            let mut writer = StorageClient::new(connectors[usize::from(number)].channel());
+            writer
+                .write_shard(tokio_stream::iter(messages))
+                .await
+                .unwrap();
+            shards.push(shard);
+        }
+        let client = client(&nodes, &connectors);
+        Self {
+            directory,
+            nodes,
+            shards,
+            client,
+            pool,
+            metrics,
+        }
+    }
+
+    fn disk(&self, node: usize) -> DiskId {
+        self.nodes[node].disks()[0].id
+    }
+
+    fn address(&self, node: usize) -> ShardAddress {
+        ShardAddress {
+            disk: self.disk(node),
+            blob: self.shards[node].blob,
+            shard: self.shards[node].shard,
+        }
+    }
+
+    fn bytes(&self, node: usize, range: CellRange) -> &[u8] {
+        &self.shards[node].cells[range.stripe as usize][range.start..][..range.len]
+    }
+
+    /// Flips a bit in the first frame of the first cell on a node's disk.
+    fn damage_first_cell(&self, node: usize) {
+        let start = &self.shards[node].cells[0][..64];
+        for path in files(&self.directory.path().join(node.to_string())) {
+            let mut head = vec![0; 64 * 1024];
+            let file = std::fs::File::options()
+                .read(true)
+                .write(true)
+                .open(path)
+                .unwrap();
+            rustix::io::pread(&file, &mut head, 0).unwrap();
+            if let Some(at) = head.windows(start.len()).position(|bytes| bytes == start) {
+                rustix::io::pwrite(&file, &[head[at] ^ 1], at as u64).unwrap();
+                return;
+            }
+        }
+        panic!("no file contains the cell");
+    }
+
+    fn memory_used(&self) -> i64 {
+        let used = self
+            .metrics
+            .gauge("cairn_active_storage_memory_used_bytes", &[]);
+        used.get()
+    }
+
+    async fn stop(self) {
+        for node in &self.nodes {
+            node.close().await;
+        }
+    }
+}
+
+fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
+    let ids = || (0..).map(NodeId::new);
+    let disks = ids().zip(nodes).map(|(node, storage)| Disk {
+        id: storage.disks()[0].id,
+        node,
+        capacity_bytes: 1 << 40,
+    });
+    let topology = TopologyCache::fixed(Topology {
+        cluster: ClusterId::new(1),
+        epoch: Epoch::new(1),
+        data_groups: Vec::new(),
+        nodes: ids().take(nodes.len()).map(row).collect(),
+        disks: disks.collect(),
+        pools: Vec::new(),
+        placement_groups: Vec::new(),
+        meta_nodes: Vec::new(),
+        write_pool: PoolId::new(1),
+    });
+    let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Gateway);
+    let channels = ids().zip(connectors.iter().map(|connector| vec![connector.channel()]));
+    let peers = Peers::new(caller, Dialer::new(&Metrics::new()), channels);
+    ShardClient::new(peers, topology, SystemClock::shared())
+}
+
+fn row(id: NodeId) -> StorageNode {
+    StorageNode {
+        id,
+        name: id.to_string(),
+        address: String::new(),
+        admin_address: String::new(),
+        incarnation: 0,
+        location: Location::default(),
+    }
+}
+
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    paths
+        .flat_map(|path| {
+            if path.is_dir() {
+                files(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect()
+}
+
+fn sum(shape: Option<Vec<u64>>, axes: Option<Vec<u64>>) -> Reduction {
+    let spec = ReductionSpec::new(Operation::Sum, DataType::Int64);
+    Reduction::new(ReductionSpec {
+        shape,
+        axes,
+        ..spec
+    })
+    .unwrap()
+}
+
+fn range(stripe: u32, start: usize, len: usize) -> CellRange {
+    CellRange { stripe, start, len }
+}
+
+/// Returns pieces of all three cells, with 7 frames in all, whose ends split elements.
+fn pieces() -> [(u64, CellRange); 3] {
+    [
+        (5, range(0, 3, 1000)),
+        (2001, range(1, 70_001, 300_000)),
+        (400_003, range(2, 0, 640)),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_reduces_intact_pieces_and_skips_and_counts_damaged_ones() {
+    let cluster = Cluster::start().await;
+    let (reduction, pieces) = (sum(Some(vec![100_000]), None), pieces());
+    let expected = |pieces: &[(u64, CellRange)]| {
+        let mut reducer = Reducer::new(&reduction);
+        for (offset, range) in pieces {
+            reducer.push(*offset, cluster.bytes(0, *range)).unwrap();
+        }
+        reducer.into_partial()
+    };
+    let reduce = || {
+        cluster
+            .client
+            .reduce_cells(cluster.address(0), &reduction, &pieces)
+    };
+    let reply = reduce().await.unwrap();
+    assert_eq!((reply.partial, reply.skipped), (expected(&pieces), vec![]));
+    assert_eq!(reply.read_bytes, 6 * 65_536 + 640);
+
+    cluster.damage_first_cell(0);
+    let reply = reduce().await.unwrap();
+    assert_eq!(
+        (reply.partial, reply.skipped),
+        (expected(&pieces[1..]), vec![0])
+    );
+    let disks = cluster.client.describe(&row(NodeId::new(0))).await.unwrap();
+    assert_eq!(disks[0].damaged_cells, 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refusals_and_old_releases_leave_the_disk_healthy() {
+    let cluster = Cluster::start().await;
+    let small = sum(Some(vec![1 << 20]), None);
+    let huge = sum(Some(vec![1 << 30, 2]), Some(vec![1]));
+    let absent = ShardAddress {
+        blob: blob(99),
+        ..cluster.address(0)
+    };
+    let first = cluster.address(0);
+    for (address, reduction, piece, kind) in [
+        (
+            cluster.address(2),
+            &small,
+            (0, range(0, 0, 8)),
+            ShardErrorKind::Malformed,
+        ),
+        (first, &huge, (0, range(0, 0, 8)), ShardErrorKind::Unknown),
+        (absent, &small, (0, range(0, 0, 8)), ShardErrorKind::Missing),
+        (
+            first,
+            &small,
+            (0, range(0, 0, 0)),
+            ShardErrorKind::Malformed,
+        ),
+        (
+            first,
+            &small,
+            (0, range(0, MIB, 8)),
+            ShardErrorKind::Malformed,
+        ),
+        (
+            first,
+            &small,
+            (0, range(2, 0, 641)),
+            ShardErrorKind::Malformed,
+        ),
+        (
+            first,
+            &small,
+            (0, range(3, 0, 8)),
+            ShardErrorKind::Malformed,
+        ),
+        (
+            first,
+            &small,
+            (u64::MAX, range(0, 0, 8)),
+            ShardErrorKind::Malformed,
+        ),
+    ] {
+        let reply = cluster
+            .client
+            .reduce_cells(address, reduction, &[piece])
+            .await;
+        assert_eq!(reply.unwrap_err().kind, kind, "{piece:?}");
+        assert!(
+            cluster.client.is_readable(address.disk) && cluster.client.is_writable(address.disk)
+        );
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be_cancelled() {
+    let cluster = Cluster::start().await;
+    let (reduction, pieces) = (sum(Some(vec![100_000]), None), pieces());
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let waiting = async {
+        let call = cluster
+            .client
+            .reduce_cells(cluster.address(0), &reduction, &pieces);
+        // Longer than the client waits for a silent node.
+        let (reply, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(2), call), async {
+            wait_until(|| cluster.memory_used() > 0).await;
+            let slice = cairn_client::shards::Slice {
+                stripe: 0,
+                first_frame: 0,
+                frame_count: 1,
+            };
+            cluster
+                .client
+                .read_peer_shard(cluster.address(0), slice)
+                .await
+                .unwrap();
+        });
+        assert!(reply.is_err(), "{reply:?}");
+        wait_until(|| cluster.memory_used() == 0).await;
+        release.send(()).unwrap();
+    };
+    tokio::join!(biased; cluster.pool.run(move || released.recv().unwrap()), waiting);
+    cluster.stop().await;
+}
+
+async fn wait_until(holds: impl Fn() -> bool) {
+    let polling = async {
+        while !holds() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(10), polling)
+        .await
+        .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_decodes_with_the_cells_of_a_peer_and_gives_up_without_them() {
+    let cluster = Cluster::start().await;
+    let (own, other) = (range(1, 3, 500_001), range(0, 9, 70_007));
+    let stored = [cluster.bytes(0, own), cluster.bytes(1, other)].concat();
+    let mut decoding = Decoding {
+        reduction: sum(None, None),
+        encoding: Encoding {
+            compression: None,
+            filters: vec![Filter::Shuffle { element_size: 8 }],
+        },
+        stored_len: stored.len() as u64,
+        decoded_len_max: 1 << 20,
+    };
+    let decode = async |decoding: &Decoding, peer| {
+        let pieces = [(cluster.address(0), own), (cluster.address(peer), other)];
+        cluster
+            .client
+            .decode_cells(cluster.disk(0), decoding, &pieces)
+            .await
+    };
+    // Plane `n` of the shuffle holds byte `n` of every element.
+    let planes = (0..).step_by(8).zip(stored.chunks(stored.len() / 8));
+    let terms =
+        planes.flat_map(|(shift, plane)| plane.iter().map(move |byte| u64::from(*byte) << shift));
+    let reply = decode(&decoding, 1).await.unwrap();
+    assert_eq!(
+        reply.output.unwrap().bytes,
+        terms.fold(0, u64::wrapping_add).to_le_bytes()
+    );
+    assert_eq!(
+        (reply.read_bytes, reply.peer_bytes),
+        (10 * 65_536, 2 * 65_536)
+    );
+
+    decoding.encoding.compression = Some(Compression::Gzip);
+    let reply = decode(&decoding, 1).await.unwrap();
+    assert!(
+        matches!(reply.output, Err(DecodeError::Reported(_))),
+        "{reply:?}"
+    );
+
+    decoding.encoding.compression = None;
+    cluster.damage_first_cell(1);
+    for peer in [1, 2] {
+        let error = decode(&decoding, peer).await.unwrap_err();
+        assert!(error.reason.contains("read a cell"), "{error}");
+        assert!(cluster.client.is_readable(cluster.disk(0)));
+    }
+    cluster.stop().await;
+}
