@@ -20,6 +20,7 @@ use crate::budget::{Budget, StripeBudget};
 use crate::get::{HedgeBudget, ReadLatency};
 use crate::put::stragglers::StragglerLimits;
 use crate::receive::Spool;
+use crate::reduce::{ReduceLimits, Reductions};
 
 /// Engine configuration. `Default` returns the values for production.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +48,8 @@ pub struct Config {
     /// Time after which a running download pins its blobs, so that disks do not reuse their space. If a third
     /// of the time for which storage nodes keep removed data is shorter, that is used instead.
     pub pin_after: Duration,
+    /// Limits of reductions, whose memory is not part of `budget_bytes`.
+    pub reduce: ReduceLimits,
 }
 
 impl Default for Config {
@@ -61,6 +64,7 @@ impl Default for Config {
             read_ahead_bytes: 8 * 1024 * 1024,
             hedge_after: (Duration::from_millis(50), Duration::from_secs(1)),
             pin_after: Duration::from_secs(10),
+            reduce: ReduceLimits::default(),
         }
     }
 }
@@ -128,6 +132,7 @@ pub(crate) struct SharedEngine {
     pub(crate) abandoned: AbandonedQueue,
     pub(crate) read_latency: ReadLatency,
     pub(crate) hedge_budget: HedgeBudget,
+    pub(crate) reductions: Reductions,
     pub(crate) config: Config,
     pub(crate) counters: Counters,
 }
@@ -175,6 +180,7 @@ impl Engine {
                 abandoned,
                 read_latency: ReadLatency::new(config.hedge_after),
                 hedge_budget: HedgeBudget::new(),
+                reductions: Reductions::new(config.reduce, config.budget_timeout, metrics),
                 config,
                 counters,
             }),

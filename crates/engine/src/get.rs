@@ -3,9 +3,9 @@
 mod download;
 mod hedge_budget;
 mod latency;
-mod pin;
-mod plan;
-mod stripe;
+pub(crate) mod pin;
+pub(crate) mod plan;
+pub(crate) mod stripe;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -396,7 +396,7 @@ async fn read_with_memory(
     read: StripeRead,
     memory: Option<Reservation>,
 ) -> Result<Vec<Bytes>, ReadError> {
-    let pieces = read_stripe(shared, &read).await?;
+    let pieces = read_stripe(shared, &read).await?.slices;
     let Some(mut memory) = memory else {
         return Ok(pieces);
     };

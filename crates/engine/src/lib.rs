@@ -30,6 +30,7 @@ mod placement;
 pub mod pools;
 mod put;
 mod receive;
+mod reduce;
 mod source;
 
 pub use copy::{CopyFrom, CopySource};
@@ -38,4 +39,5 @@ pub use error::{ReadError, StageError};
 pub use get::Download;
 pub use put::stragglers::StragglerLimits;
 pub use put::{CommittedPart, ObjectMetadata, StagedBody};
+pub use reduce::{ReduceCost, ReduceError, ReduceLimits, ReduceRequest, Reduced};
 pub use source::{BodyLength, DeclaredChecksums, Source};

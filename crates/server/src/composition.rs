@@ -8,11 +8,11 @@ use cairn_admin::Admin;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{Accounts, MetaClient, Peers, TopologyCache};
 use cairn_engine::Engine;
-use cairn_rpc::channel::in_process;
-use cairn_rpc::identity::{CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
+use cairn_rpc::channel::{Incoming, in_process};
+use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::Tasks;
-use cairn_storage::{Storage, StorageConfig};
+use cairn_storage::{Compute, Storage, StorageConfig};
 use cairn_types::cluster::{Disk, Location, StorageNode};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use cairn_types::namespace::RootMutation;
@@ -56,7 +56,7 @@ impl Roles {
         let meta = MetaClient::new(caller, replicas.channels(), clock, DEFAULT_REQUEST_TIMEOUT);
 
         let storage = open_storage(config, directories, cluster, context, &server_tasks).await?;
-        let peers = serve_storage(&storage, cluster, context, &server_tasks);
+        let (peers, incoming) = connect_storage(&storage, cluster, context);
         let registering = async {
             register_disks(&meta, &storage).await?;
             let topology = TopologyCache::load(meta.clone())
@@ -74,6 +74,10 @@ impl Roles {
 
         let clients = Clients::new(meta, topology, peers, context, &client_tasks);
         let engine = clients.engine(config, context, &client_tasks)?;
+        let pool = engine.reduction_pool().clone();
+        let memory_bytes = config.reduce_limits().memory_bytes;
+        let compute = Compute::new(pool, memory_bytes, None, &context.metrics);
+        serve_storage(&storage, compute, cluster, incoming, context, &server_tasks);
         clients.start_workers(config, Arc::new(|_| true), context, &client_tasks);
         Ok(Self {
             cluster,
@@ -169,30 +173,44 @@ async fn open_storage(
     Ok(opening.await.context("open the disks")??)
 }
 
-/// Serves the disks over in-memory connections, and returns these connections.
+/// Serves the disks over in-memory connections.
 fn serve_storage(
     storage: &Storage,
+    compute: Compute,
     cluster: ClusterId,
+    incoming: Incoming,
     context: &ProcessContext,
     tasks: &Tasks,
-) -> Peers {
-    let (connector, incoming) = in_process();
-    let router = cairn_rpc::server::builder(&context.metrics).add_service(InterceptedService::new(
-        storage.service(),
-        CallerCheck::new(cluster, NODE, STORAGE_CALLERS),
-    ));
+) {
+    let check = |callers| CallerCheck::new(cluster, NODE, callers);
+    let compute = storage.compute_service(compute);
+    let router = cairn_rpc::server::builder(&context.metrics)
+        .add_service(InterceptedService::new(
+            storage.service(),
+            check(STORAGE_CALLERS),
+        ))
+        .add_service(InterceptedService::new(compute, check(COMPUTE_CALLERS)));
     clients::spawn_service(
         "storage service",
         tasks,
         router.serve_with_incoming(incoming),
     );
+}
+
+/// Returns both ends of the in-memory connections to the disks. Calls wait until the disks are served.
+fn connect_storage(
+    storage: &Storage,
+    cluster: ClusterId,
+    context: &ProcessContext,
+) -> (Peers, Incoming) {
+    let (connector, incoming) = in_process();
     // Each disk has its own channel. If the disks shared one, a hung disk would delay the others through flow
     // control.
     let channels = (0..storage.disks().len().max(1)).map(|_| connector.channel());
     let channels = channels.collect();
     let caller = CallerIdentity::new(cluster, NODE, Role::Gateway);
     let dialer = Dialer::new(&context.metrics);
-    Peers::new(caller, dialer, [(NODE, channels)])
+    (Peers::new(caller, dialer, [(NODE, channels)]), incoming)
 }
 
 async fn register_disks(client: &MetaClient, storage: &Storage) -> Result<()> {
@@ -232,7 +250,8 @@ async fn select_pool(
         Some(profile) => profile,
         None => cairn_erasure::placement::default_profile(present.len(), 1),
     };
-    ensure_pool(client, topology, profile, &present)
+    let cell_len = config.pool.cell_len_bytes;
+    ensure_pool(client, topology, profile, cell_len, &present)
         .await
         .with_context(|| format!("create a pool with profile {profile}"))?;
     Ok(())

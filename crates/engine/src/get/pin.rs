@@ -22,14 +22,14 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Task that pins the blobs a download has yet to deliver. Dropping this value stops the task.
 #[derive(Debug)]
-pub(super) struct BlobPins {
+pub(crate) struct BlobPins {
     _stop: oneshot::Sender<()>,
 }
 
 impl BlobPins {
     /// Starts the pinning task. It first waits for `first_pause`, so most downloads finish without pinning
     /// anything.
-    pub(super) fn start(shared: &Arc<SharedEngine>, plan: &ReadPlan) -> Self {
+    pub(crate) fn start(shared: &Arc<SharedEngine>, plan: &ReadPlan) -> Self {
         let (stop, mut stopped) = oneshot::channel::<()>();
         let (sections, position) = plan.progress();
         let task_shared = Arc::clone(shared);

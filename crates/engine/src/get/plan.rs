@@ -22,16 +22,16 @@ const PARTS_PER_PAGE: u32 = 1000;
 
 /// Geometry of a blob and the disks that hold its shards.
 #[derive(Debug)]
-pub(super) struct BlobLocation {
-    pub(super) blob: BlobId,
-    pub(super) geometry: Geometry,
+pub(crate) struct BlobLocation {
+    pub(crate) blob: BlobId,
+    pub(crate) geometry: Geometry,
     /// Disk of each shard, indexed by shard number.
-    pub(super) disks: Vec<DiskId>,
+    pub(crate) disks: Vec<DiskId>,
 }
 
 /// Contiguous part of the requested bytes that is stored in one place.
 #[derive(Debug)]
-pub(super) enum Section {
+pub(crate) enum Section {
     /// Bytes from the metadata record.
     Inline(Bytes),
     Blob {
@@ -44,12 +44,12 @@ pub(super) enum Section {
 /// Single read from one stripe. It covers all the requested bytes in that stripe, or only one cell or frame
 /// (see `ReadSize`).
 #[derive(Debug, Clone)]
-pub(super) struct StripeRead {
-    pub(super) location: Arc<BlobLocation>,
+pub(crate) struct StripeRead {
+    pub(crate) location: Arc<BlobLocation>,
     /// Number of the stripe in the blob, from 0.
-    pub(super) stripe: u32,
+    pub(crate) stripe: u32,
     /// Byte ranges to read, in order. There is at most one per data cell.
-    pub(super) slices: Vec<CellSlice>,
+    pub(crate) slices: Vec<CellSlice>,
 }
 
 /// Maximum extent of a single read.
@@ -72,7 +72,7 @@ pub(super) enum ReadStep {
 
 /// Requested bytes of a version as a sequence of sections, and the current position in them.
 #[derive(Debug)]
-pub(super) struct ReadPlan {
+pub(crate) struct ReadPlan {
     sections: Arc<[Section]>,
     /// Index of the current section.
     section: usize,
@@ -86,7 +86,7 @@ pub(super) struct ReadPlan {
 
 impl StripeRead {
     /// Returns the number of bytes to read from disks, which is rounded up to whole frames.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.slices.iter().map(|slice| slice.frames_len).sum()
     }
 
@@ -103,7 +103,7 @@ impl ReadPlan {
     /// All requested parts of a multipart object are looked up before the first byte is read. If the version
     /// is replaced later, the rows of its parts are removed at once, but their blobs stay readable for a
     /// while. There are at most 10,000 rows of about 200 bytes.
-    pub(super) async fn for_version(
+    pub(crate) async fn for_version(
         shared: &SharedEngine,
         uploads: &Uploads,
         bucket: &Arc<BucketEntry>,
@@ -206,13 +206,13 @@ impl ReadPlan {
     }
 
     /// Returns whether any of the bytes are stored on disks.
-    pub(super) fn has_blobs(&self) -> bool {
+    pub(crate) fn has_blobs(&self) -> bool {
         let mut sections = self.sections.iter();
         sections.any(|section| matches!(section, Section::Blob { .. }))
     }
 
     /// Returns all sections, and the shared index of the first one that is not delivered completely.
-    pub(super) fn progress(&self) -> (Arc<[Section]>, Arc<AtomicUsize>) {
+    pub(crate) fn progress(&self) -> (Arc<[Section]>, Arc<AtomicUsize>) {
         (
             Arc::clone(&self.sections),
             Arc::clone(&self.undelivered_section),

@@ -112,6 +112,7 @@ struct StripeReader<'a> {
     cells: Vec<CellState>,
     in_flight: FuturesUnordered<BoxFuture<'a, CellReply>>,
     decode_memory: DecodeMemory<'a>,
+    received_len: usize,
     is_degraded: bool,
     /// Whether late disks were reported since the last hedge.
     is_lateness_reported: bool,
@@ -119,23 +120,35 @@ struct StripeReader<'a> {
     last_exhausted: Option<BudgetExhausted>,
 }
 
-/// Reads the requested bytes of a stripe. Returns one buffer for each slice of `read`, verified by frame
-/// hashes.
-pub(super) async fn read_stripe(
+/// Requested bytes of a stripe, verified by frame hashes.
+pub(crate) struct StripeBytes {
+    /// One buffer for each slice of the read.
+    pub(crate) slices: Vec<Bytes>,
+    /// Number of bytes that disks have sent, including the cells for decoding.
+    pub(crate) received_len: usize,
+}
+
+/// Reads the requested bytes of a stripe.
+pub(crate) async fn read_stripe(
     shared: &SharedEngine,
     read: &StripeRead,
-) -> Result<Vec<Bytes>, ReadError> {
+) -> Result<StripeBytes, ReadError> {
     let mut reader = StripeReader::new(shared, read);
     reader.request_slices();
     let mut hedge_after = shared.read_latency.hedge_after();
     let deadline = shared.clock.monotonic() + shared.config.disk_timeout;
     let mut pause = RETRY_PAUSES.0;
     loop {
+        let received_len = reader.received_len;
+        let with_len = |slices| StripeBytes {
+            slices,
+            received_len,
+        };
         if let Some(slices) = reader.received_slices() {
-            return Ok(slices);
+            return Ok(with_len(slices));
         }
         if reader.is_decodable() {
-            return reader.decode().await;
+            return reader.decode().await.map(with_len);
         }
         let waits_for_memory = matches!(reader.decode_memory, DecodeMemory::Waiting(_));
         if reader.in_flight.is_empty() && !waits_for_memory {
@@ -180,6 +193,7 @@ impl<'a> StripeReader<'a> {
             cells: vec![CellState::NotRequested; width],
             in_flight: FuturesUnordered::new(),
             decode_memory: DecodeMemory::None,
+            received_len: 0,
             is_degraded: false,
             is_lateness_reported: false,
             last_error: None,
@@ -309,6 +323,7 @@ impl<'a> StripeReader<'a> {
         let (shard, frames) = (reply.shard, reply.frames);
         match reply.result {
             Ok(bytes) => {
+                self.received_len += bytes.len();
                 if frames == self.span {
                     self.set(shard, CellState::Received(bytes.clone()));
                 } else if self.cells.get(shard) == Some(&CellState::InFlight { is_late: true }) {

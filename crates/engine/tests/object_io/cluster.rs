@@ -14,6 +14,7 @@ use cairn_engine::{
 use cairn_rpc::channel::in_process;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
+use cairn_rpc::proto::storage::compute_server::ComputeServer;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, SystemClock, Tasks};
@@ -27,6 +28,7 @@ use cairn_types::namespace::{Mutation, RootMutation};
 use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::outcome::Outcome;
 
+use super::compute_node::ComputeNode;
 use super::disks::Disks;
 use super::metadata_node::InMemoryMetadata;
 
@@ -63,6 +65,7 @@ pub(crate) struct Cluster {
     pub(crate) engine: Engine,
     pub(crate) metadata: InMemoryMetadata,
     pub(crate) disks: Disks,
+    pub(crate) compute: ComputeNode,
     pub(crate) metrics: Metrics,
     pub(crate) bucket: Arc<BucketEntry>,
     pub(crate) meta: MetaClient,
@@ -77,9 +80,11 @@ impl Cluster {
         let profile = Profile::parse(setup.profile).unwrap();
         let ids: Vec<_> = (1..).take(profile.width()).map(DiskId::new).collect();
         let disks = Disks::new(ids.clone());
+        let compute = ComputeNode::new(disks.clone());
         let (connection, incoming) = in_process();
         let server = cairn_rpc::server::builder(&metrics)
             .add_service(MetaServer::new(MetadataService(metadata.clone())))
+            .add_service(ComputeServer::new(compute.clone()))
             .add_service(
                 StorageServer::new(disks.clone())
                     .max_decoding_message_size(cairn_rpc::server::MAX_MESSAGE_LEN),
@@ -123,6 +128,7 @@ impl Cluster {
             engine: Engine::new(parts, setup.config),
             metadata,
             disks,
+            compute,
             metrics,
             bucket,
             meta,

@@ -129,6 +129,23 @@ impl Disks {
         }
     }
 
+    /// Returns a whole cell, after checking it against its hashes.
+    pub(crate) fn verified_cell(
+        &self,
+        disk: DiskId,
+        blob: BlobId,
+        stripe: u32,
+    ) -> Result<Bytes, Status> {
+        self.fault(disk)?;
+        let state = self.state();
+        let shard = state.shards.get(&(disk, blob));
+        let shard = shard.ok_or_else(|| Status::not_found("no such shard"))?;
+        let (number, cell) = (u8::try_from(shard.number).unwrap(), &shard.cells[&stripe]);
+        verify_frames(blob, stripe, number, 0, &cell.data, &cell.frame_hashes)
+            .map_err(|_| Status::data_loss("damaged"))?;
+        Ok(cell.data.clone())
+    }
+
     fn state(&self) -> std::sync::MutexGuard<'_, DiskStates> {
         self.shared.lock().unwrap()
     }

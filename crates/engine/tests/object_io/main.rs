@@ -7,11 +7,13 @@
 
 mod buckets;
 mod cluster;
+mod compute_node;
 mod copies;
 mod disks;
 mod gets;
 mod memory;
 mod metadata_node;
 mod puts;
+mod reductions;
 mod slow_clients;
 mod versions;

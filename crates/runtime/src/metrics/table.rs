@@ -256,6 +256,66 @@ pub const TABLE: &[MetricRow] = &[
         "Open connections of S3 clients",
     ),
     row(
+        "cairn_active_storage_incoming_requests_total",
+        MetricKind::Counter,
+        "Active storage requests received, by `http_method` and `path` (`other` if unknown)",
+    ),
+    row(
+        "cairn_active_storage_outgoing_response_total",
+        MetricKind::Counter,
+        "Active storage requests answered, by `status_code`, `http_method` and `path`",
+    ),
+    row(
+        "cairn_active_storage_response_time_seconds",
+        MetricKind::Seconds,
+        "Seconds from the headers of an active storage request to the end of its response, by `status_code`, `http_method` and `path`",
+    ),
+    row(
+        "cairn_active_storage_sent_bytes_total",
+        MetricKind::Counter,
+        "Bytes of active storage response bodies sent",
+    ),
+    row(
+        "cairn_active_storage_reductions_total",
+        MetricKind::Counter,
+        "Finished reductions, by the place that processed the array: none, gateway, storage or mixed",
+    ),
+    row(
+        "cairn_active_storage_elements_total",
+        MetricKind::Counter,
+        "Elements that reductions have included in their results",
+    ),
+    row(
+        "cairn_active_storage_read_bytes_total",
+        MetricKind::Counter,
+        "Bytes that were read from disks and records for reductions",
+    ),
+    row(
+        "cairn_active_storage_moved_bytes_total",
+        MetricKind::Counter,
+        "Bytes of data and results that were sent between roles for reductions",
+    ),
+    row(
+        "cairn_active_storage_pushed_down_bytes_total",
+        MetricKind::Counter,
+        "Stored bytes of arrays that storage nodes have reduced or decoded",
+    ),
+    row(
+        "cairn_active_storage_fallbacks_total",
+        MetricKind::Counter,
+        "Calls to storage nodes whose reduction the gateway had to take over, wholly or partly",
+    ),
+    row(
+        "cairn_active_storage_decode_seconds",
+        MetricKind::Seconds,
+        "Time that this process spent decoding and reducing one compressed or shuffled array",
+    ),
+    row(
+        "cairn_active_storage_memory_used_bytes",
+        MetricKind::Gauge,
+        "Memory that reductions have reserved",
+    ),
+    row(
         "cairn_engine_budget_used_bytes",
         MetricKind::Gauge,
         "Bytes of memory reserved for object data in flight",

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::Readiness;
-use cairn_client::{MetaClient, TopologyCache};
-use cairn_rpc::identity::{CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
+use cairn_client::{MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
 use cairn_rpc::socket::Incoming;
-use cairn_runtime::{Tasks, random};
-use cairn_storage::{DiskInfo, Storage, StorageConfig, identify, identify_all};
+use cairn_runtime::{LowPriorityPool, Tasks, random};
+use cairn_storage::{Compute, DiskInfo, Storage, StorageConfig, identify, identify_all};
 use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use futures::future::join_all;
@@ -132,8 +132,9 @@ async fn start(
         );
     }
     let storage = open(process, &topology, cluster, node, services).await?;
+    let peers = Peers::new(caller.clone(), dialer.clone(), []);
     serve_grpc(
-        &storage,
+        (&storage, compute(process, peers, &topology)),
         turns,
         (cluster, node),
         incoming,
@@ -268,8 +269,16 @@ fn own_row(process: &Process, node: NodeId) -> StorageNode {
     }
 }
 
+/// Creates the resources for reductions. Connections to other storage nodes are opened on first use.
+fn compute(process: &Process, peers: Peers, topology: &TopologyCache) -> Compute {
+    let (context, limits) = (&process.context, process.config.reduce_limits());
+    let peers = ShardClient::new(peers, topology.clone(), Arc::clone(&context.clock));
+    let pool = LowPriorityPool::new("reduce", limits.threads);
+    Compute::new(pool, limits.memory_bytes, Some(peers), &context.metrics)
+}
+
 fn serve_grpc(
-    storage: &Storage,
+    (storage, compute): (&Storage, Compute),
     turns: &TurnsService,
     (cluster, node): (ClusterId, NodeId),
     incoming: Incoming,
@@ -279,8 +288,13 @@ fn serve_grpc(
     let check = CallerCheck::new(cluster, node, STORAGE_CALLERS);
     let shards = InterceptedService::new(storage.service(), turns.gateway_watch());
     let neighbor_check = CallerCheck::new(cluster, node, &[Role::Storage]);
+    let compute_check = CallerCheck::new(cluster, node, COMPUTE_CALLERS);
+    let compute = InterceptedService::new(storage.compute_service(compute), turns.gateway_watch());
+    let peer_reads = InterceptedService::new(storage.peer_service(), neighbor_check.clone());
     let router = cairn_rpc::server::builder(&process.context.metrics)
         .add_service(InterceptedService::new(shards, check))
+        .add_service(InterceptedService::new(compute, compute_check))
+        .add_service(peer_reads)
         .add_service(InterceptedService::new(turns.server(), neighbor_check));
     clients::spawn_service(
         "storage service",

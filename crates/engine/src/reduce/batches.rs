@@ -1,0 +1,152 @@
+//! Division of the needed bytes of an array into batches of bounded size.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_client::shards::{CellRange, ShardAddress};
+use cairn_erasure::{CellSlice, FRAME_LEN};
+
+use crate::get::plan::{BlobLocation, ReadPlan, Section};
+
+/// Bytes per data shard, and number of pieces, after which a batch ends with its current stripe.
+const SHARD_LEN_MAX: usize = 4 << 20;
+const PIECES_MAX: usize = 1024;
+
+/// Needed bytes of one data cell.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Piece {
+    /// Position of the first needed byte in the array.
+    pub(super) offset: u64,
+    pub(super) slice: CellSlice,
+}
+
+/// Pieces of one blob, in ascending order.
+#[derive(Debug)]
+pub(super) struct BlobPieces {
+    pub(super) location: Arc<BlobLocation>,
+    pub(super) pieces: Vec<Piece>,
+}
+
+/// Needed bytes that are stored in one place.
+#[derive(Debug)]
+pub(super) enum Batch {
+    /// Bytes from the metadata record, with their position in the array.
+    Inline(u64, Bytes),
+    Blob(BlobPieces),
+}
+
+/// Iterator over the batches of an array, in ascending order.
+pub(super) struct Batches {
+    sections: Arc<[Section]>,
+    /// Index of the current section, and the position of its first byte in the array.
+    section: usize,
+    section_start: u64,
+    ranges: Box<dyn Iterator<Item = Range<u64>> + Send>,
+    /// Part of the current range that is in no batch yet.
+    rest: Range<u64>,
+}
+
+impl Piece {
+    pub(super) fn array_range(&self) -> Range<u64> {
+        self.offset..self.offset + self.slice.take as u64
+    }
+
+    pub(super) fn cell_range(&self) -> CellRange {
+        let start = self.slice.first_frame as usize * FRAME_LEN + self.slice.skip;
+        CellRange {
+            stripe: self.slice.stripe,
+            start,
+            len: self.slice.take,
+        }
+    }
+}
+
+impl BlobPieces {
+    /// Returns the location of a data shard of the blob.
+    pub(super) fn address(&self, shard: u8) -> ShardAddress {
+        let disk = self.location.disks.get(usize::from(shard));
+        ShardAddress {
+            disk: *disk.expect("a location has a disk for each shard"),
+            blob: self.location.blob,
+            shard,
+        }
+    }
+}
+
+impl Batches {
+    /// Divides `ranges` of the array that `plan` locates. The ranges must ascend and must not overlap.
+    pub(super) fn new(
+        plan: &ReadPlan,
+        ranges: impl Iterator<Item = Range<u64>> + Send + 'static,
+    ) -> Self {
+        Self {
+            sections: plan.progress().0,
+            section: 0,
+            section_start: 0,
+            ranges: Box::new(ranges),
+            rest: 0..0,
+        }
+    }
+
+    /// Returns the next needed bytes that lie in the current section, relative to its start.
+    fn peek_in_section(&mut self, section_len: u64) -> Option<Range<u64>> {
+        while self.rest.is_empty() {
+            self.rest = self.ranges.next()?;
+        }
+        let start = self.rest.start - self.section_start;
+        let end = (self.rest.end - self.section_start).min(section_len);
+        (start < end).then_some(start..end)
+    }
+
+    fn next_inline(&mut self, bytes: &Bytes) -> Option<Batch> {
+        let needed = self.peek_in_section(bytes.len() as u64)?;
+        let offset = self.rest.start;
+        self.rest.start += needed.end - needed.start;
+        let within = |at: u64| usize::try_from(at).expect("at most the length of the bytes");
+        let needed = bytes.slice(within(needed.start)..within(needed.end));
+        Some(Batch::Inline(offset, needed))
+    }
+
+    /// Returns the next batch of the current section, which is `range` of a blob.
+    fn next_of_blob(&mut self, location: &Arc<BlobLocation>, range: &Range<u64>) -> Option<Batch> {
+        let geometry = location.geometry;
+        let (mut pieces, mut len) = (Vec::<Piece>::new(), 0);
+        while let Some(needed) = self.peek_in_section(range.end - range.start) {
+            let mut slices = geometry.slices(range.start + needed.start..range.start + needed.end);
+            let slice = slices.next().expect("a section lies within its blob");
+            let is_full =
+                len >= SHARD_LEN_MAX * geometry.profile().k() || pieces.len() >= PIECES_MAX;
+            if is_full && pieces.last().map(|last| last.slice.stripe) != Some(slice.stripe) {
+                break;
+            }
+            let offset = self.rest.start;
+            pieces.push(Piece { offset, slice });
+            len += slice.frames_len;
+            self.rest.start += slice.take as u64;
+        }
+        let location = Arc::clone(location);
+        (!pieces.is_empty()).then_some(Batch::Blob(BlobPieces { location, pieces }))
+    }
+}
+
+impl Iterator for Batches {
+    type Item = Batch;
+
+    fn next(&mut self) -> Option<Batch> {
+        let sections = Arc::clone(&self.sections);
+        loop {
+            let (batch, section_len) = match sections.get(self.section)? {
+                Section::Inline(bytes) => (self.next_inline(bytes), bytes.len() as u64),
+                Section::Blob { location, range } => {
+                    (self.next_of_blob(location, range), range.end - range.start)
+                }
+            };
+            if batch.is_some() || self.rest.is_empty() {
+                return batch;
+            }
+            self.section += 1;
+            self.section_start += section_len;
+        }
+    }
+}

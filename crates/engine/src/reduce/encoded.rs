@@ -1,0 +1,216 @@
+//! Reduction of an array that is compressed or shuffled. One process must decode all of it, in order.
+
+use std::collections::BTreeMap;
+use std::iter::once;
+use std::time::Duration;
+
+use cairn_client::shards::{CellRange, Decoding, ShardAddress};
+use cairn_client::{Decoder, ShardClient, ShardError};
+use cairn_compute::{DecodeError, Output};
+use cairn_types::id::{DiskId, NodeId};
+use tokio::sync::mpsc;
+
+use super::batches::{Batch, Batches};
+use super::reads::{BufferUse, PendingRead, start_reads};
+use super::{ReduceCost, ReduceError, Run, output_len, payload_len};
+use crate::budget::Reservation;
+use crate::get::plan::ReadPlan;
+
+/// First guess of the decoded length of an array without a shape: `GUESS_FACTOR` times the stored length, and
+/// at least `GUESS_LEN_MIN` bytes. Each further guess is `GUESS_FACTOR` times the one before.
+const GUESS_FACTOR: u64 = 8;
+const GUESS_LEN_MIN: u64 = 1 << 20;
+
+/// Length in bytes up to which an output is always worth a call, and the maximum length for a call.
+const OUTPUT_LEN_SMALL: u64 = 64;
+const OUTPUT_LEN_MAX: u64 = 1 << 20;
+
+/// Bytes of two of the widest stripes: one is decoded while the next is read.
+const STRIPES_LEN_MAX: u64 = 16 << 20;
+
+/// Timeout of a call to a node that is alive: enough to inflate gigabytes at low priority.
+const CALL_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// Call that makes a node decode an array.
+struct Assignment {
+    /// A disk of the node that holds most of the stored bytes.
+    disk: DiskId,
+    pieces: Vec<(ShardAddress, CellRange)>,
+}
+
+/// Decodes and reduces the array that `plan` locates.
+///
+/// Without a shape, the memory may depend on a length that is not known yet. Reserving for the limit would let
+/// few requests run at once. So the length is guessed, and decoding starts again if the guess was too low.
+pub(super) async fn reduce(
+    run: &Run,
+    plan: &ReadPlan,
+    mut decoding: Decoding,
+) -> Result<(Output, Reservation), ReduceError> {
+    decoding.encoding.check()?;
+    let limit = decoding.decoded_len_max;
+    match decoding.reduction.array_len() {
+        Some(len) if len > limit => return Err(DecodeError::TooLarge { limit }.into()),
+        Some(_) => {}
+        None => decoding.decoded_len_max = next_guess(run, &decoding, decoding.stored_len),
+    }
+    loop {
+        run.reductions().memory.check(memory_len(&decoding))?;
+        let result = match decode_on_node(run, plan, &decoding).await.transpose() {
+            Some(result) => result,
+            None => decode_here(run, plan, &decoding).await,
+        };
+        let guess = decoding.decoded_len_max;
+        match result {
+            Err(ReduceError::Decode(DecodeError::TooLarge { .. })) if guess < limit => {
+                decoding.decoded_len_max = limit;
+                decoding.decoded_len_max = next_guess(run, &decoding, guess);
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Returns the memory for decoding in this process.
+fn memory_len(decoding: &Decoding) -> u64 {
+    let stripes_len = decoding.stored_len.min(STRIPES_LEN_MAX);
+    decoding.memory_len().saturating_add(stripes_len)
+}
+
+/// Returns the limit of the decoded length for the next attempt. It is above `known_len`, unless that exceeds
+/// the limit in `decoding`.
+fn next_guess(run: &Run, decoding: &Decoding, known_len: u64) -> u64 {
+    let limit = decoding.decoded_len_max;
+    let needed = |decoded_len_max| {
+        let guessed = Decoding {
+            decoded_len_max,
+            ..decoding.clone()
+        };
+        memory_len(&guessed)
+    };
+    let guess = known_len.saturating_mul(GUESS_FACTOR);
+    let guess = guess.max(GUESS_LEN_MIN).min(limit);
+    let fits = |len| run.reductions().memory.check(needed(len)).is_ok();
+    if fits(limit) && needed(limit) / 2 <= needed(guess) {
+        return limit;
+    }
+    if fits(guess) {
+        return guess;
+    }
+    // Search for the longest array that fits. If none does, the result makes the caller fail.
+    let (mut fitting, mut excessive) = (known_len.min(guess), guess);
+    while excessive - fitting > 1 {
+        let middle = fitting.midpoint(excessive);
+        if fits(middle) {
+            fitting = middle;
+        } else {
+            excessive = middle;
+        }
+    }
+    if fitting > known_len {
+        fitting
+    } else {
+        excessive
+    }
+}
+
+/// Decodes on a storage node. Returns `None` if that is not useful, or has failed for any reason but invalid
+/// data.
+async fn decode_on_node(
+    run: &Run,
+    plan: &ReadPlan,
+    decoding: &Decoding,
+) -> Result<Option<(Output, Reservation)>, ReduceError> {
+    let Some(output_len) = output_len(&decoding.reduction) else {
+        return Ok(None);
+    };
+    let Some(Assignment { disk, pieces }) = assign(run, plan, decoding, output_len) else {
+        return Ok(None);
+    };
+    // The output exists as a message and as a value.
+    let memory = run.reductions().memory.reserve(2 * output_len).await?;
+    let call = run.shared.shards.decode_cells(disk, decoding, &pieces);
+    let reply = tokio::time::timeout(CALL_TIMEOUT, call).await;
+    let reply = match reply.unwrap_or_else(|_| Err(ShardError::late(disk))) {
+        Ok(reply) => reply,
+        Err(error) => {
+            tracing::debug!(%error, "failed to decode an array on a storage node");
+            run.reductions().metrics.fallbacks.inc();
+            return Ok(None);
+        }
+    };
+    let sent_len = reply.output.as_ref().map_or(0, payload_len);
+    let is_reduced = reply.output.is_ok();
+    run.cost.add_pushed_down(ReduceCost {
+        read_bytes: reply.read_bytes,
+        moved_bytes: reply.peer_bytes.saturating_add(sent_len as u64),
+        pushed_down_bytes: if is_reduced { decoding.stored_len } else { 0 },
+    });
+    Ok(Some((reply.output?, memory)))
+}
+
+/// Chooses the node that holds most of the stored bytes. Returns `None` if some of them are not on a readable
+/// disk, or if the output is about as long as the bytes that would not have to be sent.
+fn assign(run: &Run, plan: &ReadPlan, decoding: &Decoding, output_len: u64) -> Option<Assignment> {
+    let layout = run.shared.topology.current();
+    let mut pieces = Vec::new();
+    let mut held: BTreeMap<NodeId, (u64, DiskId)> = BTreeMap::new();
+    for batch in Batches::new(plan, once(0..decoding.stored_len)) {
+        let Batch::Blob(batch) = batch else {
+            return None;
+        };
+        if !ShardClient::can_send(&decoding.reduction, pieces.len() + batch.pieces.len()) {
+            return None;
+        }
+        for piece in &batch.pieces {
+            let address = batch.address(piece.slice.cell);
+            if !run.shared.shards.is_readable(address.disk) {
+                return None;
+            }
+            let node = layout.disk(address.disk)?.node;
+            held.entry(node).or_insert((0, address.disk)).0 += piece.slice.take as u64;
+            pieces.push((address, piece.cell_range()));
+        }
+    }
+    let (held_len, disk) = held.into_values().max()?;
+    let is_useful = output_len <= (held_len / 2).clamp(OUTPUT_LEN_SMALL, OUTPUT_LEN_MAX);
+    is_useful.then_some(Assignment { disk, pieces })
+}
+
+async fn decode_here(
+    run: &Run,
+    plan: &ReadPlan,
+    decoding: &Decoding,
+) -> Result<(Output, Reservation), ReduceError> {
+    let reductions = run.reductions();
+    let memory = reductions.memory.reserve(memory_len(decoding)).await?;
+    let mut decoder = Decoder::start(&reductions.pool, decoding).await?;
+    // Decoding one stripe may take seconds, so its bytes must not occupy the shared buffers.
+    let (queue, mut reads) = mpsc::channel::<PendingRead>(1);
+    let reading = async move {
+        for batch in Batches::new(plan, once(0..decoding.stored_len)) {
+            start_reads(run, batch, &queue, BufferUse::UntilReceived).await?;
+        }
+        drop(queue);
+        std::future::pending().await
+    };
+    let feeding = async move {
+        while !decoder.is_done()
+            && let Some(read) = reads.recv().await
+        {
+            let fetched = read.await?;
+            for (_, bytes) in &fetched.pieces {
+                decoder = decoder.push(bytes.clone()).await?;
+            }
+        }
+        Ok::<_, ReduceError>(decoder)
+    };
+    // The array may end before the stored bytes do. The remaining reads are then dropped.
+    let decoder = tokio::select! {
+        biased;
+        decoder = feeding => decoder?,
+        error = reading => return error,
+    };
+    let output = decoder.finish(&reductions.metrics.decode_seconds).await?;
+    Ok((output, memory))
+}

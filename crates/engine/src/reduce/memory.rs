@@ -1,0 +1,98 @@
+//! Memory budgets of reductions.
+
+use std::time::Duration;
+
+use cairn_runtime::metrics::Gauge;
+
+use super::ReduceError;
+use crate::budget::{Budget, Reservation};
+
+/// Bytes per computing thread that may be read and not reduced yet, and the minimum for all threads.
+const BUFFER_BYTES_PER_THREAD: u64 = 4 << 20;
+const BUFFER_BYTES_MIN: u64 = 16 << 20;
+
+/// Bytes that even the shortest read reserves. This limits the number of reads.
+const BUFFER_LEN_MIN: usize = 128 * 1024;
+
+/// Maximum wait for a buffer. Buffers are free again as soon as they are reduced, so only threads that get no
+/// processor time at all cause such a wait.
+const BUFFER_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Memory of all reductions.
+///
+/// Lock order: a request reserves its working memory once, and then buffers in the order in which it consumes
+/// them. So the holder of a buffer never waits for memory before it can release that buffer.
+pub(super) struct ReduceMemory {
+    common: Budget,
+    common_bytes: u64,
+    /// Memory for small requests, so that they need not queue behind a large one.
+    small: Budget,
+    small_len_max: u64,
+    /// Memory for stored bytes between their read and their reduction. Reads run at normal priority. This
+    /// budget is small, so that they cannot get far ahead of the threads of low priority.
+    buffers: Budget,
+    timeout: Duration,
+}
+
+impl ReduceMemory {
+    /// Creates `bytes` of working memory, for which a request waits `timeout` at most, and the buffers for
+    /// `threads` threads in addition.
+    pub(super) fn new(bytes: u64, threads: usize, timeout: Duration, used: Gauge) -> Self {
+        let small_bytes = bytes / 8;
+        let common_bytes = bytes - small_bytes;
+        let buffer_bytes = (threads as u64 * BUFFER_BYTES_PER_THREAD).max(BUFFER_BYTES_MIN);
+        Self {
+            common: Budget::new(common_bytes, used.clone()),
+            common_bytes,
+            small: Budget::new(small_bytes, used.clone()),
+            small_len_max: small_bytes / 4,
+            buffers: Budget::new(buffer_bytes, used),
+            timeout,
+        }
+    }
+
+    /// Checks that `needed` bytes fit once all other requests have ended.
+    pub(super) fn check(&self, needed: u64) -> Result<(), ReduceError> {
+        let limit = self.common_bytes;
+        if needed > limit {
+            return Err(ReduceError::TooLarge { needed, limit });
+        }
+        Ok(())
+    }
+
+    /// Reserves the working memory of a request.
+    pub(super) async fn reserve(&self, needed: u64) -> Result<Reservation, ReduceError> {
+        self.check(needed)?;
+        let bytes = usize::try_from(needed).unwrap_or(usize::MAX);
+        let taken = tokio::select! {
+            biased;
+            taken = self.common.take(bytes, self.timeout) => taken,
+            taken = self.small.take(bytes, self.timeout), if needed <= self.small_len_max => taken,
+        };
+        taken.map_err(|_| ReduceError::Busy)
+    }
+
+    /// Reserves the buffer for a read of `len` bytes.
+    pub(super) async fn reserve_buffer(&self, len: usize) -> Result<Reservation, ReduceError> {
+        let taking = self.buffers.take(len.max(BUFFER_LEN_MIN), BUFFER_TIMEOUT);
+        taking.await.map_err(|_| ReduceError::Busy)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[tokio::test]
+    async fn small_request_passes_a_large_one_that_waits() {
+        let memory = ReduceMemory::new(64 * MIB, 1, Duration::from_millis(50), Gauge::default());
+        let _running = memory.reserve(40 * MIB).await.unwrap();
+        let (large, small) = tokio::join!(biased; memory.reserve(40 * MIB), async {
+            futures::FutureExt::now_or_never(memory.reserve(MIB))
+        });
+        assert!(matches!(large, Err(ReduceError::Busy)));
+        assert!(matches!(small, Some(Ok(_))));
+    }
+}
