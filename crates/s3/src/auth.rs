@@ -8,6 +8,7 @@
 //!
 //! Source: AWS, "Authenticating Requests (AWS Signature Version 4)" of the S3 API reference.
 
+mod basic;
 mod canonical;
 mod chunk_chain;
 mod claim;
@@ -29,6 +30,7 @@ use crate::error::S3Error;
 use crate::query::Query;
 use crate::route::Addressing;
 
+pub use basic::BasicClaim;
 pub(crate) use chunk_chain::ChunkChain;
 use claim::{Claim, ClaimLocation, ClaimV4, spaced_hex};
 pub use form::FormClaim;
@@ -69,7 +71,7 @@ pub struct RequestClaim<'a> {
     claim: Option<Claim>,
 }
 
-/// A request that is anonymous or whose signature is valid. Only an `Authenticator` creates it.
+/// A request that is anonymous or whose signature is valid. Only this module creates it.
 #[derive(Debug)]
 pub struct Verified {
     caller: Caller,
@@ -83,7 +85,8 @@ pub struct Verified {
 pub enum Caller {
     /// Sender of a request without a signature.
     Anonymous,
-    /// Holder of an access key who signed the request in its `Authorization` header or in form fields.
+    /// Holder of an access key who signed the request in its `Authorization` header or in form fields, or who
+    /// sent the secret key (`BasicClaim`).
     Signed(AccessKey, Arc<Identity>),
     /// Sender of a request with a presigned URL. The access key and the identity are those of the URL's
     /// signer.
@@ -201,7 +204,22 @@ impl Authenticator {
         parts: &'a Parts,
         query: &'a Query,
     ) -> Result<RequestClaim<'a>, S3Error> {
-        let claim = Claim::parse(parts, query, &self.options)?;
+        self.parse_claim_with_body(parts, query, None)
+    }
+
+    /// Like `parse_claim`, but with the SHA-256 of the received body, which stands in for a missing
+    /// `x-amz-content-sha256`. Signers for AWS services other than S3 sign the body without sending that
+    /// header.
+    ///
+    /// # Errors
+    /// See `parse_claim`.
+    pub fn parse_claim_with_body<'a>(
+        &self,
+        parts: &'a Parts,
+        query: &'a Query,
+        body_sha256: Option<[u8; 32]>,
+    ) -> Result<RequestClaim<'a>, S3Error> {
+        let claim = Claim::parse(parts, query, &self.options, body_sha256)?;
         if let Some(Claim::V4(claim)) = &claim {
             self.check_scope(claim)?;
         }
@@ -377,7 +395,7 @@ impl Verified {
         }
     }
 
-    /// Version and location of the signature; `None` for an anonymous request.
+    /// Version and location of the signature; `None` for a request without a signature.
     pub const fn signature_method(&self) -> Option<SignatureMethod> {
         self.method
     }

@@ -96,24 +96,17 @@ impl Addressing {
     pub fn route(&self, parts: &Parts) -> Result<Route, S3Error> {
         check_framing(parts)?;
         let query = Query::parse(parts.uri.query())?;
-        let path = uri::decode(parts.uri.path(), Plus::Literal)
-            .map_err(|_| S3Error::new(Code::InvalidURI))?;
+        let path = decode_path(parts.uri.path())?;
         if control::is_control_request(parts) {
             return control::route(parts, &path, query);
         }
         let path = path.strip_prefix('/').unwrap_or(&path);
-        let (bucket, key) = match self.bucket_in_host(parts) {
-            Some(bucket) => (bucket, path.to_owned()),
-            None => match path.split_once('/') {
-                Some((bucket, key)) => (bucket.to_owned(), key.to_owned()),
-                None => (path.to_owned(), String::new()),
-            },
+        let bucket_in_host = self.bucket_in_host(parts);
+        let (bucket, key) = match &bucket_in_host {
+            Some(bucket) => (bucket.as_str(), path),
+            None => path.split_once('/').unwrap_or((path, "")),
         };
-        let (tenant, bucket) = match bucket.split_once(':') {
-            Some((tenant, bucket)) if self.has_tenants => (Some(tenant.to_owned()), bucket),
-            _ => (None, bucket.as_str()),
-        };
-        let target = RequestTarget::parse(bucket, &key)?;
+        let (tenant, target) = self.target(bucket, key)?;
         let operation = find_operation(parts, target.kind(), &query)?;
         Ok(Route {
             operation,
@@ -121,6 +114,23 @@ impl Addressing {
             tenant,
             query,
         })
+    }
+
+    /// Parses a decoded bucket, which may name a tenant, and a decoded key. Either may be empty. Returns the
+    /// tenant (see `Route::tenant`) and the resource.
+    ///
+    /// # Errors
+    /// `InvalidBucketName`, `KeyTooLongError`, or `InvalidURI` for a character that no key can contain.
+    pub fn target(
+        &self,
+        bucket: &str,
+        key: &str,
+    ) -> Result<(Option<String>, RequestTarget), S3Error> {
+        let (tenant, bucket) = match bucket.split_once(':') {
+            Some((tenant, bucket)) if self.has_tenants => (Some(tenant.to_owned()), bucket),
+            _ => (None, bucket),
+        };
+        Ok((tenant, RequestTarget::parse(bucket, key)?))
     }
 
     /// Returns whether a request uses path style, which means that its host name contains no bucket.
@@ -132,16 +142,20 @@ impl Addressing {
     /// configured domain.
     pub(crate) fn bucket_in_host(&self, parts: &Parts) -> Option<String> {
         let host = host_without_port(host(parts)?).to_ascii_lowercase();
-        for domain in &self.domains {
-            if host == *domain {
-                return None;
+        self.split_host(&host)?.0.map(str::to_owned)
+    }
+
+    /// Splits a host name, in lower case and without a port, into its bucket, if it has one, and the
+    /// configured domain. Returns `None` for a name outside all domains.
+    pub fn split_host<'a>(&self, host: &'a str) -> Option<(Option<&'a str>, &'a str)> {
+        self.domains.iter().find_map(|domain| {
+            let before = host.strip_suffix(domain.as_str())?;
+            let domain = host.strip_prefix(before)?;
+            match before {
+                "" => Some((None, domain)),
+                _ => Some((Some(before.strip_suffix('.')?), domain)),
             }
-            let before = host.strip_suffix(domain.as_str());
-            if let Some(bucket) = before.and_then(|before| before.strip_suffix('.')) {
-                return Some(bucket.to_owned());
-            }
-        }
-        None
+        })
     }
 }
 
@@ -192,6 +206,14 @@ impl RequestTarget {
     }
 }
 
+/// Percent-decodes a path once. A `+` stays a plus sign.
+///
+/// # Errors
+/// `InvalidURI` if the path is not percent-encoded UTF-8.
+pub fn decode_path(path: &str) -> Result<String, S3Error> {
+    uri::decode(path, Plus::Literal).map_err(|_| S3Error::new(Code::InvalidURI))
+}
+
 pub(crate) fn parse_bucket(name: &str) -> Result<BucketName, S3Error> {
     BucketName::parse(name).map_err(|error| {
         let name: String = name.chars().take(256).collect();
@@ -232,7 +254,10 @@ fn host_without_port(host: &str) -> &str {
 
 /// Rejects a request that declares its body length in two ways. Two HTTP parsers could disagree about where
 /// such a body ends, which allows request smuggling.
-fn check_framing(parts: &Parts) -> Result<(), S3Error> {
+///
+/// # Errors
+/// `InvalidRequest`.
+pub fn check_framing(parts: &Parts) -> Result<(), S3Error> {
     let lengths = parts.headers.get_all(header::CONTENT_LENGTH).iter().count();
     let chunked = parts.headers.contains_key(header::TRANSFER_ENCODING);
     if lengths > 1 || (lengths == 1 && chunked) {

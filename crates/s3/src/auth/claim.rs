@@ -81,6 +81,7 @@ impl Claim {
         parts: &Parts,
         query: &Query,
         options: &Options,
+        body_sha256: Option<[u8; 32]>,
     ) -> Result<Option<Self>, S3Error> {
         let headers: Vec<_> = parts
             .headers
@@ -109,7 +110,9 @@ impl Claim {
                 match value.split_once(' ').unwrap_or((value, "")) {
                     ("AWS", _) if !options.accepts_version_two() => Err(version_two_disabled()),
                     ("AWS", fields) => ClaimV2::from_header(fields, parts).map(v2),
-                    (algorithm, fields) => ClaimV4::from_header(algorithm, fields, parts).map(v4),
+                    (algorithm, fields) => {
+                        ClaimV4::from_header(algorithm, fields, parts, body_sha256).map(v4)
+                    }
                 }
             }
             None if in_query => ClaimV4::from_query(parts, query, options.expires_code).map(v4),
@@ -130,7 +133,12 @@ impl Claim {
 
 impl ClaimV4 {
     /// Parses `AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…`.
-    fn from_header(algorithm: &str, fields: &str, parts: &Parts) -> Result<Self, S3Error> {
+    fn from_header(
+        algorithm: &str,
+        fields: &str,
+        parts: &Parts,
+        body_sha256: Option<[u8; 32]>,
+    ) -> Result<Self, S3Error> {
         check_algorithm(algorithm)?;
         let (mut credential, mut signed_headers, mut signature) = (None, None, None);
         for field in fields.split(',') {
@@ -152,13 +160,14 @@ impl ClaimV4 {
         let signed_headers =
             signed_headers.ok_or_else(|| malformed_header("missing SignedHeaders"))?;
         let signature = signature.and_then(parse_signature);
+        let payload = payload_header(parts).or_else(|| body_sha256.map(hex::encode));
         let claim = Self {
             access_key,
             scope,
             time: time_of_header(parts)?,
             signed_headers: signed_headers.split(';').map(str::to_owned).collect(),
             signature: signature.ok_or_else(|| malformed_header("missing Signature"))?,
-            payload: payload_header(parts).ok_or_else(|| {
+            payload: payload.ok_or_else(|| {
                 S3Error::with_message(
                     Code::InvalidRequest,
                     "Missing required header for this request: x-amz-content-sha256",
