@@ -154,7 +154,7 @@ fn step_ends_after_a_bounded_number_of_tiny_blocks() {
     reducer.push(Bytes::from(chunk));
     assert_eq!(reducer.step(), Ok(Step::Again));
     assert!(reducer.decoded_len() < 4_000);
-    assert_eq!(reducer.finish().unwrap().bytes, [0; 40_000]);
+    assert_eq!(reducer.finish().unwrap().bytes, vec![0; 40_000]);
 }
 
 #[test]
