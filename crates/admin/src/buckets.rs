@@ -464,3 +464,96 @@ fn done(name: &BucketName, changed: bool, text: String) -> BucketChangeResult {
         done: text,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use cairn_client::MetaClient;
+    use cairn_rpc::channel::in_process;
+    use cairn_rpc::identity::{CallerIdentity, Role};
+    use cairn_rpc::proto::meta::meta_server::MetaServer;
+    use cairn_runtime::{Metrics, SystemClock, Tasks};
+    use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
+    use cairn_types::id::{ClusterId, GroupId, NodeId};
+    use cairn_types::namespace::root::ClusterInfo;
+    use cairn_types::namespace::{MutationRequest, Query, Reply, RootQuery, RootView, View};
+    use cairn_types::time::Timestamp;
+    use tonic::Status;
+
+    use super::*;
+
+    const CLUSTER: ClusterId = ClusterId::new(1);
+
+    /// Metadata node of a cluster with this active format and no buckets. It refuses all changes, because its
+    /// disk is full.
+    struct FullNode(u32);
+
+    #[tonic::async_trait]
+    impl MetadataNode for FullNode {
+        async fn mutate(&self, _: GroupId, _: MutationRequest) -> Result<NodeReply<Reply>, Status> {
+            let result = Err(Refusal::MetadataDiskFull);
+            Ok(NodeReply { result, index: 1 })
+        }
+
+        async fn query(&self, _: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
+            let info = ClusterInfo {
+                cluster: CLUSTER,
+                data_group_count: 1,
+                region: "us-east-1".to_owned(),
+                created: Timestamp::default(),
+                apply_version: self.0,
+            };
+            let result = match query {
+                Query::Root(RootQuery::Cluster) => Ok(View::Root(RootView::Cluster(Some(info)))),
+                _ => Err(Refusal::NoSuchBucket),
+            };
+            Ok(NodeReply { result, index: 1 })
+        }
+    }
+
+    fn bucket_admin(node: FullNode, tasks: &Tasks) -> BucketAdmin {
+        let (connection, incoming) = in_process();
+        let service = MetaServer::new(MetadataService(node));
+        let server = cairn_rpc::server::builder(&Metrics::new()).add_service(service);
+        tasks.spawn("serve", async move {
+            server.serve_with_incoming(incoming).await.unwrap();
+        });
+        let caller = CallerIdentity::new(CLUSTER, NodeId::new(2), Role::Gateway);
+        let nodes = vec![(NodeId::new(1), connection.channel())];
+        let meta = MetaClient::new(caller, nodes, SystemClock::shared(), Duration::from_mins(1));
+        let options = BucketOptions {
+            root_id: CanonicalId::parse("owner").unwrap(),
+            dialect: Dialect::Aws,
+            blocks_public_access: false,
+            is_reserved_name: |_| false,
+        };
+        BucketAdmin::new(Buckets::new(meta), options)
+    }
+
+    #[tokio::test]
+    async fn policy_that_needs_a_newer_format_is_refused_before_any_change() {
+        let (tasks, new_action) = (Tasks::new(), "PutBucketDefaultStorageClass");
+        for (active_format, action, expected) in [
+            (1, new_action, Refusal::UpgradeIncomplete),
+            (2, new_action, Refusal::MetadataDiskFull),
+            (1, "DeleteBucket", Refusal::MetadataDiskFull),
+        ] {
+            let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [{
+                "Effect": "Deny",
+                "Principal": "*",
+                "Action": format!("s3:{action}"),
+                "Resource": "arn:aws:s3:::photos",
+            }]});
+            let spec = BucketSpec {
+                name: "photos".to_owned(),
+                policy: Some(PolicySpec::Json(policy.to_string())),
+                ..BucketSpec::default()
+            };
+            let admin = bucket_admin(FullNode(active_format), &tasks);
+            let error = admin.provision(&spec, &Tenants::new()).await.unwrap_err();
+            let case = format!("{action} in format {active_format}");
+            assert_eq!(error.to_string(), expected.to_string(), "{case}");
+        }
+    }
+}
