@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use cairn_client::{Accounts, Identities, IdentityCache, MetaClient};
+use cairn_client::{Accounts, IdentityCache, MetaClient};
 use cairn_kms::package::sealed_under;
 use cairn_kms::{KeyRing, MasterKey, Purpose};
 use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
@@ -37,7 +37,7 @@ impl MasterKeys {
                     continue;
                 }
             };
-            let keys = next_batch(&self.ring, &target, &identities, &mut damaged);
+            let keys = next_batch(&self.ring, &target, identities.entries(), &mut damaged);
             let (secrets, key) = (keys.len(), target.id());
             if secrets == 0 {
                 continue;
@@ -55,11 +55,11 @@ impl MasterKeys {
 fn next_batch(
     ring: &KeyRing,
     target: &MasterKey,
-    identities: &Identities,
+    entries: &[AccountEntry],
     damaged: &mut HashSet<AccessKeyId>,
 ) -> Vec<ResealedKey> {
     let mut batch = Vec::new();
-    for entry in identities.entries() {
+    for entry in entries {
         let is_old = |key: &&IssuedKey| sealed_under(key.secret.as_bytes()) != Some(target.id());
         for key in entry.keys.iter().filter(is_old) {
             if let Some(resealed) = reseal(ring, target, entry, key) {
@@ -97,4 +97,67 @@ fn reseal(
         before: key.secret.clone(),
         after: SealedSecret::new(sealed.into()).ok()?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::sync::Arc;
+
+    use cairn_types::account::{Account, CanonicalId};
+    use cairn_types::time::Timestamp;
+
+    use super::*;
+
+    /// Returns an account with one access key for each pair of an id and the master key that seals it.
+    fn account(keys: &[(&str, &MasterKey)]) -> AccountEntry {
+        let account = Account {
+            id: CanonicalId::parse("alice").unwrap(),
+            tenant: String::new(),
+            display_name: String::new(),
+            email: None,
+            created: Timestamp::default(),
+            is_suspended: false,
+        };
+        let issue = |(id, master): &(&str, &MasterKey)| {
+            let id = AccessKeyId::parse(id).unwrap();
+            let purpose = Purpose::AccessKeySecret {
+                account: &account.id,
+                key: &id,
+            };
+            let secret = SealedSecret::new(master.seal(purpose, b"swordfish").into()).unwrap();
+            IssuedKey {
+                id,
+                secret,
+                created: Timestamp::default(),
+                is_active: true,
+            }
+        };
+        let keys = keys.iter().map(issue).collect();
+        AccountEntry { account, keys }
+    }
+
+    #[test]
+    fn secret_that_cannot_be_decrypted_is_logged_once_and_holds_up_no_other() {
+        let [new, old, lost] = std::array::from_fn(|_| MasterKey::generate());
+        let entries = [account(&[("LOSTKEY", &lost), ("OLDKEY", &old)])];
+        let ring = KeyRing::new(vec![new.clone(), old]);
+        let (reader, writer) = io::pipe().unwrap();
+        let logger = tracing_subscriber::fmt().with_writer(Arc::new(writer));
+
+        tracing::subscriber::with_default(logger.with_ansi(false).finish(), || {
+            let mut damaged = HashSet::new();
+            for _ in 0..2 {
+                let batch = next_batch(&ring, &new, &entries, &mut damaged);
+                let ids: Vec<&str> = batch.iter().map(|key| key.id.as_str()).collect();
+                assert_eq!(ids, ["OLDKEY"]);
+            }
+        });
+
+        let log = io::read_to_string(reader).unwrap();
+        assert_eq!(log.lines().count(), 1, "{log}");
+        for part in ["ERROR", "failed to decrypt a secret", "LOSTKEY"] {
+            assert!(log.contains(part), "{log}");
+        }
+    }
 }
