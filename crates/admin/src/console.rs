@@ -17,6 +17,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_io_timeout::TimeoutStream;
@@ -95,7 +96,6 @@ pub struct Console {
     dev_s3_port: Option<u16>,
     controls: OnceLock<ControlHandler>,
     stop: OnceLock<StopApi>,
-    write_timeout: Duration,
 }
 
 /// Components that implement the admin API.
@@ -133,7 +133,6 @@ impl Console {
             dev_s3_port,
             controls: OnceLock::new(),
             stop: OnceLock::new(),
-            write_timeout: WRITE_TIMEOUT,
         }
     }
 
@@ -179,22 +178,25 @@ impl Console {
             };
             let console = Arc::clone(&self);
             tasks.spawn("console connection", async move {
-                let service = service_fn(|request| {
-                    let console = Arc::clone(&console);
-                    async move { Ok::<_, Infallible>(console.respond(request).await) }
-                });
-                let mut stream = TimeoutStream::new(stream);
-                stream.set_write_timeout(Some(console.write_timeout));
-                let served = http1::Builder::new()
-                    .timer(TokioTimer::new())
-                    .header_read_timeout(HEAD_TIMEOUT)
-                    .serve_connection(TokioIo::new(Box::pin(stream)), service)
-                    .await;
-                if let Err(error) = served {
-                    tracing::debug!(%error, "failed to serve a console connection");
-                }
+                console.serve_connection(stream).await;
                 drop(permit);
             });
+        }
+    }
+
+    /// Serves requests until the client closes the connection, or stalls.
+    async fn serve_connection(&self, stream: impl AsyncRead + AsyncWrite) {
+        let service =
+            service_fn(|request| async move { Ok::<_, Infallible>(self.respond(request).await) });
+        let mut stream = TimeoutStream::new(stream);
+        stream.set_write_timeout(Some(WRITE_TIMEOUT));
+        let served = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(HEAD_TIMEOUT)
+            .serve_connection(TokioIo::new(Box::pin(stream)), service)
+            .await;
+        if let Err(error) = served {
+            tracing::debug!(%error, "failed to serve a console connection");
         }
     }
 
@@ -300,34 +302,17 @@ fn with_type(
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncWriteExt;
-    use tokio::net::TcpSocket;
 
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn client_that_does_not_read_is_disconnected() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let tasks = Tasks::new();
-        let console = Arc::new(Console {
-            write_timeout: Duration::from_millis(100),
-            ..Console::create(Metrics::new(), Arc::new(|| Readiness::Ready), None)
-        });
-        tasks.spawn("serve", console.serve(listener, tasks.clone()));
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.set_recv_buffer_size(4096).unwrap();
-        let mut client = socket.connect(address).await.unwrap();
-        let writes = async {
-            // The client never reads, so the socket buffers fill up until the server disconnects it.
-            while client
-                .write_all(b"GET /metrics HTTP/1.1\r\nhost: h\r\n\r\n")
-                .await
-                .is_ok()
-            {}
-        };
-        let limit = Duration::from_secs(20);
-        let disconnected = tokio::time::timeout(limit, writes).await;
-        assert!(disconnected.is_ok(), "the connection is still open");
-        assert!(tasks.stop_and_join(limit).await);
+        let console = Console::new(Metrics::new(), Arc::new(|| Readiness::Ready));
+        let request = b"GET /metrics HTTP/1.1\r\nhost: h\r\n\r\n";
+        // The request fits into the buffer, but the response does not.
+        let (mut client, stream) = tokio::io::duplex(request.len());
+        client.write_all(request).await.unwrap();
+        let served = tokio::time::timeout(2 * WRITE_TIMEOUT, console.serve_connection(stream));
+        assert!(served.await.is_ok(), "the connection is still open");
     }
 }
