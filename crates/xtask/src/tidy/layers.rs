@@ -72,7 +72,7 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "engine",
         layer: 4,
-        may_use: &["compute", "types", "client", "erasure", "kms", "runtime"],
+        may_use: &["types", "client", "erasure", "kms", "compute", "runtime"],
     },
     Crate {
         folder: "gateway",
