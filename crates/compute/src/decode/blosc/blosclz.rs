@@ -3,8 +3,8 @@
 //! Each instruction begins with a byte of two fields, 3 and 5 bits wide. If the upper field is 0, the lower
 //! one plus 1 is a number of literal bytes. Otherwise the instruction copies earlier output. The upper field
 //! plus 2 is then the length; if that field is 7, further bytes are added up to the first that is not 255.
-//! The lower field and the next byte are the distance minus 1; if they are all ones, two more bytes are added,
-//! the high one first.
+//! The lower field and the next byte are the distance minus 1; if they are all ones, two more bytes are
+//! added, the high one first.
 
 /// Largest value of the 13 bits of a distance, which announces two more bytes.
 const FAR: usize = 0x1fff;
