@@ -69,6 +69,8 @@ pub(crate) enum Command {
     Start(StartArgs),
     /// Measure a cluster and kill some of its processes: the cluster of `--cluster`, or a new one.
     Cluster(ClusterArgs),
+    /// Measure reductions of a 64 MiB array: on the cluster of `--cluster`, or on a new one.
+    ActiveStorage(ActiveStorageArgs),
 }
 
 /// Operation of a measurement.
@@ -201,6 +203,30 @@ pub(crate) struct ClusterArgs {
     /// Number of storage nodes to kill; at most the parity of the cluster's profile.
     #[arg(long, default_value_t = 2)]
     pub(crate) parity: usize,
+}
+
+/// Benchmark of active storage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ActiveStorageFigure {
+    /// Sum, min and max on one core, compared with `NumPy`. Needs no server.
+    Arithmetic,
+    /// Time of a sum over a link of 1 Gbit/s, compared with GET and `NumPy`. Needs root, and always starts a
+    /// cluster of its own.
+    Link,
+    /// Bytes sent between roles and to the client, per byte of the array.
+    Traffic,
+    /// Latency of small GETs beside 16 sums, compared with their latency alone.
+    Interference,
+}
+
+#[derive(Debug, Clone, Group)]
+pub(crate) struct ActiveStorageArgs {
+    /// Benchmarks to run [default: all].
+    #[arg(long = "figure", value_delimiter = ',')]
+    pub(crate) figures: Vec<ActiveStorageFigure>,
+    /// Seconds for each of the eight rounds of `interference`.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub(crate) seconds: u64,
 }
 
 /// Parses a size such as `4KiB`, `1MiB`, `2GiB`, or a number of bytes.

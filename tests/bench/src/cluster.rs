@@ -4,7 +4,7 @@ mod idle;
 mod leader_loss;
 mod load;
 mod tls;
-mod usage;
+pub(crate) mod usage;
 
 use cairn_cluster_tests::cluster::Cluster;
 
@@ -59,7 +59,8 @@ pub(crate) async fn perform(
     Ok(reports)
 }
 
-fn open_cluster(target: &TargetArgs) -> Result<Cluster, Failure> {
+/// Returns the cluster of `--cluster`, or starts a new one.
+pub(crate) fn open_cluster(target: &TargetArgs) -> Result<Cluster, Failure> {
     let Some(file) = &target.cluster else {
         return Ok(Cluster::start("bench-cluster", &DEFAULT_CLUSTER));
     };

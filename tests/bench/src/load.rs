@@ -73,6 +73,16 @@ impl Tally {
             Err(reason) => *self.errors.entry(reason).or_default() += 1,
         }
     }
+
+    /// Adds the results of another round of the same measurement.
+    pub(crate) fn add(&mut self, round: Self) {
+        self.latency += round.latency;
+        self.bytes += round.bytes;
+        self.elapsed += round.elapsed;
+        for (reason, count) in round.errors {
+            *self.errors.entry(reason).or_default() += count;
+        }
+    }
 }
 
 /// Runs `work` according to the plan. Each call gets its own index, starting at 0.

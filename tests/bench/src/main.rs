@@ -12,6 +12,7 @@
     reason = "a tool outside the product: it reads its own environment and measures on the real clock"
 )]
 
+mod active_storage;
 mod args;
 mod cluster;
 mod counters;
@@ -73,6 +74,7 @@ async fn perform(args: Args) -> Result<(), Failure> {
         Command::Memory(memory) => memory::perform(&target, &memory).await?,
         Command::Start(start) => start::perform(&target, &start).await?,
         Command::Cluster(figures) => cluster::perform(&target, &figures).await?,
+        Command::ActiveStorage(figures) => active_storage::perform(&target, &figures).await?,
     };
     report::print(&reports, json)?;
     let failed: u64 = reports.iter().map(report::Report::failed).sum();

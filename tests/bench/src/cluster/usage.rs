@@ -11,6 +11,10 @@ use crate::Failure;
 const CPU: &str = "process_cpu_seconds_total";
 const RESIDENT: &str = "process_resident_memory_bytes";
 const SENT: &str = "cairn_rpc_sent_bytes_total";
+const BODIES_SENT: [&str; 2] = [
+    "cairn_http_sent_bytes_total",
+    "cairn_active_storage_sent_bytes_total",
+];
 const LOG_SYNCS: &str = "cairn_raft_log_syncs_total";
 const WATERMARK_SYNCS: &str = "cairn_watermark_syncs_total";
 
@@ -50,6 +54,11 @@ impl Usage {
     /// message counts it, so that none is counted twice.
     pub(crate) fn sent_bytes(&self, before: &Self) -> f64 {
         self.increase(before, None, &[SENT]).values().sum()
+    }
+
+    /// Returns the number of bytes of response bodies that the gateways have sent to clients since `before`.
+    pub(crate) fn response_bytes(&self, before: &Self) -> f64 {
+        self.increase(before, None, &BODIES_SENT).values().sum()
     }
 
     /// Returns how often each metadata node has synced its Raft log and its watermark file since `before`.
