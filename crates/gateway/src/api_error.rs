@@ -305,9 +305,9 @@ struct ResourceNames<'a> {
 }
 
 /// Runs `work` and turns a panic into an error with an unknown outcome.
-pub(crate) async fn catch_panic<T>(
-    work: impl Future<Output = Result<T, ApiError>>,
-) -> Result<T, ApiError> {
+pub(crate) async fn catch_panic<T, E: From<ApiError>>(
+    work: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
     match AssertUnwindSafe(work).catch_unwind().await {
         Ok(result) => result,
         Err(panic) => {
@@ -317,7 +317,7 @@ pub(crate) async fn catch_panic<T>(
                 .or_else(|| panic.downcast_ref::<String>().cloned());
             let panic_message = message.unwrap_or_default();
             tracing::error!(panic_message, "request panicked");
-            Err(ApiError::unknown_outcome(&"the request panicked"))
+            Err(ApiError::unknown_outcome(&"the request panicked").into())
         }
     }
 }
@@ -565,12 +565,15 @@ mod tests {
 
     #[tokio::test]
     async fn panic_becomes_error_with_unknown_outcome() {
-        let broken = catch_panic::<()>(async { panic!("on purpose") }).await;
+        let broken = catch_panic::<(), ApiError>(async { panic!("on purpose") }).await;
         assert_eq!(
             summary(&broken.unwrap_err()),
             (Code::InternalError, Outcome::Unknown, None)
         );
-        assert_eq!(catch_panic(async { Ok(7) }).await.unwrap(), 7);
+        assert_eq!(
+            catch_panic(async { Ok::<_, ApiError>(7) }).await.unwrap(),
+            7
+        );
     }
 
     #[test]

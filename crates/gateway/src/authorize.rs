@@ -89,6 +89,17 @@ enum AuthorizationStage {
     WithinOperation,
 }
 
+impl AuthorizedRequest {
+    /// Returns the permission checker for the bucket that the request addresses.
+    ///
+    /// # Errors
+    /// An internal error if the operation does not address an existing bucket.
+    pub(crate) fn bucket_access(&self) -> Result<&Arc<BucketAccess>, ApiError> {
+        let access = self.bucket.as_ref();
+        access.ok_or_else(|| ApiError::internal("the operation has no bucket".to_owned()))
+    }
+}
+
 impl AuthorizationStage {
     fn of(operation: Operation) -> Self {
         match operation {

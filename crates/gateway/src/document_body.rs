@@ -35,8 +35,26 @@ const ENCODING_FACTOR: usize = 2;
 /// Number of body bytes that are verified at a time before the task yields to other tasks.
 const VERIFIED_LEN: usize = 64 * 1024;
 
+/// Maximum length of a document that is processed inline instead of on the CPU pool.
+const INLINE_LEN: usize = 64 * 1024;
+
 /// Body that is in memory, but not decoded or verified yet.
 pub(crate) type ReceivedBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
+
+impl Gateway {
+    /// Runs `work`, which parses or hashes a document. Uses the CPU pool if the document is long.
+    pub(crate) async fn process_document<T: Send + 'static>(
+        &self,
+        document: Bytes,
+        work: impl FnOnce(&[u8]) -> T + Send + 'static,
+    ) -> T {
+        if document.len() > INLINE_LEN {
+            self.engine.cpu().run(move || work(&document)).await
+        } else {
+            work(&document)
+        }
+    }
+}
 
 /// Receives the body of a document of at most `len_max` bytes, and reserves the memory for parsing it.
 ///
@@ -47,7 +65,7 @@ pub(crate) async fn receive(
     body: RequestBody,
     declared_len: Option<u64>,
     len_max: usize,
-) -> Result<(ReceivedBody, Reservation), ApiError> {
+) -> Result<(Bytes, Reservation), ApiError> {
     let limit = len_max as u64;
     let too_large = UploadBodyError::Body(BodyError::TooLarge { limit });
     if declared_len.is_some_and(|len| len > limit) {
@@ -72,6 +90,11 @@ pub(crate) async fn receive(
     if bytes.len() == too_long {
         return Err(too_large.into());
     }
+    Ok((bytes, memory))
+}
+
+/// Returns received bytes as a body that lets other tasks run while it is verified.
+pub(crate) fn frames(bytes: Bytes) -> ReceivedBody {
     let frames = stream::unfold(bytes, |mut rest| async move {
         let piece = rest.split_to(rest.len().min(VERIFIED_LEN));
         if !rest.is_empty() {
@@ -79,7 +102,7 @@ pub(crate) async fn receive(
         }
         (!piece.is_empty()).then(|| (Ok(Frame::data(piece)), rest))
     });
-    Ok((StreamBody::new(frames.boxed()), memory))
+    StreamBody::new(frames.boxed())
 }
 
 /// Bytes of a request body as the client sends them.

@@ -5,9 +5,12 @@
 //! `proxies` finds the client behind a load balancer. A gateway is stateless: any gateway can serve any
 //! request.
 //!
+//! `active_storage` is a second API, which computes on the arrays in objects.
+//!
 //! `dev` and `faults` contain the features that only `cairn dev` has.
 
 mod acl;
+mod active_storage;
 mod api_error;
 mod authorize;
 mod body_drain;
@@ -55,6 +58,7 @@ use cairn_s3::dialect::Dialect;
 use cairn_s3::route::Addressing;
 use tokio::time::Instant;
 
+pub use active_storage::{ActiveStorageConfig, Endpoint};
 pub use api_error::{ApiError, UnavailableReason};
 use authorize::Authorizer;
 use body_drain::DrainedBody;
@@ -87,6 +91,8 @@ pub struct GatewayConfig {
     /// Time for which the gateway still accepts connections and serves requests after the shutdown signal.
     /// Meanwhile, load balancers notice the failing readiness probe.
     pub drain_delay: Duration,
+    /// Settings of the active storage API.
+    pub active_storage: ActiveStorageConfig,
     /// Features of `cairn dev`; `None` in a cluster.
     pub dev: Option<DevOptions>,
 }

@@ -107,22 +107,40 @@ impl ConnectionSlots {
     }
 }
 
+/// APIs that a listener serves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ListenerKind {
+    /// S3, and the reductions of the active storage API.
+    #[default]
+    S3,
+    /// Only the active storage API, with its metrics.
+    ActiveStorage,
+}
+
 /// Listening socket, for HTTP or HTTPS.
 #[derive(Debug)]
 pub struct Listener {
     socket: TcpListener,
     tls: Option<Arc<Tls>>,
     proxies: TrustedProxies,
+    kind: ListenerKind,
 }
 
 impl Listener {
-    /// Creates a listener that serves HTTPS if `tls` is given, and plain HTTP otherwise.
+    /// Creates an S3 listener that serves HTTPS if `tls` is given, and plain HTTP otherwise.
     pub fn new(socket: TcpListener, tls: Option<Arc<Tls>>) -> Self {
         Self {
             socket,
             tls,
             proxies: TrustedProxies::default(),
+            kind: ListenerKind::default(),
         }
+    }
+
+    /// Selects the APIs that the listener serves.
+    #[must_use]
+    pub fn with_kind(self, kind: ListenerKind) -> Self {
+        Self { kind, ..self }
     }
 
     /// Lets `proxies` report their clients.
@@ -153,12 +171,14 @@ pub async fn serve(
         socket,
         tls,
         proxies,
+        kind,
     } = listener;
     accept_all(socket, &limit, drained, |accepted, shutdown| {
         let server = ConnectionServer {
             gateway: Arc::clone(&gateway),
             tls: tls.clone(),
             proxies: proxies.clone(),
+            kind,
             tasks: tasks.clone(),
         };
         tasks.spawn_until_done("connection", server.serve(accepted, shutdown));
@@ -191,7 +211,7 @@ async fn reject_requests(accepted: Accepted, listener: &Listener, mut shutdown: 
     let service = service_fn(|request: Request<Incoming>| {
         let (parts, body) = request.into_parts();
         unread.begin(&body);
-        let mut response = pipeline::starting_response(&parts);
+        let mut response = pipeline::starting_response(&parts, listener.kind);
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(CONNECTION, close);
         std::future::ready(Ok::<_, Infallible>(response))
@@ -281,6 +301,7 @@ struct ConnectionServer {
     gateway: Arc<Gateway>,
     tls: Option<Arc<Tls>>,
     proxies: TrustedProxies,
+    kind: ListenerKind,
     tasks: Tasks,
 }
 
@@ -337,6 +358,7 @@ impl ConnectionServer {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
+        let source = source.on_listener(self.kind);
         if is_http_2 {
             let gateway = Arc::clone(&self.gateway);
             http2::drive(stream, gateway, source, &self.tasks, shutdown).await

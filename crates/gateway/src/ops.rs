@@ -82,13 +82,6 @@ use crate::request_id::HttpRequestId;
 use crate::response_body::ResponseBody;
 use crate::upload_body::UploadBody;
 
-/// Maximum length of a document that is parsed inline instead of on the CPU pool.
-const INLINE_PARSE_LEN: usize = 64 * 1024;
-
-/// Maximum number of attempts to read an object. Another attempt is needed if the object is overwritten
-/// between looking up its version and locating its data.
-const READ_ATTEMPTS_MAX: usize = 5;
-
 /// Authorized request, with everything that an operation's handler needs to serve it.
 #[derive(Clone, Copy)]
 pub(crate) struct OperationContext<'a> {
@@ -286,20 +279,12 @@ impl<'a> OperationContext<'a> {
         self.request_engine.get()
     }
 
-    /// Returns the attempt numbers (0, 1, …) for a loop that retries reading an object. Yields no further
-    /// retries once the request's deadline has passed.
-    pub(crate) fn read_attempts(&self) -> impl Iterator<Item = usize> + use<'a> {
-        let engine = self.request_engine;
-        (0..READ_ATTEMPTS_MAX).take_while(|attempt| *attempt == 0 || !engine.is_expired())
-    }
-
     /// Returns the permission checker for the bucket that the request addresses.
     ///
     /// # Errors
     /// An internal error if the operation does not address an existing bucket.
     pub(crate) fn bucket_access(&self) -> Result<&'a Arc<BucketAccess>, ApiError> {
-        let access = self.authorized.bucket.as_ref();
-        access.ok_or_else(|| ApiError::internal("the operation has no bucket".to_owned()))
+        self.authorized.bucket_access()
     }
 
     /// Returns the IAM action of the operation.
@@ -350,15 +335,12 @@ impl<'a> OperationContext<'a> {
         let received = document_body::receive(self.gateway, body, declaration.len(), len_max).await;
         self.request_engine.restart_deadline();
         let (body, _memory) = received?;
-        let body = self.verified_body(body, declaration, None);
+        let body = self.verified_body(document_body::frames(body), declaration, None);
         let document = body.read_document(len_max).await?;
-        let is_long = document.len() > INLINE_PARSE_LEN;
-        let parse = move || parse(&document).map_err(|error| explain_encoding(error, &document));
-        let parsed = if is_long {
-            self.engine().cpu().run(parse).await
-        } else {
-            parse()
+        let parse = move |document: &[u8]| {
+            parse(document).map_err(|error| explain_encoding(error, document))
         };
+        let parsed = self.gateway.process_document(document, parse).await;
         Ok(parsed?)
     }
 

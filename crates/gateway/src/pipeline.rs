@@ -7,12 +7,14 @@
 //!
 //! Every result, including errors and panics, becomes a response that is counted and logged.
 //!
+//! Requests of the active storage API leave this path at its start, for the module `active_storage`.
+//!
 //! `cairn dev` adds some paths and steps of its own, which are in the module `dev`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_s3::auth::Verified;
+use cairn_s3::auth::{RequestClaim, Verified};
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::{ErrorContext, ErrorFormat};
@@ -20,15 +22,16 @@ use cairn_s3::form::Fields;
 use cairn_s3::input::write_condition_name;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
-use cairn_s3::route::Route;
+use cairn_s3::route::{Addressing, Route};
 use cairn_s3::{query_headers, unsupported};
 use cairn_types::outcome::Outcome;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use tracing::field::{Empty, display};
 use tracing::{Instrument, Span};
 
 use crate::Gateway;
+use crate::active_storage::{self, ActiveStorageRoute};
 use crate::api_error::{ApiError, UnavailableReason, catch_panic};
 use crate::authorize::RequestCaller;
 use crate::authorize::context::RequestEnvironment;
@@ -36,6 +39,7 @@ use crate::bucket_headers;
 use crate::dev::{DevEndpoint, DevRequest};
 use crate::faults::Disconnect;
 use crate::header_case;
+use crate::listen::ListenerKind;
 use crate::ops::{self, OperationContext, post_object};
 use crate::origin::Origin;
 use crate::proxies::ConnectionSource;
@@ -85,6 +89,9 @@ impl Gateway {
     ) -> Result<Response<ResponseBody>, Disconnect> {
         let received_at = self.clock.monotonic();
         let (mut parts, body) = request.into_parts();
+        if let Some(route) = ActiveStorageRoute::of(&parts, source.listener(), &self.addressing) {
+            return Ok(Box::pin(self.serve_active_storage(route, (parts, body), source)).await);
+        }
         let origin = source.origin_of(&parts.headers);
         parts.extensions.insert(origin);
         if let Some(endpoint) = DevEndpoint::of(self, &parts).await {
@@ -92,8 +99,7 @@ impl Gateway {
         }
         let engine = RequestEngine::new(&self.engine, &self.clock);
         let request_id = HttpRequestId::new();
-        let (peer, client) = (origin.peer, origin.forwarded_client().map(display));
-        let span = tracing::info_span!("request", %request_id, operation = Empty, %peer, client);
+        let span = request_span(request_id, origin);
         let mut record = RequestRecord {
             operation: UNKNOWN_OPERATION,
             dev: DevRequest::default(),
@@ -119,8 +125,7 @@ impl Gateway {
         let RequestRecord { operation, dev } = record;
         self.add_cors_headers(&parts, &engine, &mut response).await;
         bucket_headers::add_region(&mut response, operation, &self.config.region);
-        add_common_headers(&mut response, request_id);
-        header_case::apply(&mut response, parts.version);
+        add_common_headers(&mut response, request_id, parts.version);
         let metrics = self.count_request(span.clone(), operation, response.status(), received_at);
         let response = dev.finish(response).instrument(span).await?;
         Ok(response.map(|body| body.with_metrics(metrics)))
@@ -169,13 +174,7 @@ impl Gateway {
             query_headers::hoist(&mut parts.headers, &route.query, signature)?;
         }
 
-        let environment = RequestEnvironment {
-            client: origin.client,
-            encryption: origin.encryption,
-            region: &self.config.region,
-            now: self.clock.now(),
-        };
-        let caller = RequestCaller::new(&verified, parts, &route, environment);
+        let caller = RequestCaller::new(&verified, parts, &route, self.environment(origin));
         let dev = &mut record.dev;
         dev.prepare(self, (row.operation, &route), &caller, engine)
             .await?;
@@ -205,6 +204,16 @@ impl Gateway {
         Ok(response)
     }
 
+    /// Returns the inputs of policy conditions that are not in the request's head.
+    pub(crate) fn environment(&self, origin: Origin) -> RequestEnvironment<'_> {
+        RequestEnvironment {
+            client: origin.client,
+            encryption: origin.encryption,
+            region: &self.config.region,
+            now: self.clock.now(),
+        }
+    }
+
     /// Finds the operation, the bucket and the key of a request. If that fails and the signature is wrong too,
     /// returns the signature error, so that a caller with a wrong secret learns no details about the request.
     async fn route(&self, parts: &Parts) -> Result<Route, ApiError> {
@@ -220,13 +229,21 @@ impl Gateway {
     /// Authenticates the caller of a request by the signature in its headers or query. Without a signature,
     /// the caller is anonymous.
     async fn authenticate(&self, parts: &Parts, query: &Query) -> Result<Verified, ApiError> {
-        let now = self.clock.now();
         let claim = self.authenticator.parse_claim(parts, query)?;
+        self.verify_claim(&claim).await
+    }
+
+    /// Looks up the access key of a parsed signature, and verifies the signature.
+    pub(crate) async fn verify_claim(
+        &self,
+        claim: &RequestClaim<'_>,
+    ) -> Result<Verified, ApiError> {
+        let now = self.clock.now();
         let credential = match claim.access_key() {
             Some(access_key) => self.identities.credential(access_key).await?,
             None => None,
         };
-        Ok(self.authenticator.verify_claim(&claim, credential, now)?)
+        Ok(self.authenticator.verify_claim(claim, credential, now)?)
     }
 
     /// Authenticates the caller of a form upload by the signature in its fields. Without a signature, the
@@ -282,6 +299,12 @@ impl Gateway {
     }
 }
 
+/// Creates the span of a request. Its field `operation` is recorded once the request is routed.
+pub(crate) fn request_span(request_id: HttpRequestId, origin: Origin) -> Span {
+    let (peer, client) = (origin.peer, origin.forwarded_client().map(display));
+    tracing::info_span!("request", %request_id, operation = Empty, %peer, client)
+}
+
 /// Returns the response for an error, and logs server errors.
 fn error_response(
     error: &ApiError,
@@ -294,14 +317,18 @@ fn error_response(
 }
 
 /// Returns the response (503) of a gateway that has not joined its cluster yet.
-pub(crate) fn starting_response(parts: &Parts) -> Response<ResponseBody> {
+pub(crate) fn starting_response(parts: &Parts, listener: ListenerKind) -> Response<ResponseBody> {
     let request_id = HttpRequestId::new();
     let cause = "the gateway has not joined its cluster yet";
     let error = ApiError::unavailable(UnavailableReason::Starting, &cause);
-    let format = ErrorFormat::of(parts, Dialect::default());
-    let mut response = unlogged_error_response(&error, parts, &format, request_id);
-    add_common_headers(&mut response, request_id);
-    header_case::apply(&mut response, parts.version);
+    let route = ActiveStorageRoute::of(parts, listener, &Addressing::default());
+    let mut response = if route.is_some() {
+        active_storage::unlogged_error_response(error)
+    } else {
+        let format = ErrorFormat::of(parts, Dialect::default());
+        unlogged_error_response(&error, parts, &format, request_id)
+    };
+    add_common_headers(&mut response, request_id, parts.version);
     response
 }
 
@@ -326,10 +353,15 @@ fn unlogged_error_response(
     if let Some(marker) = &error.delete_marker {
         marker.add_headers(headers);
     }
+    add_reason(headers, error);
+    response
+}
+
+/// Adds `x-cairn-reason` for a temporary error.
+pub(crate) fn add_reason(headers: &mut HeaderMap, error: &ApiError) {
     if let Some(reason) = error.reason {
         headers.insert("x-cairn-reason", HeaderValue::from_static(reason.name()));
     }
-    response
 }
 
 /// Returns the XML element of an error, for a response that began with status 200 before the request failed.
@@ -358,7 +390,7 @@ fn error_context<'a>(format: &'a ErrorFormat, request_id: &'a str) -> ErrorConte
 
 /// Logs server errors. `NotImplemented` is not logged: it has a 5xx status, but is the client's mistake.
 /// Injected errors are not logged either, because their fault rule has already logged them.
-fn log_error(error: &ApiError) {
+pub(crate) fn log_error(error: &ApiError) {
     let code = error.code();
     if code.status().is_server_error() && code != Code::NotImplemented && !error.is_injected {
         let cause = error.cause.as_deref().unwrap_or("");
@@ -373,14 +405,19 @@ fn log_error(error: &ApiError) {
     }
 }
 
-/// Adds the headers that every response has.
-fn add_common_headers(response: &mut Response<ResponseBody>, request_id: HttpRequestId) {
+/// Adds the headers that every response has, and sets the letter case of all header names.
+pub(crate) fn add_common_headers(
+    response: &mut Response<ResponseBody>,
+    request_id: HttpRequestId,
+    version: Version,
+) {
     let headers = response.headers_mut();
     let request_id = HeaderValue::try_from(request_id.to_string())
         .expect("hexadecimal digits are valid in a header");
     headers.insert("x-amz-request-id", request_id);
     headers.insert("x-amz-id-2", HeaderValue::from_static(HOST_ID));
     headers.insert(header::SERVER, HeaderValue::from_static("Cairn"));
+    header_case::apply(response, version);
 }
 
 #[cfg(test)]

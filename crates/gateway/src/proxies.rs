@@ -14,6 +14,7 @@ use http::HeaderMap;
 use ipnet::{IpNet, Ipv4Net};
 use tokio::io::AsyncRead;
 
+use crate::listen::ListenerKind;
 use crate::lookahead::Lookahead;
 use crate::origin::{Encryption, Origin};
 pub(crate) use header::{HeaderError, ProxyHeader};
@@ -77,6 +78,7 @@ impl TrustedProxies {
         ConnectionSource {
             origin,
             proxies: forwards.then(|| self.clone()),
+            listener: ListenerKind::default(),
         }
     }
 }
@@ -87,9 +89,30 @@ pub(crate) struct ConnectionSource {
     origin: Origin,
     /// All trusted proxies if the sender is one of them, otherwise `None`.
     proxies: Option<TrustedProxies>,
+    listener: ListenerKind,
 }
 
 impl ConnectionSource {
+    /// Records the listener that has accepted the connection.
+    pub(crate) fn on_listener(self, listener: ListenerKind) -> Self {
+        Self { listener, ..self }
+    }
+
+    pub(crate) const fn listener(&self) -> ListenerKind {
+        self.listener
+    }
+
+    /// Returns the entries of `X-Forwarded-Host`; none unless the sender is a trusted proxy.
+    pub(crate) fn forwarded_hosts<'a>(
+        &self,
+        headers: &'a HeaderMap,
+    ) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.is_proxy()
+            .then(|| forwarded::hosts(headers))
+            .into_iter()
+            .flatten()
+    }
+
     /// Whether the sender is a trusted proxy, which can send the requests of many clients.
     pub(crate) const fn is_proxy(&self) -> bool {
         self.proxies.is_some()

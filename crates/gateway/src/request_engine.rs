@@ -14,6 +14,10 @@ use cairn_runtime::SharedClock;
 /// longer limit would be useless, because clients give up sooner (boto3 after 60 s).
 const METADATA_TIMEOUT: Duration = Duration::from_mins(2);
 
+/// Maximum number of attempts to read an object. Another attempt is needed if the object is overwritten
+/// between looking up its version and locating its data.
+const READ_ATTEMPTS_MAX: usize = 5;
+
 /// Engine combined with the deadline of one request. Clones share the deadline.
 #[derive(Clone)]
 pub(crate) struct RequestEngine {
@@ -61,6 +65,12 @@ impl RequestEngine {
         let deadline = self.clock.monotonic() + METADATA_TIMEOUT;
         let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
         self.deadline_ms.store(deadline_ms, Ordering::Relaxed);
+    }
+
+    /// Returns the attempt numbers (0, 1, …) for a loop that retries reading an object. Yields no further
+    /// retries once the request's deadline has passed.
+    pub(crate) fn read_attempts(&self) -> impl Iterator<Item = usize> {
+        (0..READ_ATTEMPTS_MAX).take_while(|attempt| *attempt == 0 || !self.is_expired())
     }
 
     /// Whether the deadline has passed, so that nothing may be retried.

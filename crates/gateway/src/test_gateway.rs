@@ -15,7 +15,7 @@ use cairn_s3::dialect::Dialect;
 use cairn_types::cluster::Topology;
 use cairn_types::id::{ClusterId, Epoch, NodeId, PoolId};
 
-use crate::{Gateway, GatewayConfig, Identities, Signatures};
+use crate::{ActiveStorageConfig, Gateway, GatewayConfig, Identities, Signatures};
 
 const CLUSTER: ClusterId = ClusterId::new(1);
 const NODE: NodeId = NodeId::new(1);
@@ -78,6 +78,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         },
         idle_timeout: Duration::from_secs(30),
         drain_delay: Duration::ZERO,
+        active_storage: ActiveStorageConfig::default(),
         dev: None,
     };
     let engine = Engine::new(parts, Config::default());

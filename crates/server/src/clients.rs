@@ -129,6 +129,7 @@ impl Clients {
     pub(crate) fn start_planner(
         &self,
         profile: Option<Profile>,
+        cell_len: u32,
         is_responsible: IsResponsible,
         tasks: &Tasks,
     ) {
@@ -138,6 +139,7 @@ impl Clients {
             topology: self.topology.clone(),
             shards: self.shards.clone(),
             profile,
+            cell_len,
         };
         tasks.spawn_essential("planner", planner.run());
     }
@@ -228,9 +230,11 @@ impl Clients {
     }
 }
 
-/// Creates the S3 gateway on top of `engine`. `dev` is `None` in a cluster.
+/// Creates the S3 gateway on top of `engine`. `s3_addresses` are the bound addresses of the S3 API. `dev` is
+/// `None` in a cluster.
 pub(crate) fn gateway(
     config: &Config,
+    s3_addresses: Vec<SocketAddr>,
     identities: Identities,
     engine: Engine,
     dev: Option<DevOptions>,
@@ -244,6 +248,7 @@ pub(crate) fn gateway(
         signatures: config.s3.signatures(),
         idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),
         drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
+        active_storage: config.active_storage.for_gateway(s3_addresses),
         dev,
     };
     Arc::new(Gateway::new(
@@ -341,6 +346,7 @@ fn engine_config(config: &Config) -> cairn_engine::Config {
         // A download pins its blobs after a third of the read grace, the time for which removed data stays
         // readable. If the storage nodes report a shorter read grace, the engine uses a third of theirs.
         pin_after: Duration::from_millis(config.storage.read_grace_ms / 3),
+        reduce: config.reduce_limits(),
         ..cairn_engine::Config::default()
     }
 }

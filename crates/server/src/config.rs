@@ -5,6 +5,7 @@
 //! settings are errors, in the file and in the environment: a failed start is better than a setting that is
 //! silently ignored. The module `settings` describes how to add a setting.
 
+mod active_storage;
 mod aliases;
 mod cluster;
 mod dev;
@@ -22,6 +23,7 @@ pub(crate) mod values;
 
 use serde::{Deserialize, Serialize};
 
+use active_storage::ActiveStorageSection;
 pub(crate) use aliases::{Aliases, FlagValue, ForeignCommand, foreign_flag};
 pub(crate) use cluster::Member;
 use cluster::{ClusterSection, NodeSection, PoolSection};
@@ -48,6 +50,8 @@ pub(crate) struct Config {
     pub(crate) log: LogSection,
     /// The S3 API.
     pub(crate) s3: S3Section,
+    /// The active storage API, and the reductions that it computes.
+    pub(crate) active_storage: ActiveStorageSection,
     /// Console: health checks, metrics and the admin API.
     pub(crate) console: ConsoleSection,
     /// Metadata nodes.
@@ -208,6 +212,13 @@ mod tests {
             ("[tls]\nkey_file = 'k'", &[], "tls.ca_file is missing"),
             ("[s3]\ntrusted_proxies = 'lb'", &[], "10.0.0.0/8"),
             ("[s3]\nproxy_protocol = true", &[], "s3.trusted_proxies"),
+            ("[active_storage]\naddress = '8080'", &[], "HOST:PORT"),
+            (
+                "[active_storage]\nendpoints = 'a/b'",
+                &[],
+                "active_storage.endpoints",
+            ),
+            ("[active_storage]\nmemory_bytes = 1000", &[], "32 MiB"),
             ("[engine]\ninline_limit_bytes = 65537", &[], "65536"),
             ("[engine]\nbudget_bytes = 1000", &[], "engine.budget_bytes"),
             (

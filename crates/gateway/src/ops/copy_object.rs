@@ -51,7 +51,7 @@ pub(super) async fn open_source(
     let access = access.await.map_err(with_source)?;
     check_expected_source_owner(&context.parts.headers, &access.entry().owner)?;
     access.check_payer().await.map_err(with_source)?;
-    for _ in context.read_attempts() {
+    for _ in context.request_engine.read_attempts() {
         let found = access.authorized_version(&source.key, source.version, GET_OBJECT, true);
         let version = found.await.map_err(with_source)?.value;
         let now = context.gateway.clock.now();

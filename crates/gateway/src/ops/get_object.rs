@@ -25,7 +25,7 @@ use crate::response_body::{ResponseBody, StreamError};
 /// Returns an object, or only its headers for `HeadObject`.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ReadObjectInput::parse(&context.request())?;
-    for _ in context.read_attempts() {
+    for _ in context.request_engine.read_attempts() {
         match Box::pin(read(context, &input)).await {
             Err(ReadFailure::Replaced) => {}
             Err(ReadFailure::Error(error)) => return Err(error),

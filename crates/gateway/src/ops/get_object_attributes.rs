@@ -16,7 +16,7 @@ use crate::authorize::BucketAccess;
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ObjectAttributesInput::parse(&context.request())?;
     let access = context.bucket_access()?;
-    for _ in context.read_attempts() {
+    for _ in context.request_engine.read_attempts() {
         let object = access.authorized_version(&input.key, input.version, context.action(), false);
         let object = object.await?;
         let Some(parts) = parts(access, &input, &object.value).await? else {

@@ -1,4 +1,4 @@
-//! `X-Forwarded-For` and `X-Forwarded-Proto`.
+//! `X-Forwarded-For`, `X-Forwarded-Host` and `X-Forwarded-Proto`.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
@@ -8,6 +8,7 @@ use super::TrustedProxies;
 use crate::origin::{Encryption, Origin};
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
 /// Returns the origin of a request that the trusted proxy `sender` has sent. Without the headers, the request
@@ -35,6 +36,11 @@ pub(super) fn origin(sender: Origin, headers: &HeaderMap, proxies: &TrustedProxi
         origin.encryption = Encryption::Tls(None);
     }
     origin
+}
+
+/// Returns the hosts that the client and the proxies on the way have addressed.
+pub(super) fn hosts(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+    entries(headers, &FORWARDED_HOST).filter_map(|entry| str::from_utf8(entry).ok())
 }
 
 /// Returns the comma-separated entries of all lines of a header, in order.

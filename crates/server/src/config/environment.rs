@@ -213,7 +213,7 @@ fn advice(short: &str) -> Option<String> {
 fn was_accepted(short: &str, setting: &Setting) -> bool {
     let is_newer = match setting.section.as_str() {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
-        "tls" => true,
+        "active_storage" | "tls" => true,
         _ => matches!(
             setting.name.as_str(),
             "log.output" | "cluster.provision_file" | "s3.trusted_proxies" | "s3.proxy_protocol"

@@ -1,5 +1,7 @@
 //! Checks that settings are within their ranges and consistent with each other.
 
+use cairn_erasure::geometry::{CELL_ALIGN, CELL_LEN_MAX};
+
 use super::{BUDGET_BYTES_MIN, Config, ConfigError};
 
 impl Config {
@@ -21,6 +23,12 @@ impl Config {
                 self.engine.budget_bytes == 0 || self.engine.budget_bytes >= BUDGET_BYTES_MIN,
                 "engine.budget_bytes",
                 "0, or 33554432 (32 MiB) or more",
+            ),
+            (
+                (CELL_ALIGN..=CELL_LEN_MAX).contains(&self.pool.cell_len_bytes)
+                    && self.pool.cell_len_bytes.is_multiple_of(CELL_ALIGN),
+                "pool.cell_len_bytes",
+                "a multiple of 64, from 64 to 1048576",
             ),
             (
                 self.meta.snapshot_entries >= 10,
@@ -58,6 +66,30 @@ impl Config {
                 "10 or more",
             ),
         ]
+        .into_iter()
+        .chain(self.active_storage_ranges())
+    }
+
+    /// Continues `ranges` for the section `[active_storage]`.
+    fn active_storage_ranges(&self) -> [(bool, &'static str, &'static str); 3] {
+        let section = &self.active_storage;
+        [
+            (
+                section.max_decoded_bytes >= 1,
+                "active_storage.max_decoded_bytes",
+                "1 or more",
+            ),
+            (
+                section.memory_bytes == 0 || section.memory_bytes >= BUDGET_BYTES_MIN,
+                "active_storage.memory_bytes",
+                "0, or 33554432 (32 MiB) or more",
+            ),
+            (
+                section.threads <= 1_024,
+                "active_storage.threads",
+                "0 to 1024",
+            ),
+        ]
     }
 
     /// Describes the range of a setting, given as `section.key`.
@@ -71,6 +103,7 @@ impl Config {
         self.profile()?;
         self.s3.check_tls()?;
         self.s3.check_proxies()?;
+        self.active_storage.check()?;
         self.tls.check()?;
         match self.ranges().into_iter().find(|(holds, _, _)| !holds) {
             None => Ok(()),

@@ -33,6 +33,9 @@ pub(super) fn load(
     {
         region.clone_into(&mut config.s3.region);
     }
+    if !config.is_set("active_storage.allow_basic_without_tls") {
+        config.active_storage.allow_basic_without_tls = true;
+    }
     place_console(&mut config, arguments);
     if config.dev.container {
         config.dev.extra_ports.extend(aliases.expected_ports());

@@ -1,4 +1,5 @@
-//! Ports of the S3 API. They are reserved at the start, but accept connections only when the server can respond.
+//! Ports of the S3 and active storage APIs. They are reserved at the start, but accept connections only when
+//! the server can respond.
 //!
 //! Some test libraries treat an open port as the sign that the server is ready. Reserving the ports early still
 //! detects a port that is in use before any file is created.
@@ -7,6 +8,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use anyhow::Result;
+use cairn_gateway::listen::ListenerKind;
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::clients::cannot_listen;
@@ -20,6 +22,7 @@ pub(super) struct ReservedPort {
     socket: TcpSocket,
     /// Bound address. It has the selected port if the configured port was 0.
     pub(super) address: SocketAddr,
+    pub(super) kind: ListenerKind,
     /// Options and settings that change the address, for error messages.
     setting: &'static str,
 }
@@ -30,15 +33,22 @@ impl ReservedPort {
         Self::new(config.s3.address, "--address, --port or s3.address")
     }
 
-    /// Reserves the ports in `dev.extra_ports`.
+    /// Reserves the ports in `dev.extra_ports`, and `active_storage.address`.
     pub(super) fn extra(config: &Config) -> Result<Vec<Self>> {
         let addresses = config
             .dev
             .extra_ports
             .iter()
             .map(|port| SocketAddr::new(config.s3.address.ip(), *port));
+        let own_listener = config.active_storage.address()?.map(|address| {
+            Ok(Self {
+                kind: ListenerKind::ActiveStorage,
+                ..Self::new(address, "active_storage.address")?
+            })
+        });
         addresses
             .map(|address| Self::new(address, "dev.extra_ports"))
+            .chain(own_listener)
             .collect()
     }
 
@@ -48,6 +58,7 @@ impl ReservedPort {
             socket,
             address,
             setting,
+            ..
         } = self;
         // Accepted connections inherit this option, which allows the next start to bind the port at once.
         let listening = socket
@@ -62,6 +73,7 @@ impl ReservedPort {
             Ok(Self {
                 socket,
                 address,
+                kind: ListenerKind::S3,
                 setting,
             })
         });

@@ -71,7 +71,7 @@ async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result
         ..prepare_directories(&plan.config)?
     };
     plan.secrets = plan.secrets.with_stored_key(&directories)?;
-    let slots = connection_limit(&plan.config, &directories)?;
+    let slots = connection_limit(&plan.config, &directories, extra_ports.len())?;
     let Some((roles, admin)) =
         start_unless_stopped(&mut plan, &directories, context, &mut signals).await?
     else {
@@ -83,7 +83,9 @@ async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result
         for port in [main_port].into_iter().chain(extra_ports) {
             let s3 = &plan.config.s3;
             let proxies = TrustedProxies::new(s3.trusted_proxies(), s3.proxy_protocol);
-            let listener = Listener::new(port.listen()?, tls.clone()).with_proxies(proxies);
+            let kind = port.kind;
+            let listener = Listener::new(port.listen()?, tls.clone());
+            let listener = listener.with_proxies(proxies).with_kind(kind);
             let tasks = frontend.s3_tasks.clone();
             let serving = listen::serve(listener, Arc::clone(&gateway), slots.clone(), tasks);
             frontend
@@ -185,8 +187,11 @@ impl Frontend {
             controls,
         };
         let identities = roles.clients.gateway_identities(secrets, roles.cluster);
+        let extra_ports = config.dev.extra_ports.iter();
+        let extra_addresses = extra_ports.map(|port| (self.s3_address.ip(), *port).into());
         clients::gateway(
             config,
+            extra_addresses.chain([self.s3_address]).collect(),
             identities,
             roles.engine.clone(),
             Some(options),
@@ -259,7 +264,11 @@ fn prepare_directories(config: &Config) -> Result<Directories> {
 
 /// Returns the limit on client connections. It may be lower than the configured one, because file descriptors
 /// are reserved for disks and replicas first.
-fn connection_limit(config: &Config, directories: &Directories) -> Result<ConnectionSlots> {
+fn connection_limit(
+    config: &Config,
+    directories: &Directories,
+    extra_listeners: usize,
+) -> Result<ConnectionSlots> {
     let reserved = ReservedFiles {
         disks: directories.disks.len(),
         replicas: directories.replica_count,
@@ -269,7 +278,7 @@ fn connection_limit(config: &Config, directories: &Directories) -> Result<Connec
     let count = open_files::connections(limit, reserved, config.s3.max_connections)?;
     // Each listener takes a slot before it waits for a connection, so extra listeners need slots of their
     // own.
-    Ok(ConnectionSlots::new(count + config.dev.extra_ports.len()))
+    Ok(ConnectionSlots::new(count + extra_listeners))
 }
 
 /// Calls `start`. Returns `None` if the process receives a stop signal first.

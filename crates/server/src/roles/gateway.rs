@@ -1,12 +1,13 @@
 //! `cairn gateway`: an S3 gateway.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::{Admin, Readiness};
 use cairn_client::{Identities, IdentityCache};
-use cairn_gateway::listen::{self, ConnectionSlots, Listener};
+use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_gateway::{Gateway, TrustedProxies};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::{Tasks, random};
@@ -35,31 +36,51 @@ struct ConnectionLimit {
     open_files: u64,
     /// Configured limit, `s3.max_connections`.
     configured: usize,
+    /// Number of listeners besides that of S3. Each takes a slot while it waits for a connection.
+    extra_listeners: usize,
 }
 
 /// Runs the gateway until a stop signal.
 pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()> {
     let context = &process.context;
     let config = &process.config;
-    let limit = ConnectionLimit::new(config.s3.max_connections)?;
+    let own_address = config.active_storage.address()?;
+    let limit = ConnectionLimit::new(config.s3.max_connections, own_address.iter().len())?;
     let socket = clients::bind(config.s3.address, "s3.address").await?;
+    let s3_address = socket.local_addr()?;
     tracing::info!(address = %config.s3.address, "the gateway is listening");
+    let mut sockets = vec![(socket, ListenerKind::S3)];
+    if let Some(address) = own_address {
+        let socket = clients::bind(address, "active_storage.address").await?;
+        tracing::info!(%address, "the active storage API is listening");
+        sockets.push((socket, ListenerKind::ActiveStorage));
+    }
     let (frontend, clients) = (context.tasks.child(), context.tasks.child());
     let tls = certificate::load(&config.s3, &context.metrics, &frontend).await?;
     let proxies = TrustedProxies::new(config.s3.trusted_proxies(), config.s3.proxy_protocol);
-    let listener = Listener::new(socket, tls).with_proxies(proxies);
+    let listeners = sockets.into_iter().map(|(socket, kind)| {
+        let listener = Listener::new(socket, tls.clone());
+        listener.with_proxies(proxies.clone()).with_kind(kind)
+    });
+    let listeners: Vec<Listener> = listeners.collect();
     let opening = async {
+        let rejecting = listeners
+            .iter()
+            .map(|listener| Box::pin(listen::reject_all(listener, &limit.slots)));
         tokio::select! {
-            gateway = open(&process, &limit, &clients) => gateway,
+            gateway = open(&process, s3_address, &limit, &clients) => gateway,
             // Until the gateway is open, requests get a 503 response.
-            never = listen::reject_all(&listener, &limit.slots) => match never {},
+            (never, ..) = futures::future::select_all(rejecting) => match never {},
         }
     };
     if let Some((gateway, identities)) = unless_stopped(signals, opening).await? {
         let preparing = process.stop.run(Work::Gateway(Arc::clone(&gateway)), None);
         frontend.spawn_essential("prepare stop", preparing);
-        let serving = listen::serve(listener, gateway, limit.slots, frontend.clone());
-        frontend.spawn_essential_until_done("s3 listener", serving);
+        for listener in listeners {
+            let (gateway, slots) = (Arc::clone(&gateway), limit.slots.clone());
+            let serving = listen::serve(listener, gateway, slots, frontend.clone());
+            frontend.spawn_essential_until_done("s3 listener", serving);
+        }
         process.readiness.set(readiness(&process, identities));
         let signal = signals.stop_requested().await?;
         tracing::info!(signal, "stopping");
@@ -76,6 +97,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
 /// Finds the cluster and creates the gateway, with its cache of access keys.
 async fn open(
     process: &Process,
+    s3_address: SocketAddr,
     limit: &ConnectionLimit,
     tasks: &Tasks,
 ) -> Result<(Arc<Gateway>, IdentityCache)> {
@@ -108,6 +130,7 @@ async fn open(
     start_provisioning(process, admin, tasks);
     let gateway = clients::gateway(
         &process.config,
+        vec![s3_address],
         clients.gateway_identities(&process.secrets, cluster),
         engine,
         None,
@@ -154,7 +177,7 @@ fn readiness(process: &Process, identities: IdentityCache) -> impl Fn() -> Readi
 }
 
 impl ConnectionLimit {
-    fn new(configured: usize) -> Result<Self, TooFewFiles> {
+    fn new(configured: usize, extra_listeners: usize) -> Result<Self, TooFewFiles> {
         let open_files = open_files::raise();
         let reserved = ReservedFiles {
             role_connections: INITIAL_ROLE_CONNECTIONS,
@@ -162,9 +185,10 @@ impl ConnectionLimit {
         };
         let count = open_files::connections(open_files, reserved, configured)?;
         Ok(Self {
-            slots: ConnectionSlots::new(count),
+            slots: ConnectionSlots::new(count + extra_listeners),
             open_files,
             configured,
+            extra_listeners,
         })
     }
 
@@ -190,7 +214,7 @@ impl ConnectionLimit {
                         tracing::error!(%error, "the limit of open files is too low for the disks of the cluster");
                         1
                     });
-                self.slots.resize(count).await;
+                self.slots.resize(count + self.extra_listeners).await;
                 last_count = role_connections;
             }
             tokio::time::sleep(registration::TOPOLOGY_CHECK_INTERVAL).await;
