@@ -12,6 +12,7 @@
 )]
 
 mod access;
+mod active_storage_api;
 mod bad_start;
 mod client_tools;
 mod collect;
