@@ -1,7 +1,7 @@
 //! The field `url`: bucket, key and version of an object in this cluster.
 //!
-//! The path is read as S3 reads it, not as a browser does: dot segments, backslashes and spaces are characters
-//! of the key. A parser that normalizes URLs would name another object.
+//! The path is read as S3 reads it, not as a browser does: dot segments, backslashes and spaces are
+//! characters of the key. A parser that normalizes URLs would name another object.
 
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
