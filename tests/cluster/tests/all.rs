@@ -17,6 +17,7 @@ mod sdk_user;
 mod traffic;
 
 mod aborted_downloads;
+mod active_storage;
 mod cached_rules;
 mod conformance;
 mod degraded;
