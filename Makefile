@@ -22,6 +22,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
+.PHONY: active-storage
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -29,7 +30,7 @@ help: ## list the targets
 setup: ## install what the build needs: packages, Rust, a prebuilt RocksDB
 	@.ci/setup
 
-setup-test: ## also install what the tests need: AWS CLI, rclone, boto3, ruff
+setup-test: ## also install what the tests need: AWS CLI, rclone, boto3, NumPy, ruff
 	@.ci/setup test
 
 build: setup ## build the server: target/release/cairn
@@ -54,6 +55,7 @@ test: setup-test ## check formatting and lints, run all tests; the last line is 
 	@.ci/test
 
 bench: build ## run the benchmark suite against a new server (ARGS=--help)
+	$(if $(findstring active-storage,$(ARGS)),@.ci/setup active-storage-bench)
 	$(CARGO) run --release $$LOCKED -p cairn-bench -- $(or $(ARGS),suite)
 
 races: build ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
@@ -62,7 +64,7 @@ races: build ## test concurrent clients that write the same key of a cluster (RO
 endurance: build ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
 	$(CARGO) test --release $$LOCKED -p cairn-cluster-tests --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
 
-fuzz: setup ## fuzz the parsers; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
+fuzz: setup ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
 	. .ci/environment; tests/fuzz/run $(or $(TARGET),all) $(or $(SECONDS),60)
 
 conformance: build ## run the S3 tests (ARGS=test name), against another server if CAIRN_TEST_ENDPOINT is set; or the Ceph suite (SUITE=checkout of ceph/s3-tests)
@@ -78,6 +80,11 @@ model: build ## compare random calls through two gateways of a cluster with a mo
 
 clients: build ## test common S3 clients, installed from their registries (ARGS=client names)
 	. .ci/environment; tests/clients/run $(ARGS)
+
+active-storage: $(BUILD_UNLESS_GIVEN) ## run the public suite of the active-storage API (SUITE=its checkout ARGS=--help)
+	$(if $(SUITE),,$(error set SUITE to a checkout of stackhpc/s3-active-storage-compliance-suite))
+	@.ci/setup active-storage
+	. .ci/environment; tests/active-storage/run --suite $(SUITE) $(ARGS)
 
 testcontainers: $(BUILD_UNLESS_GIVEN) ## test the testcontainers libraries against a server process (ARGS=--help)
 	. .ci/environment; tests/testcontainers/run $(ARGS)
