@@ -13,7 +13,9 @@
 mod credentials;
 mod handshake;
 mod holder;
+mod records;
 mod session;
+mod stream;
 mod verifier;
 
 use std::collections::HashMap;
@@ -24,9 +26,10 @@ use cairn_types::id::NodeId;
 
 use crate::identity::Role;
 pub use credentials::{Credentials, CredentialsError, Validity};
-pub(crate) use handshake::{HandshakeError, TlsStream};
+pub(crate) use handshake::HandshakeError;
 pub use holder::{Holder, HolderError};
 pub(crate) use session::{ClientSession, ExpectedServer, ServerSession};
+pub(crate) use stream::TlsStream;
 
 /// TLS state of a process: its current credentials, and the names of the nodes of its cluster. Clones share
 /// the state.

@@ -4,23 +4,15 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::AsyncWriteExt;
+use tokio_rustls::rustls::client::UnbufferedClientConnection;
 use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::server::UnbufferedServerConnection;
 use tokio_rustls::rustls::{self, AlertDescription, InvalidMessage};
-use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::{ClientSession, CredentialsError, ExpectedServer, ServerSession, Tls};
+use super::records::Side;
+use super::{ClientSession, CredentialsError, ExpectedServer, ServerSession, Tls, TlsStream};
 use crate::socket::CountedStream;
-
-/// Size in bytes of the buffer between the socket and rustls, which reads only 4 KiB at a time.
-const READ_BUFFER_LEN: usize = 128 * 1024;
-
-/// Maximum number of encrypted bytes that wait for the socket. It exceeds the largest HTTP/2 frame, so that a
-/// frame takes one system call.
-const WRITE_BUFFER_LEN: usize = 272 * 1024;
-
-/// Encrypted connection.
-pub(crate) type TlsStream = tokio_rustls::TlsStream<BufReader<CountedStream>>;
 
 /// Failure of a handshake.
 #[derive(Debug, thiserror::Error)]
@@ -43,21 +35,17 @@ impl Tls {
         let credentials = self.credentials();
         // rustls requires a host, which is neither sent nor checked.
         let host = ServerName::from(std::net::IpAddr::from(Ipv4Addr::UNSPECIFIED));
-        let stream = BufReader::with_capacity(READ_BUFFER_LEN, stream);
-        let connector = TlsConnector::from(Arc::clone(&credentials.client));
-        let mut stream = connector.connect(host, stream).await?;
-        let (_, connection) = stream.get_mut();
-        connection.set_buffer_limit(Some(WRITE_BUFFER_LEN));
-        let chain = connection.peer_certificates().unwrap_or_default();
+        let connection = UnbufferedClientConnection::new(Arc::clone(&credentials.client), host)?;
+        let mut stream = TlsStream::new(stream, Side::Client(connection));
+        stream.handshake().await?;
+        let chain = stream.session().peer_certificates().unwrap_or_default();
         let session = ServerSession::new(self, credentials, chain, expected)
             .map_err(HandshakeError::Rejected)?;
         // In TLS 1.3, the client's handshake ends before the server has seen the client's certificate. A
         // server that accepts it begins HTTP/2 with its settings. Waiting for them makes a rejection a failure
         // to connect, which proves that no call was sent.
-        if stream.fill_buf().await?.is_empty() {
-            return Err(HandshakeError::Broken(io::ErrorKind::UnexpectedEof.into()));
-        }
-        Ok((stream.into(), session))
+        stream.await_data().await?;
+        Ok((stream, session))
     }
 
     /// Runs the handshake of a server. Calls `on_failure` as soon as it fails, and then waits until the client
@@ -69,35 +57,43 @@ impl Tls {
         on_failure: impl FnOnce(HandshakeError),
     ) -> Option<(TlsStream, ClientSession)> {
         let credentials = self.credentials();
-        let stream = BufReader::with_capacity(READ_BUFFER_LEN, stream);
-        let acceptor = TlsAcceptor::from(Arc::clone(&credentials.server));
-        let mut stream = match acceptor.accept(stream).into_fallible().await {
-            Ok(stream) => stream,
-            Err((error, mut stream)) => {
+        let connection = match UnbufferedServerConnection::new(Arc::clone(&credentials.server)) {
+            Ok(connection) => connection,
+            Err(error) => {
                 on_failure(error.into());
-                if stream.shutdown().await.is_ok() {
-                    // An error also means that the client is gone.
-                    let _ = tokio::io::copy_buf(&mut stream, &mut tokio::io::sink()).await;
-                }
                 return None;
             }
         };
-        let (_, connection) = stream.get_mut();
-        connection.set_buffer_limit(Some(WRITE_BUFFER_LEN));
-        let chain = connection.peer_certificates().unwrap_or_default();
+        let mut stream = TlsStream::new(stream, Side::Server(connection));
+        if let Err(error) = stream.handshake().await {
+            on_failure(error.into());
+            let mut socket = stream.into_socket();
+            if socket.shutdown().await.is_ok() {
+                // An error also means that the client is gone.
+                let _ = tokio::io::copy(&mut socket, &mut tokio::io::sink()).await;
+            }
+            return None;
+        }
+        let chain = stream.session().peer_certificates().unwrap_or_default();
         let session = ClientSession::new(self, credentials, chain)
             .map_err(|reason| on_failure(HandshakeError::Rejected(reason)))
             .ok()?;
-        Some((stream.into(), session))
+        Some((stream, session))
     }
 }
 
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         match error.downcast::<rustls::Error>() {
-            Ok(error) => Self::Rejected(describe(error)),
+            Ok(error) => error.into(),
             Err(error) => Self::Broken(error),
         }
+    }
+}
+
+impl From<rustls::Error> for HandshakeError {
+    fn from(error: rustls::Error) -> Self {
+        Self::Rejected(describe(error))
     }
 }
 

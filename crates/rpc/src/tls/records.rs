@@ -1,0 +1,283 @@
+//! TLS connection without I/O: rustls's unbuffered API, and the buffers that it works on.
+//!
+//! The ordinary API of rustls takes in 4 KiB at a time, and allocates each outgoing record until it is sent.
+//! Here, records are decrypted where the socket put them, and encrypted into one buffer that is reused.
+
+use std::ops::Range;
+
+use bytes::{Buf, BytesMut};
+use tokio::io::ReadBuf;
+use tokio_rustls::rustls::client::UnbufferedClientConnection;
+use tokio_rustls::rustls::server::UnbufferedServerConnection;
+use tokio_rustls::rustls::unbuffered::{
+    ConnectionState, EncodeError, EncryptError, InsufficientSizeError, UnbufferedStatus,
+};
+use tokio_rustls::rustls::{CommonState, Error};
+
+/// Size in bytes of the buffer for received records. It exceeds the longest handshake message (64 KiB).
+const INCOMING_LEN: usize = 144 * 1024;
+
+/// Client or server side of a connection.
+pub(super) enum Side {
+    Client(UnbufferedClientConnection),
+    Server(UnbufferedServerConnection),
+}
+
+/// Message that the application sends.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Outbound<'a> {
+    Nothing,
+    Data(&'a [u8]),
+    CloseNotify,
+}
+
+/// Result of [`Records::advance`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// More can be done without the socket.
+    Continue,
+    /// All complete records are processed, and the outbound message is encrypted.
+    Idle,
+    /// All complete records are processed, but no message can be sent: the handshake is incomplete, or both
+    /// sides have closed the connection.
+    Blocked,
+}
+
+/// State and buffers of a connection.
+pub(super) struct Records {
+    side: Side,
+    buffers: Buffers,
+    /// First failure. rustls must not be called after it.
+    failure: Option<Error>,
+}
+
+struct Buffers {
+    incoming: Box<[u8]>,
+    /// Bytes of `incoming` that rustls has not consumed.
+    unprocessed: Range<usize>,
+    /// Decrypted bytes for which the reader had no room.
+    plaintext: BytesMut,
+    /// Whether the peer has sent `close_notify`.
+    is_peer_closed: bool,
+    outgoing: Outgoing,
+}
+
+#[derive(Default)]
+struct Outgoing {
+    /// Grows to the longest write, and is never cleared.
+    bytes: Vec<u8>,
+    unsent: Range<usize>,
+}
+
+impl Records {
+    pub(super) fn new(side: Side) -> Self {
+        let buffers = Buffers {
+            incoming: vec![0; INCOMING_LEN].into(),
+            unprocessed: 0..0,
+            plaintext: BytesMut::new(),
+            is_peer_closed: false,
+            outgoing: Outgoing::default(),
+        };
+        Self {
+            side,
+            buffers,
+            failure: None,
+        }
+    }
+
+    /// Returns the state of the handshake and its results.
+    pub(super) fn session(&self) -> &CommonState {
+        match &self.side {
+            Side::Client(connection) => connection,
+            Side::Server(connection) => connection,
+        }
+    }
+
+    /// Takes one step: decrypts a record into `reader`, queues a handshake message, or, if neither is left to
+    /// do, encrypts `outbound`. Bytes that do not fit into `reader` are kept for `take_plaintext`.
+    ///
+    /// # Errors
+    /// The peer violates the protocol or is not accepted. The alert for the peer is then in `unsent`, and all
+    /// later calls return the same error.
+    pub(super) fn advance(
+        &mut self,
+        reader: &mut ReadBuf<'_>,
+        outbound: Outbound<'_>,
+    ) -> Result<Progress, Error> {
+        if let Some(failure) = &self.failure {
+            return Err(failure.clone());
+        }
+        self.process(reader, outbound).inspect_err(|error| {
+            self.failure = Some(error.clone());
+            // rustls returns queued messages before it looks at further input.
+            while self.session().wants_write()
+                && self.process(reader, Outbound::Nothing) == Ok(Progress::Continue)
+            {}
+        })
+    }
+
+    /// Moves bytes that were decrypted earlier to `reader`.
+    pub(super) fn take_plaintext(&mut self, reader: &mut ReadBuf<'_>) {
+        let plaintext = &mut self.buffers.plaintext;
+        let rest = put_prefix(reader, plaintext).len();
+        plaintext.advance(plaintext.len() - rest);
+    }
+
+    pub(super) fn has_plaintext(&self) -> bool {
+        !self.buffers.plaintext.is_empty()
+    }
+
+    pub(super) const fn is_peer_closed(&self) -> bool {
+        self.buffers.is_peer_closed
+    }
+
+    /// Returns the room for bytes from the socket. Call `record_received` afterwards.
+    pub(super) fn room(&mut self) -> &mut [u8] {
+        let Buffers {
+            incoming,
+            unprocessed,
+            ..
+        } = &mut self.buffers;
+        if unprocessed.start > 0 {
+            incoming.copy_within(unprocessed.clone(), 0);
+            *unprocessed = 0..unprocessed.len();
+        }
+        incoming.split_at_mut(unprocessed.end).1
+    }
+
+    pub(super) const fn record_received(&mut self, len: usize) {
+        self.buffers.unprocessed.end += len;
+    }
+
+    /// Returns the bytes that wait for the socket. Call `record_sent` afterwards.
+    pub(super) fn unsent(&self) -> &[u8] {
+        let Outgoing { bytes, unsent } = &self.buffers.outgoing;
+        bytes.get(unsent.clone()).expect("within the buffer")
+    }
+
+    pub(super) fn record_sent(&mut self, len: usize) {
+        let unsent = &mut self.buffers.outgoing.unsent;
+        unsent.start += len;
+        if unsent.start == unsent.end {
+            *unsent = 0..0;
+        }
+    }
+
+    fn process(
+        &mut self,
+        reader: &mut ReadBuf<'_>,
+        outbound: Outbound<'_>,
+    ) -> Result<Progress, Error> {
+        let buffers = &mut self.buffers;
+        let input = buffers.incoming.get_mut(buffers.unprocessed.clone());
+        let input = input.expect("within the buffer");
+        let mut step = Step {
+            reader,
+            outbound,
+            plaintext: &mut buffers.plaintext,
+            outgoing: &mut buffers.outgoing,
+            is_peer_closed: &mut buffers.is_peer_closed,
+            consumed: &mut buffers.unprocessed.start,
+        };
+        match &mut self.side {
+            Side::Client(connection) => step.handle(connection.process_tls_records(input)),
+            Side::Server(connection) => step.handle(connection.process_tls_records(input)),
+        }
+    }
+}
+
+impl std::fmt::Debug for Records {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Records")
+            .field("failure", &self.failure)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Everything that a step may change while rustls borrows the connection and the input.
+struct Step<'a, 'r> {
+    reader: &'a mut ReadBuf<'r>,
+    outbound: Outbound<'a>,
+    plaintext: &'a mut BytesMut,
+    outgoing: &'a mut Outgoing,
+    is_peer_closed: &'a mut bool,
+    /// Offset of the first input byte that rustls still needs.
+    consumed: &'a mut usize,
+}
+
+impl Step<'_, '_> {
+    fn handle<Data>(&mut self, status: UnbufferedStatus<'_, '_, Data>) -> Result<Progress, Error> {
+        *self.consumed += status.discard;
+        match status.state? {
+            ConnectionState::ReadTraffic(mut traffic) => {
+                while let Some(record) = traffic.next_record().transpose()? {
+                    *self.consumed += record.discard;
+                    // Bytes that were kept earlier come first.
+                    let rest = if self.plaintext.is_empty() {
+                        put_prefix(self.reader, record.payload)
+                    } else {
+                        record.payload
+                    };
+                    self.plaintext.extend_from_slice(rest);
+                }
+            }
+            ConnectionState::EncodeTlsData(mut message) => self.outgoing.append(|room| {
+                message.encode(room).map_err(|error| match error {
+                    EncodeError::InsufficientSize(needed) => Ok(needed),
+                    EncodeError::AlreadyEncoded => Err(Error::EncryptError),
+                })
+            })?,
+            // The queue keeps the order, so rustls need not wait for the socket.
+            ConnectionState::TransmitTlsData(messages) => messages.done(),
+            ConnectionState::WriteTraffic(mut traffic) => {
+                self.outgoing.append(|room| {
+                    let written = match self.outbound {
+                        Outbound::Nothing => Ok(0),
+                        Outbound::Data(data) => traffic.encrypt(data, room),
+                        Outbound::CloseNotify => traffic.queue_close_notify(room),
+                    };
+                    written.map_err(|error| match error {
+                        EncryptError::InsufficientSize(needed) => Ok(needed),
+                        EncryptError::EncryptExhausted => Err(Error::EncryptError),
+                    })
+                })?;
+                return Ok(Progress::Idle);
+            }
+            ConnectionState::PeerClosed => *self.is_peer_closed = true,
+            ConnectionState::BlockedHandshake | ConnectionState::Closed => {
+                return Ok(Progress::Blocked);
+            }
+            // Early data is not enabled.
+            _ => return Err(Error::General("unexpected state".to_owned())),
+        }
+        Ok(Progress::Continue)
+    }
+}
+
+impl Outgoing {
+    /// Queues the bytes that `write` produces. If `write` reports that it needs more room, it is called again.
+    fn append(
+        &mut self,
+        mut write: impl FnMut(&mut [u8]) -> Result<usize, Result<InsufficientSizeError, Error>>,
+    ) -> Result<(), Error> {
+        loop {
+            match write(self.bytes.split_at_mut(self.unsent.end).1) {
+                Ok(len) => {
+                    self.unsent.end += len;
+                    return Ok(());
+                }
+                Err(refusal) => {
+                    let len = self.unsent.end + refusal?.required_size;
+                    self.bytes.resize(len, 0);
+                }
+            }
+        }
+    }
+}
+
+/// Copies as much of `bytes` as fits into `reader`, and returns the rest.
+fn put_prefix<'a>(reader: &mut ReadBuf<'_>, bytes: &'a [u8]) -> &'a [u8] {
+    let (prefix, rest) = bytes.split_at(bytes.len().min(reader.remaining()));
+    reader.put_slice(prefix);
+    rest
+}
