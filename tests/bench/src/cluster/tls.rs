@@ -15,7 +15,10 @@ const OBJECT_LEN: u64 = 64 << 20;
 const CLIENTS: u32 = 2;
 
 /// Whether each round has TLS. In this order, a machine that gets steadily slower or faster favours neither.
-const ROUNDS: [bool; 4] = [false, true, true, false];
+const ORDER: [bool; 4] = [false, true, true, false];
+
+/// Number of rounds, which repeat `ORDER`. Single rounds differ by more than TLS costs.
+const ROUNDS: usize = 12;
 
 /// Throughput of one operation in MiB/s, summed over the rounds.
 #[derive(Clone, Copy, Default)]
@@ -33,7 +36,7 @@ pub(crate) async fn measure(
     let had_tls = cluster.description().has_tls;
     let mut sums = [Operation::Put, Operation::Get].map(|kind| (kind, Throughput::default()));
     let mut reports = Vec::new();
-    for (round, has_tls) in ROUNDS.into_iter().enumerate() {
+    for (round, has_tls) in ORDER.into_iter().cycle().take(ROUNDS).enumerate() {
         restart(cluster, has_tls);
         let target = Target::cluster(args, &cluster.description());
         let bucket = create_bucket(target.client()).await?;
@@ -51,7 +54,7 @@ pub(crate) async fn measure(
             } else {
                 sum.plain += report.mib_per_second;
             }
-            if round + 1 == ROUNDS.len() {
+            if round + 1 == ROUNDS {
                 let ratio = sum.tls / sum.plain.max(f64::MIN_POSITIVE);
                 let figure = "throughput with TLS against without (bar: at least 0.85)";
                 report = report.with_figure(figure, ratio);
