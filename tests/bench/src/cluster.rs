@@ -62,7 +62,12 @@ pub(crate) async fn perform(
 /// Returns the cluster of `--cluster`, or starts a new one.
 pub(crate) fn open_cluster(target: &TargetArgs) -> Result<Cluster, Failure> {
     let Some(file) = &target.cluster else {
-        return Ok(Cluster::start("bench-cluster", &DEFAULT_CLUSTER));
+        // In another scheduling group, this tool would wait for the cluster's threads of low priority, unlike a
+        // client on another machine.
+        let environment = |_: &_| vec![("CLUSTER_KEEP_SESSION".to_owned(), "1".to_owned())];
+        let cluster =
+            Cluster::start_with_environment("bench-cluster", &DEFAULT_CLUSTER, environment);
+        return Ok(cluster);
     };
     let file = file.canonicalize();
     let directory = file.ok().and_then(|file| Some(file.parent()?.to_owned()));
