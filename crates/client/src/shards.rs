@@ -391,7 +391,7 @@ impl ShardClient {
         let queries = layout.topology().nodes.iter().map(|node| async {
             let queried_at = self.health.now();
             let described = self.query_description(node).await;
-            if !is_replaced(&layout, node) {
+            if !node.is_replaced(&layout.topology().nodes) {
                 let reason = described.as_ref().err().map(|error| &error.reason);
                 outages.record(&node.name, &node.address, reason);
             }
@@ -439,13 +439,6 @@ impl std::fmt::Debug for ShardClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ShardClient").finish_non_exhaustive()
     }
-}
-
-/// Returns whether `node` has been replaced by a newer node with the same name, for example after a restart
-/// with empty disks.
-fn is_replaced(layout: &Layout, node: &StorageNode) -> bool {
-    let mut nodes = layout.topology().nodes.iter();
-    nodes.any(|other| other.name == node.name && other.incarnation > node.incarnation)
 }
 
 fn storage_stub((channel, caller): (Channel, CallerIdentity)) -> NodeStub {
