@@ -1,4 +1,4 @@
-//! Finds an address of this machine for a listener on all interfaces, so that the status tells gateways apart.
+//! Finds an address of this machine for a listener on all interfaces, so that gateways differ in the status.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
