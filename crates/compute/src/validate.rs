@@ -8,6 +8,9 @@ use crate::spec::{DataType, Missing, Number, ReductionSpec};
 /// Largest number of dimensions, as in `NumPy`.
 pub const DIMENSIONS_MAX: usize = 64;
 
+/// Largest number of missing values. The list is outside the memory budgets, and each call to a node repeats it.
+const MISSING_VALUES_MAX: usize = 1024;
+
 /// Rejection of a [`ReductionSpec`]. The text has one line per problem.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InvalidSpec {
@@ -64,6 +67,9 @@ pub enum SpecProblem {
     /// This number is the first that the type cannot represent.
     #[error("missing: {0} is not a value of dtype {name}", name = .1.name())]
     IncompatibleNumber(Number, DataType),
+    /// The list of missing values has this excessive length.
+    #[error("missing: missing_values must have at most {MISSING_VALUES_MAX} numbers, not {0}")]
+    MissingValueCount(usize),
     /// The bounds of the valid range are equal or reversed.
     #[error("missing: the minimum of valid_range must be less than its maximum")]
     EmptyValidRange,
@@ -143,6 +149,9 @@ fn check_missing<T: Element<N>, const N: usize>(
     match missing {
         Missing::Value(number) | Missing::ValidMin(number) | Missing::ValidMax(number) => {
             convert(number).map(drop)
+        }
+        Missing::Values(numbers) if numbers.len() > MISSING_VALUES_MAX => {
+            Err(SpecProblem::MissingValueCount(numbers.len()))
         }
         Missing::Values(numbers) => numbers
             .iter()

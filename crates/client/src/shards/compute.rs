@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cairn_compute::{DecodeError, Encoding, Missing, Output, Partial, Reduction};
+use cairn_compute::{DecodeError, Encoding, Output, Partial, Reduction};
 use cairn_rpc::compute::PIECES_MAX;
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::compute_client::ComputeClient;
@@ -17,9 +17,6 @@ use super::{ShardClient, ShardError, blob_bytes, id_bytes};
 
 /// Time without a message after which a node counts as paused. A working node sends four per second.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Maximum number of missing values in a request. Each call repeats them.
-const MISSING_VALUES_MAX: usize = 1024;
 
 /// Location of a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,14 +76,8 @@ pub struct DecodedCells {
 }
 
 impl ShardClient {
-    /// Returns whether a request with this reduction and this number of pieces is short enough to be sent.
-    pub fn can_send(reduction: &Reduction, piece_count: usize) -> bool {
-        let has_long_list = matches!(
-            &reduction.spec().missing,
-            Some(Missing::Values(values)) if values.len() > MISSING_VALUES_MAX
-        );
-        piece_count <= PIECES_MAX && !has_long_list
-    }
+    /// Maximum number of pieces in one call.
+    pub const PIECES_MAX: usize = PIECES_MAX;
 
     /// Reduces pieces of a shard on its node. Each piece comes with its position in the array. Waits for as
     /// long as the node shows that it is alive; dropping the future stops the node's work.

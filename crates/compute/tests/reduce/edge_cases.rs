@@ -143,7 +143,7 @@ fn missing_numbers_are_compared_in_the_type_and_never_match_nan() {
         (Missing::Value(Number::Signed(0)), 3),
         (Missing::Values(Vec::new()), 5),
         (
-            Missing::Values((0..100_000).map(Number::Unsigned).collect()),
+            Missing::Values((0..1024).map(Number::Unsigned).collect()),
             3,
         ),
         (Missing::ValidMin(Number::Float(0.0)), 5),

@@ -159,7 +159,7 @@ fn assign(run: &Run, plan: &ReadPlan, decoding: &Decoding, output_len: u64) -> O
         let Batch::Blob(batch) = batch else {
             return None;
         };
-        if !ShardClient::can_send(&decoding.reduction, pieces.len() + batch.pieces.len()) {
+        if pieces.len() + batch.pieces.len() > ShardClient::PIECES_MAX {
             return None;
         }
         for piece in &batch.pieces {

@@ -105,7 +105,7 @@ impl PushDown {
         let saved: u64 = frames.map(|len| len + READ_OVERHEAD_BYTES).sum();
         partial_len <= PARTIAL_LEN_MAX.min(saved / SAVING_MIN)
             && self.reduction.memory_len() <= REDUCER_LEN_FREE + saved * SAVING_MIN
-            && ShardClient::can_send(&self.reduction, pieces.len())
+            && pieces.len() <= ShardClient::PIECES_MAX
     }
 
     fn is_usable(&self, disk: DiskId) -> bool {

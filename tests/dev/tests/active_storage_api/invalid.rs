@@ -152,6 +152,17 @@ fn invalid_fields_are_named() {
 }
 
 #[test]
+fn list_of_missing_values_is_limited() {
+    let store = Store::start(&[]);
+    let send = |len: usize| {
+        let fields = json!({"missing": {"missing_values": vec![0; len]}});
+        store.send(ANN, store.request("count", &fields))
+    };
+    assert_eq!(super::scalar(&send(1024)), 23);
+    assert_error(&send(1025), 400, &["missing_values", "at most 1024"]);
+}
+
+#[test]
 fn malformed_requests_are_refused() {
     let store = Store::start(&[]);
     let valid = String::from_utf8(store.sum("bucket/array").body.to_vec()).unwrap();
