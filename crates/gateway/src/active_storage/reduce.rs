@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use cairn_engine::{Engine, ReadError, ReduceError, ReduceRequest, Reduced};
+use cairn_engine::{ReadError, ReduceError, ReduceRequest, Reduced};
 use cairn_s3::auth::Verified;
 use cairn_s3::code::Code;
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
 use http::request::Parts;
 
@@ -54,8 +53,7 @@ pub(super) async fn reduce(
     document: &Document,
 ) -> Result<Reduced, ActiveStorageError> {
     for _ in access.engine().read_attempts() {
-        let key = meant_key(access, url).await?;
-        let version = authorized_version(access, url, key).await?;
+        let version = meant_version(access, url).await?;
         let request = ReduceRequest {
             range: document.range(version.len)?,
             reduction: document.reduction.clone(),
@@ -85,43 +83,37 @@ async fn authorized_version(
     }
 }
 
-/// Returns the key that a URL names. `bucket//key` names whichever of `/key` and `key` exists.
+/// Returns the version that a URL names. `bucket//key` names whichever of `/key` and `key` the caller can
+/// read, so the result reveals nothing about an object that the caller may not read.
 ///
 /// # Errors
-/// Both exist. A caller who may not read both gets the error of reading instead.
-async fn meant_key<'a>(
+/// Those of `GetObject`; or the caller can read both.
+async fn meant_version(
     access: &BucketAccess,
-    url: &'a ObjectUrl,
-) -> Result<&'a ObjectKey, ActiveStorageError> {
+    url: &ObjectUrl,
+) -> Result<ObjectVersion, ActiveStorageError> {
+    let literal = authorized_version(access, url, &url.key).await;
     let Some(without_slash) = &url.key_without_slash else {
-        return Ok(&url.key);
+        return Ok(literal?);
     };
-    if !exists(access, url, &url.key).await? {
-        return Ok(without_slash);
+    let other = authorized_version(access, url, without_slash).await;
+    match (literal, other) {
+        (Ok(_), Ok(_)) => Err(ActiveStorageError::invalid(
+            "url: is ambiguous, because the key exists both with and without a leading slash: write \
+             BUCKET/KEY or BUCKET/%2FKEY",
+        )),
+        (Err(error), _) | (_, Err(error)) if !is_absent_for_caller(&error) => Err(error.into()),
+        (Ok(version), Err(_)) | (Err(_), Ok(version)) => Ok(version),
+        (Err(_), Err(error)) => Err(error.into()),
     }
-    if !exists(access, url, without_slash).await? {
-        return Ok(&url.key);
-    }
-    for key in [&url.key, without_slash] {
-        authorized_version(access, url, key).await?;
-    }
-    Err(ActiveStorageError::invalid(
-        "url: is ambiguous, because the key exists both with and without a leading slash: write \
-         BUCKET/KEY or BUCKET/%2FKEY",
-    ))
 }
 
-/// Whether a key has the version that the URL names. A delete marker counts, so that the URL of a deleted
-/// object does not name another one.
-async fn exists(access: &BucketAccess, url: &ObjectUrl, key: &ObjectKey) -> Result<bool, ApiError> {
-    let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-        Ok(engine.objects().head(&bucket, key, url.version).await?)
-    };
-    match access.retry_on_settings_change(look_up).await {
-        Ok(_) => Ok(true),
-        Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => {
-            Ok(error.delete_marker.is_some())
-        }
-        Err(error) => Err(error),
+/// Whether an error means that the caller sees no such object. A delete marker is seen, so that the URL of a
+/// deleted object does not name another one.
+fn is_absent_for_caller(error: &ApiError) -> bool {
+    match error.code() {
+        Code::AccessDenied => true,
+        Code::NoSuchKey | Code::NoSuchVersion => error.delete_marker.is_none(),
+        _ => false,
     }
 }

@@ -179,3 +179,18 @@ fn versions_and_delete_markers_are_read_as_by_get_object() {
     store.set_policy(&[statement("Allow", "s3:*")]);
     assert_error(&latest(BEN), 400, &["NoSuchKey"]);
 }
+
+#[test]
+fn double_slash_does_not_reveal_a_forbidden_object() {
+    let store = Store::start(&[]);
+    let mut only_slashes = statement("Allow", "s3:GetObject");
+    only_slashes["Resource"] = json!("arn:aws:s3:::bucket//*");
+    store.set_policy(&[only_slashes]);
+    // `array` exists, but Ben may not read it; `absent` does not exist.
+    for name in ["array", "absent"] {
+        let send = || store.send(BEN, store.sum(&format!("bucket//{name}")));
+        assert_error(&send(), 401, &["Access Denied"]);
+        store.put(&format!("/{name}"), [7]);
+        assert_eq!(scalar(&send()), 7);
+    }
+}
