@@ -53,7 +53,8 @@ pub(super) async fn reduce(
     document: &Document,
 ) -> Result<Reduced, ActiveStorageError> {
     for _ in access.engine().read_attempts() {
-        let version = meant_version(access, url).await?;
+        // Boxed because this future is large.
+        let version = Box::pin(meant_version(access, url)).await?;
         let request = ReduceRequest {
             range: document.range(version.len)?,
             reduction: document.reduction.clone(),
