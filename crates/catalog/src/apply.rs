@@ -9,11 +9,13 @@ mod context;
 mod directory;
 mod key_versions;
 mod limits;
+mod maintenance;
 mod meta_node;
 mod object;
 mod object_checksum;
 mod object_settings;
 mod quota;
+mod repair;
 mod request;
 mod topology;
 mod upload;
@@ -288,6 +290,7 @@ fn mutate_root<S: Store>(
             topology::activate_apply_version(context, *version)
         }
         RootMutation::Account(mutation) => accounts::change(context, mutation),
+        RootMutation::Maintenance(mutation) => maintenance::change(context, mutation),
     }
 }
 
@@ -360,5 +363,7 @@ fn mutate_data<S: Store>(
         DataMutation::RaiseHorizon { horizon } => blob::raise_horizon(context, *horizon),
         DataMutation::ForgetBlobs { blobs } => blob::forget(context, blobs),
         DataMutation::RunCleanup => Ok(DataReply::Done),
+        DataMutation::MarkRepaired { blobs } => repair::mark_repaired(context, blobs),
+        DataMutation::ReplaceBlob { old, new } => repair::replace(context, *old, new),
     }
 }

@@ -4,6 +4,7 @@
 //! rows once and looks up the rows that each row refers to, so it needs little memory.
 
 mod data;
+mod maintenance;
 mod root;
 
 use bytes::Bytes;

@@ -50,6 +50,10 @@
 //! | 51 | accounts | id | `AccountRow` | includes the access keys, so that a page of accounts is one range |
 //! | 52 | e-mail addresses | lowercase address | `AccountIdRow` | unique among all accounts |
 //! | 53 | access keys | access key | `AccountIdRow` | unique among all accounts |
+//! | 54 | disk conditions | disk u128 | `DiskCondition` | separate from 42, which each registration overwrites; outlives a retired disk that was draining |
+//! | 55 | moves | placement group u32, shard u8 | `MemberMove` | moves of one placement group are contiguous |
+//! | 56 | controls | – | `Controls` | |
+//! | 57 | work records | name | `WorkRow` | |
 //!
 //! The catalog never uses tags from [`FIRST_FREE_TAG`] on: the owner of the store may store its own rows
 //! there.

@@ -1,6 +1,7 @@
 //! Answers queries from the rows of a group.
 
 mod accounts;
+mod blob_entries;
 mod blobs;
 mod bucket;
 pub(crate) mod directory;
@@ -93,6 +94,7 @@ fn query_root<S: Store>(store: &S, query: &RootQuery) -> Result<RootView, Error>
             after,
             limit,
         } => accounts::identities(store, *known, after.as_ref(), *limit),
+        RootQuery::WorkRecords { prefix } => topology::work_records(store, prefix),
     }
 }
 
@@ -129,6 +131,9 @@ fn query_data<S: Store>(store: &S, query: &DataQuery) -> Result<DataView, Error>
         DataQuery::UnreferencedBlobs { blobs } => blobs::unreferenced(store, blobs),
         DataQuery::CountBlobs { from } => blobs::count(store, *from),
         DataQuery::Status => blobs::status(store),
+        DataQuery::Blobs { from, limit } => blob_entries::of_placement_group(store, *from, *limit),
+        DataQuery::BlobsById { blobs } => blob_entries::by_id(store, blobs),
+        DataQuery::DegradedBlobs { after, limit } => blob_entries::degraded(store, *after, *limit),
     }
 }
 

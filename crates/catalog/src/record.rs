@@ -10,6 +10,7 @@ pub(crate) mod bucket;
 pub(crate) mod cluster;
 pub(crate) mod directory;
 pub(crate) mod group;
+pub(crate) mod maintenance;
 pub(crate) mod object;
 pub(crate) mod settings;
 pub(crate) mod upload;
@@ -79,6 +80,12 @@ pub(crate) fn get<S: Store, R: Record>(
     key: &RowKey<R>,
 ) -> Result<Option<R>, StoreError> {
     store.get(key.as_bytes())?.map(decode).transpose()
+}
+
+/// Returns all rows whose keys start with `prefix`.
+pub(crate) fn all<S: Store, R: Record>(store: &S, prefix: &[u8]) -> Result<Vec<R>, StoreError> {
+    let rows = scan(store, prefix, prefix, usize::MAX)?;
+    Ok(rows.into_iter().map(|(_, row)| row).collect())
 }
 
 /// Returns at most `limit` rows whose keys start with `prefix`, beginning at `from`. Each row is paired with

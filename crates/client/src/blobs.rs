@@ -1,9 +1,10 @@
 //! Client for the blob rows in the data groups. These rows determine when the shards of a blob may be
-//! removed.
+//! removed, and which shards repair has to keep.
 
 use cairn_types::id::{BlobId, GroupId};
-use cairn_types::namespace::data::{FreedBlob, GroupStatus};
+use cairn_types::namespace::data::{BlobEntry, FreedBlob, GroupStatus};
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView};
+use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 
 use crate::meta::{MetaClient, MutateError, QueryError};
@@ -134,6 +135,93 @@ impl Blobs {
         }
     }
 
+    /// Returns at most `limit` (1 to 1,000) referenced blobs that the data group `group` has in the placement
+    /// group of `from`, starting at `from`, and the start of the next page. A page may be short or empty
+    /// although another one follows.
+    ///
+    /// # Errors
+    /// When no node replies, or the leader runs a release without this query.
+    pub async fn page(
+        &self,
+        group: GroupId,
+        from: BlobId,
+        limit: u32,
+    ) -> Result<(Vec<BlobEntry>, Option<BlobId>), QueryError> {
+        self.query_entries(group, DataQuery::Blobs { from, limit })
+            .await
+    }
+
+    /// Returns those of `blobs` that a version or part refers to, in the order of their ids. All of `blobs`
+    /// must belong to `group`.
+    ///
+    /// # Errors
+    /// When no node replies, or the leader runs a release without this query.
+    pub async fn entries(
+        &self,
+        group: GroupId,
+        blobs: &[BlobId],
+    ) -> Result<Vec<BlobEntry>, QueryError> {
+        let mut pending = blobs.to_vec();
+        pending.sort_unstable();
+        pending.dedup();
+        let mut entries = Vec::new();
+        let mut done = 0;
+        while done < pending.len() {
+            let blobs = pending.iter().skip(done).take(BLOBS_PER_COMMAND);
+            let blobs: Vec<BlobId> = blobs.copied().collect();
+            let end = done + blobs.len();
+            let query = DataQuery::BlobsById { blobs };
+            let (page, next) = self.query_entries(group, query).await?;
+            let end = next.map_or(end, |next| pending.partition_point(|&blob| blob < next));
+            if end <= done {
+                return Err(QueryError::unexpected_view());
+            }
+            entries.extend(page);
+            done = end;
+        }
+        Ok(entries)
+    }
+
+    /// Returns at most `limit` (1 to 1,000) blobs after `after` that were committed with missing shards and
+    /// are not marked as repaired. Only an empty page marks the end.
+    ///
+    /// # Errors
+    /// When no node replies, or the leader runs a release without this query.
+    pub async fn degraded(
+        &self,
+        group: GroupId,
+        after: Option<BlobId>,
+        limit: u32,
+    ) -> Result<Vec<BlobEntry>, QueryError> {
+        let query = DataQuery::DegradedBlobs { after, limit };
+        Ok(self.query_entries(group, query).await?.0)
+    }
+
+    /// Removes blobs from the list of degraded blobs, after their missing shards have been rebuilt.
+    ///
+    /// # Errors
+    /// When the group did not confirm the change for all blobs. Repeating the call is harmless.
+    pub async fn mark_repaired(&self, group: GroupId, blobs: &[BlobId]) -> Result<(), MutateError> {
+        for page in blobs.chunks(BLOBS_PER_COMMAND) {
+            let blobs = page.to_vec();
+            self.meta
+                .mutate_data(group, DataMutation::MarkRepaired { blobs })
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the blob `old` by the durable blobs `new`, which hold the same bytes, and frees `old`.
+    ///
+    /// # Errors
+    /// Refused with `NoSuchVersion` if nothing refers to `old` any more; otherwise see `MutateError`.
+    pub async fn replace(&self, old: BlobId, new: Vec<Extent>) -> Result<(), MutateError> {
+        self.meta
+            .mutate_data(old.group(), DataMutation::ReplaceBlob { old, new })
+            .await
+            .map(drop)
+    }
+
     /// Returns the clock, collection horizon, blob counts and state hash of a group.
     ///
     /// # Errors
@@ -141,6 +229,17 @@ impl Blobs {
     pub async fn status(&self, group: GroupId) -> Result<GroupStatus, QueryError> {
         match self.meta.query_data(group, DataQuery::Status).await?.value {
             DataView::Status(status) => Ok(status),
+            _ => Err(QueryError::unexpected_view()),
+        }
+    }
+
+    async fn query_entries(
+        &self,
+        group: GroupId,
+        query: DataQuery,
+    ) -> Result<(Vec<BlobEntry>, Option<BlobId>), QueryError> {
+        match self.meta.query_data(group, query).await?.value {
+            DataView::Blobs { entries, next } => Ok((entries, next)),
             _ => Err(QueryError::unexpected_view()),
         }
     }

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use cairn_runtime::Tasks;
-use cairn_types::cluster::{Disk, PlacementGroup, Pool, StorageNode, Topology};
+use cairn_types::cluster::{
+    Controls, Disk, DiskCondition, MemberMove, PlacementGroup, Pool, StorageNode, Topology,
+};
 use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::{RootQuery, RootView};
 
@@ -29,18 +31,23 @@ pub struct Layout {
     slots: HashMap<DiskId, usize>,
     pools: HashMap<PoolId, usize>,
     placement_groups: HashMap<PlacementGroupId, usize>,
+    conditions: HashMap<DiskId, usize>,
+    moves: HashMap<PlacementGroupId, Vec<MemberMove>>,
     spread: Spread,
 }
 
 impl Layout {
     /// Creates the indexes, in time linear in the size of the topology.
     pub fn new(topology: Topology) -> Self {
+        let conditions = topology.maintenance.conditions.iter();
         let mut layout = Self {
             nodes: positions(topology.nodes.iter().map(|node| node.id)),
             disks: positions(topology.disks.iter().map(|disk| disk.id)),
             slots: slots(&topology.disks),
             pools: positions(topology.pools.iter().map(|pool| pool.id)),
             placement_groups: positions(topology.placement_groups.iter().map(|group| group.id)),
+            conditions: positions(conditions.map(|condition| condition.disk)),
+            moves: moves_by_group(&topology.maintenance.moves),
             spread: Spread::default(),
             topology,
         };
@@ -83,6 +90,39 @@ impl Layout {
         self.topology
             .placement_groups
             .get(*self.placement_groups.get(&id)?)
+    }
+
+    /// Returns the condition of a disk; the initial condition if none is recorded.
+    pub fn condition(&self, disk: DiskId) -> DiskCondition {
+        let position = self.conditions.get(&disk);
+        let recorded = position.and_then(|&at| self.topology.maintenance.conditions.get(at));
+        recorded.map_or_else(|| DiskCondition::initial(disk), Clone::clone)
+    }
+
+    /// Returns the open moves of a placement group.
+    pub fn moves_of(&self, group: PlacementGroupId) -> &[MemberMove] {
+        self.moves.get(&group).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the earlier members at index `shard` that may hold shards which the current member lacks,
+    /// oldest first. Empty unless a move of that member is open.
+    pub fn sources(&self, group: PlacementGroupId, shard: u8) -> &[DiskId] {
+        let open = self.moves_of(group).iter().find(|open| open.shard == shard);
+        open.map_or(&[], |open| open.sources.as_slice())
+    }
+
+    /// Returns all disks that may hold shards of a placement group: its members in shard order, and then the
+    /// sources of its moves. Empty for an unknown group.
+    pub fn holders(&self, group: PlacementGroupId) -> Vec<DiskId> {
+        let members = self.placement_group(group).into_iter();
+        let members = members.flat_map(|group| &group.members);
+        let sources = self.moves_of(group).iter().flat_map(|open| &open.sources);
+        members.chain(sources).copied().collect()
+    }
+
+    /// Returns the operator's settings of background work.
+    pub fn controls(&self) -> Controls {
+        self.topology.maintenance.controls
     }
 }
 
@@ -249,6 +289,14 @@ fn positions<Id: std::hash::Hash + Eq>(ids: impl Iterator<Item = Id>) -> HashMap
     ids.enumerate().map(|(at, id)| (id, at)).collect()
 }
 
+fn moves_by_group(moves: &[MemberMove]) -> HashMap<PlacementGroupId, Vec<MemberMove>> {
+    let mut by_group: HashMap<_, Vec<_>> = HashMap::new();
+    for open in moves {
+        by_group.entry(open.group).or_default().push(open.clone());
+    }
+    by_group
+}
+
 fn slots(disks: &[Disk]) -> HashMap<DiskId, usize> {
     let mut used: HashMap<NodeId, usize> = HashMap::new();
     disks
@@ -331,6 +379,7 @@ mod tests {
             }],
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),
+            maintenance: cairn_types::cluster::Maintenance::default(),
         }
     }
 }

@@ -184,6 +184,7 @@ fn topology() -> Topology {
         placement_groups: Vec::new(),
         meta_nodes: Vec::new(),
         write_pool: PoolId::new(0),
+        maintenance: cairn_types::cluster::Maintenance::default(),
     }
 }
 

@@ -41,6 +41,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         placement_groups: Vec::new(),
         meta_nodes: Vec::new(),
         write_pool: PoolId::new(0),
+        maintenance: cairn_types::cluster::Maintenance::default(),
     });
     let peers = Peers::new(caller, Dialer::new(&metrics), []);
     let parts = Dependencies {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_types::cluster::{
-    Disk, Location, MetaNode, PlacementGroup, Pool, Profile, StorageNode, Topology,
+    Disk, Location, Maintenance, MetaNode, PlacementGroup, Pool, Profile, StorageNode, Topology,
 };
 use cairn_types::id::{ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 
@@ -179,6 +179,7 @@ impl TryFrom<proto::PlacementGroup> for PlacementGroup {
 impl From<&Topology> for proto::Topology {
     fn from(topology: &Topology) -> Self {
         let data_groups = topology.data_groups.iter();
+        let maintenance = &topology.maintenance;
         Self {
             cluster: bits_128(topology.cluster.get()),
             epoch: topology.epoch.get(),
@@ -189,6 +190,7 @@ impl From<&Topology> for proto::Topology {
             placement_groups: encode_all(&topology.placement_groups),
             meta_nodes: encode_all(&topology.meta_nodes),
             write_pool: topology.write_pool.get(),
+            maintenance: (*maintenance != Maintenance::default()).then(|| maintenance.into()),
         }
     }
 }
@@ -199,6 +201,7 @@ impl TryFrom<proto::Topology> for Topology {
     fn try_from(message: proto::Topology) -> Result<Self, DecodeError> {
         let at = |name| Field::new("Topology", name);
         let data_groups = message.data_groups.into_iter();
+        let maintenance = message.maintenance.map(Maintenance::try_from).transpose()?;
         Ok(Self {
             cluster: ClusterId::new(at("cluster").bits_128(&message.cluster)?),
             epoch: Epoch::new(message.epoch),
@@ -211,6 +214,7 @@ impl TryFrom<proto::Topology> for Topology {
             placement_groups: decode_all(message.placement_groups)?,
             meta_nodes: message.meta_nodes.into_iter().map(Into::into).collect(),
             write_pool: PoolId::new(message.write_pool),
+            maintenance: maintenance.unwrap_or_default(),
         })
     }
 }

@@ -19,6 +19,7 @@ pub mod field;
 
 mod account;
 mod cluster;
+mod maintenance;
 mod namespace;
 mod object;
 mod settings;
@@ -26,6 +27,7 @@ mod settings;
 pub use account::{access_key_id, canonical_id};
 pub use command::{decode_command, encode_command};
 pub use field::DecodeError;
+pub use maintenance::{disk_health, disk_health_number};
 pub use namespace::{bucket_state, bucket_state_message};
 pub use object::{storage_class, storage_class_number, versioning, versioning_number};
 pub use settings::{

@@ -428,6 +428,8 @@ fn ids_are_big_endian() {
         placement_groups: Vec::new(),
         meta_nodes: Vec::new(),
         write_pool: cairn_types::id::PoolId::new(0),
+        maintenance: cairn_types::cluster::Maintenance::default(),
     });
     assert_eq!(topology.cluster.first(), Some(&1));
+    assert_eq!(topology.maintenance, None);
 }

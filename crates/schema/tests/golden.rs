@@ -5,6 +5,9 @@
 //! hexadecimal. A new apply version adds a file; released files never change. A command without a line fails
 //! the test, which prints the line to add.
 
+#[path = "golden/maintenance.rs"]
+mod maintenance;
+
 use std::num::NonZeroU32;
 
 use bytes::Bytes;
@@ -44,6 +47,7 @@ const RECORDED: &str = concat!(
     include_str!("golden/commands-v1.txt"),
     include_str!("golden/commands-v3.txt"),
     include_str!("golden/commands-v4.txt"),
+    include_str!("golden/commands-v5.txt"),
 );
 
 const BUCKET: BucketId = BucketId::new(0x0102_0304_0506);
@@ -98,7 +102,7 @@ fn recorded(name: &str) -> Option<Bytes> {
     )
 }
 
-const KINDS: [&str; 41] = [
+const KINDS: [&str; 44] = [
     "genesis",
     "register_storage",
     "retire_storage",
@@ -140,6 +144,9 @@ const KINDS: [&str; 41] = [
     "raise_horizon",
     "forget_blobs",
     "expire_requests",
+    "maintenance",
+    "mark_repaired",
+    "replace_blob",
 ];
 
 /// Returns the mutation's name as listed in `KINDS`. The match is exhaustive, so adding a kind of mutation
@@ -163,6 +170,7 @@ fn kind(mutation: &Mutation) -> &'static str {
             RootMutation::CommitDeleteBucket { .. } => "commit_delete_bucket",
             RootMutation::ReleaseBucket { .. } => "release_bucket",
             RootMutation::ActivateApplyVersion { .. } => "activate_apply_version",
+            RootMutation::Maintenance(_) => "maintenance",
             RootMutation::Account(change) => match change {
                 AccountMutation::Put { .. } => "put_account",
                 AccountMutation::Delete { .. } => "delete_account",
@@ -192,6 +200,8 @@ fn kind(mutation: &Mutation) -> &'static str {
             DataMutation::RaiseHorizon { .. } => "raise_horizon",
             DataMutation::ForgetBlobs { .. } => "forget_blobs",
             DataMutation::RunCleanup => "expire_requests",
+            DataMutation::MarkRepaired { .. } => "mark_repaired",
+            DataMutation::ReplaceBlob { .. } => "replace_blob",
         },
     }
 }
@@ -215,7 +225,8 @@ fn fixtures() -> Vec<(&'static str, Mutation)> {
         .into_iter()
         .chain(membership_fixtures())
         .chain(directory_fixtures())
-        .chain(account_fixtures());
+        .chain(account_fixtures())
+        .chain(maintenance::fixtures());
     let root = root.map(|(name, mutation)| (name, Mutation::Root(mutation)));
     let data = life_fixtures()
         .into_iter()
@@ -697,6 +708,7 @@ fn upload_fixtures() -> Vec<(&'static str, DataMutation)> {
 fn blob_fixtures() -> Vec<(&'static str, DataMutation)> {
     let blobs = || vec![blob(1), blob(2)];
     let horizon = Timestamp::from_millis(1_699_999_999_999);
+    let (old, new) = (blob(1), vec![extent("2+1", 2), extent("1+1", 3)]);
     vec![
         (
             "condemn_blobs",
@@ -705,6 +717,11 @@ fn blob_fixtures() -> Vec<(&'static str, DataMutation)> {
         ("raise_horizon", DataMutation::RaiseHorizon { horizon }),
         ("forget_blobs", DataMutation::ForgetBlobs { blobs: blobs() }),
         ("expire_requests", DataMutation::RunCleanup),
+        (
+            "mark_repaired",
+            DataMutation::MarkRepaired { blobs: blobs() },
+        ),
+        ("replace_blob", DataMutation::ReplaceBlob { old, new }),
     ]
 }
 

@@ -8,6 +8,7 @@
 mod account;
 mod cluster;
 mod data;
+mod maintenance;
 mod object;
 mod root;
 mod settings;
@@ -32,6 +33,7 @@ pub use data::{
     data_mutation, data_query, data_reply, data_view, upload_info, upload_key, version_target,
     write_condition,
 };
+pub use maintenance::{blob_entry, maintenance, maintenance_mutation, work_record};
 pub use object::{
     checksum, checksum_spec, content, etag, extent, named_version, new_object, new_part,
     new_upload, object_checksum, object_headers, object_version, storage_class, version_id,

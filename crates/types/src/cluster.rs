@@ -1,6 +1,10 @@
 //! Topology of the cluster: nodes, disks, pools and placement groups.
 
+mod maintenance;
+
 use crate::id::{ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
+
+pub use maintenance::{Controls, DiskCondition, DiskHealth, Maintenance, MemberMove};
 
 /// Erasure profile: a stripe has `k` data cells and `m` parity cells, and any `k` cells restore the stripe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -163,7 +167,8 @@ pub struct PlacementGroup {
     pub id: PlacementGroupId,
     /// Pool that the group belongs to.
     pub pool: PoolId,
-    /// Counter that grows whenever `members` changes. Disks reject writes that carry an older epoch.
+    /// Counter that grows at least whenever a move of a member is opened or closed. A disk that was fenced at
+    /// an epoch rejects writes that carry an older one.
     pub epoch: Epoch,
     /// The group's `profile.width()` distinct disks, in shard order.
     pub members: Vec<DiskId>,
@@ -190,6 +195,8 @@ pub struct Topology {
     pub meta_nodes: Vec<MetaNode>,
     /// Pool that new blobs are written to; 0 if none is selected yet.
     pub write_pool: PoolId,
+    /// Conditions of disks, open moves and the operator's controls.
+    pub maintenance: Maintenance,
 }
 
 /// Whether `text` is a valid name of a node: 1 to 63 characters of a–z, 0–9, `.` and `-`. The catalog applies

@@ -7,6 +7,7 @@
 pub mod account;
 mod apply_version;
 pub mod data;
+pub mod maintenance;
 pub mod refusal;
 pub mod root;
 
@@ -14,8 +15,9 @@ use crate::id::{BucketId, Epoch, RequestId};
 use crate::time::Timestamp;
 
 pub use account::{AccountMutation, AccountRefusal, ResealedKey};
-pub use apply_version::APPLY_VERSION;
+pub use apply_version::{APPLY_VERSION, MAINTENANCE_VERSION};
 pub use data::{DataMutation, DataQuery, DataReply, DataView};
+pub use maintenance::{Control, MaintenanceMutation, WorkRecord};
 pub use refusal::Refusal;
 pub use root::{RootMutation, RootQuery, RootReply, RootView};
 

@@ -85,15 +85,24 @@ pub(super) fn free<S: Store>(
         context.put_index_row(key::data::freed(freed, extent.blob));
         context.collection()?.freed += 1;
         // Only blobs that were committed with missing shards can have a row in the table of degraded blobs.
-        let is_degraded = !extent.missing_shards.is_empty()
-            && context.get(&key::data::degraded(extent.blob))?.is_some();
-        if is_degraded {
-            context.delete(key::data::degraded(extent.blob));
-            let degraded = &mut context.collection()?.degraded;
-            subtract(degraded, 1, "the degraded blob count is too low")?;
+        if !extent.missing_shards.is_empty() {
+            forget_degraded(context, extent.blob)?;
         }
     }
     Ok(())
+}
+
+/// Removes a blob from the table of degraded blobs, if it is there.
+pub(super) fn forget_degraded<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    blob: BlobId,
+) -> Result<(), StoreError> {
+    if context.get(&key::data::degraded(blob))?.is_none() {
+        return Ok(());
+    }
+    context.delete(key::data::degraded(blob));
+    let degraded = &mut context.collection()?.degraded;
+    subtract(degraded, 1, "the degraded blob count is too low")
 }
 
 /// Condemns blobs so that they can no longer be committed. Skips referenced blobs and returns all others.

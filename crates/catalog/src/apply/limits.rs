@@ -123,7 +123,7 @@ fn check_headers(headers: &ObjectHeaders) -> Result<(), Refusal> {
     )
 }
 
-fn check_content(len: u64, content: &Content) -> Result<(), Refusal> {
+pub(super) fn check_content(len: u64, content: &Content) -> Result<(), Refusal> {
     match content {
         Content::Inline(bytes) => {
             require(

@@ -10,7 +10,7 @@ use cairn_types::namespace::root::ClusterInfo;
 use cairn_types::namespace::{Refusal, RootReply};
 
 use super::context::CommandContext;
-use super::{limits, meta_node};
+use super::{limits, maintenance, meta_node};
 use crate::error::Error;
 use crate::key;
 use crate::record;
@@ -19,7 +19,7 @@ use crate::store::Store;
 
 const MAX_DATA_GROUPS: u16 = 1_000;
 
-const MAX_DISKS_PER_NODE: usize = 1_024;
+pub(super) const MAX_DISKS_PER_NODE: usize = 1_024;
 
 /// Maximum number of placement groups that one mutation creates.
 const MAX_NEW_PLACEMENT_GROUPS: usize = 1_024;
@@ -146,7 +146,7 @@ pub(super) fn check_node(name: &str, address: &str, admin: &str) -> Result<(), R
 
 /// Removes a storage node and its disks, unless a placement group uses one of the disks.
 ///
-/// Cost: one pass over all disks and placement groups.
+/// Cost: one pass over all disks, placement groups and moves.
 pub(super) fn retire<S: Store>(
     context: &mut CommandContext<'_, S>,
     node: NodeId,
@@ -163,15 +163,11 @@ pub(super) fn retire<S: Store>(
         .filter(|disk| disk.node == node)
         .map(|disk| disk.id)
         .collect();
-    let prefix = key::root::placement_groups();
-    let groups: Vec<(_, PlacementGroupRow)> =
-        record::scan(context.rows(), &prefix, &prefix, usize::MAX)?;
-    let mut members = groups.iter().flat_map(|(_, row)| &row.0.members);
-    if members.any(|disk| own.contains(disk)) {
+    if maintenance::moves::is_any_in_use(context, &own)? {
         return Err(conflict("a placement group uses a disk of the node").into());
     }
     for disk in own {
-        context.delete(key::root::disk(disk));
+        maintenance::disks::forget(context, disk)?;
     }
     context.delete(row_key);
     advance_epoch(context, &mut cluster);

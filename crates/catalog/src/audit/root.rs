@@ -3,7 +3,7 @@
 use cairn_types::namespace::root::BucketState;
 use cairn_types::settings::InitialSettings;
 
-use super::Row;
+use super::{Row, maintenance};
 use crate::key::root::RootKey;
 use crate::record::account::{AccountIdRow, AccountRow, IdentitiesRow};
 use crate::record::cluster::{
@@ -80,6 +80,7 @@ pub(super) fn check<S: Store>(row: &mut Row<'_, '_, S>, key: &RootKey) -> Result
         RootKey::Identities | RootKey::Account(_) | RootKey::Email(_) | RootKey::AccessKey(_) => {
             check_account(row, key)?;
         }
+        RootKey::Maintenance(key) => maintenance::check(row, key)?,
     }
     Ok(())
 }

@@ -263,7 +263,11 @@ pub(crate) fn blob(blob: BlobId) -> RowKey<BlobRow> {
 
 /// Parses a key of the table of blobs. Returns `None` for a key of another table, which ends a scan.
 pub(crate) fn parse_blob(key: &[u8]) -> Result<Option<BlobId>, StoreError> {
-    let Some(mut reader) = KeyReader::new(BLOBS, key) else {
+    parse_blob_in(BLOBS, key)
+}
+
+fn parse_blob_in(table: u8, key: &[u8]) -> Result<Option<BlobId>, StoreError> {
+    let Some(mut reader) = KeyReader::new(table, key) else {
         return Ok(None);
     };
     let blob = read_blob(&mut reader)?;
@@ -306,6 +310,11 @@ pub(crate) fn degraded(blob: BlobId) -> RowKey<DegradedRow> {
     let mut bytes = vec![DEGRADED];
     bytes.extend(blob.get().to_be_bytes());
     RowKey::new(bytes)
+}
+
+/// Parses a key of the table of degraded blobs. Returns `None` for a key of another table, which ends a scan.
+pub(crate) fn parse_degraded(key: &[u8]) -> Result<Option<BlobId>, StoreError> {
+    parse_blob_in(DEGRADED, key)
 }
 
 /// Key of a row of a data group, parsed.

@@ -1,6 +1,7 @@
 //! Keys of the tables of the root group.
 
 use cairn_types::account::{AccessKeyId, CanonicalId};
+use cairn_types::cluster::{Controls, DiskCondition, MemberMove};
 use cairn_types::id::{BucketId, DiskId, NodeId, PlacementGroupId, PoolId};
 
 use super::{IndexRow, KeyReader, RowKey, text};
@@ -9,6 +10,7 @@ use crate::record::cluster::{
     ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow,
 };
 use crate::record::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
+use crate::record::maintenance::WorkRow;
 use crate::store::StoreError;
 
 const CLUSTER: u8 = 0x40;
@@ -27,6 +29,10 @@ const IDENTITIES: u8 = 0x50;
 const ACCOUNTS: u8 = 0x51;
 const EMAILS: u8 = 0x52;
 const ACCESS_KEYS: u8 = 0x53;
+const DISK_CONDITIONS: u8 = 0x54;
+const MOVES: u8 = 0x55;
+const CONTROLS: u8 = 0x56;
+const WORK_RECORDS: u8 = 0x57;
 
 pub(crate) fn cluster() -> RowKey<ClusterRow> {
     RowKey::new(vec![CLUSTER])
@@ -214,6 +220,59 @@ pub(crate) fn access_key(id: &AccessKeyId) -> RowKey<AccountIdRow> {
     RowKey::new(bytes)
 }
 
+pub(crate) fn disk_condition(disk: DiskId) -> RowKey<DiskCondition> {
+    let mut bytes = disk_conditions();
+    bytes.extend(disk.get().to_be_bytes());
+    RowKey::new(bytes)
+}
+
+/// Prefix of the keys of all conditions of disks.
+pub(crate) fn disk_conditions() -> Vec<u8> {
+    vec![DISK_CONDITIONS]
+}
+
+pub(crate) fn member_move(group: PlacementGroupId, shard: u8) -> RowKey<MemberMove> {
+    let mut bytes = moves_of(group);
+    bytes.push(shard);
+    RowKey::new(bytes)
+}
+
+/// Prefix of the keys of the moves of one placement group.
+pub(crate) fn moves_of(group: PlacementGroupId) -> Vec<u8> {
+    let mut bytes = moves();
+    bytes.extend(group.get().to_be_bytes());
+    bytes
+}
+
+/// Prefix of the keys of all moves.
+pub(crate) fn moves() -> Vec<u8> {
+    vec![MOVES]
+}
+
+pub(crate) fn controls() -> RowKey<Controls> {
+    RowKey::new(vec![CONTROLS])
+}
+
+pub(crate) fn work_record(name: &str) -> RowKey<WorkRow> {
+    RowKey::new(work_records(name))
+}
+
+/// Prefix of the keys of all work records whose names start with `prefix`.
+pub(crate) fn work_records(prefix: &str) -> Vec<u8> {
+    let mut bytes = vec![WORK_RECORDS];
+    bytes.extend(prefix.as_bytes());
+    bytes
+}
+
+/// Returns the name of a work record from the bytes of its key that follow [`work_records`] of `prefix`.
+pub(crate) fn parse_work_record(prefix: &str, suffix: &[u8]) -> Result<String, StoreError> {
+    let reader = KeyReader {
+        table: WORK_RECORDS,
+        rest: suffix,
+    };
+    Ok(format!("{prefix}{}", reader.read_rest()?))
+}
+
 /// Key of a row of the root group, parsed.
 #[cfg(feature = "audit")]
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -234,6 +293,17 @@ pub(crate) enum RootKey {
     Account(CanonicalId),
     Email(String),
     AccessKey(AccessKeyId),
+    Maintenance(MaintenanceKey),
+}
+
+/// Key of a row of the maintenance state or of a work record, parsed.
+#[cfg(feature = "audit")]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum MaintenanceKey {
+    DiskCondition(DiskId),
+    Move(PlacementGroupId, u8),
+    Controls,
+    WorkRecord(String),
 }
 
 #[cfg(feature = "audit")]
@@ -274,6 +344,20 @@ impl RootKey {
                 let id = AccessKeyId::parse(&reader.read_rest()?);
                 let id = id.map_err(|_| StoreError::Key { table })?;
                 return Ok(Some(Self::AccessKey(id)));
+            }
+            DISK_CONDITIONS => {
+                let disk = reader.read().map(u128::from_be_bytes).map(DiskId::new)?;
+                Self::Maintenance(MaintenanceKey::DiskCondition(disk))
+            }
+            MOVES => {
+                let group = PlacementGroupId::new(reader.read().map(u32::from_be_bytes)?);
+                let [shard] = reader.read()?;
+                Self::Maintenance(MaintenanceKey::Move(group, shard))
+            }
+            CONTROLS => Self::Maintenance(MaintenanceKey::Controls),
+            WORK_RECORDS => {
+                let key = MaintenanceKey::WorkRecord(reader.read_rest()?);
+                return Ok(Some(Self::Maintenance(key)));
             }
             _ => return Ok(None),
         };

@@ -10,6 +10,7 @@ use cairn_types::namespace::data::UploadKey;
 use cairn_types::time::Timestamp;
 
 use super::Record;
+use crate::store::StoreError;
 
 /// Collection horizon and blob counts of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -73,6 +74,15 @@ pub(crate) enum BlobReferrer {
     },
     /// Part of an open upload or of a version.
     Part { upload: UploadKey, number: u16 },
+}
+
+impl BlobReferrer {
+    /// Returns the error for a referrer that does not exist, or does not contain the blob.
+    pub(crate) fn dangling() -> StoreError {
+        StoreError::Inconsistent {
+            reason: "a blob's row names a version or part that does not use the blob",
+        }
+    }
 }
 
 impl Record for BlobRow {

@@ -11,7 +11,10 @@ use cairn_types::account::{
 };
 use cairn_types::acl::{Acl, Grant};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
-use cairn_types::cluster::{Disk, Location, MetaNode, PlacementGroup, Pool, Profile, StorageNode};
+use cairn_types::cluster::{
+    Controls, Disk, DiskCondition, DiskHealth, Location, MemberMove, MetaNode, PlacementGroup,
+    Pool, Profile, StorageNode,
+};
 use cairn_types::etag::ETag;
 use cairn_types::id::{
     BlobId, BucketId, ClusterId, DiskId, Epoch, GroupId, NodeId, Order, PlacementGroupId, PoolId,
@@ -39,6 +42,7 @@ use super::bucket::{BucketHorizonRow, BucketRow, RangeRow};
 use super::cluster::{ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow};
 use super::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
 use super::group::{GroupRow, RequestRow, StateHashRow};
+use super::maintenance::WorkRow;
 use super::object::{CurrentObjectRow, DeleteMarkerRow, ObjectKeyRow, ObjectRow, VersionRow};
 use super::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
 use super::upload::{PartRow, UploadEntryRow, UploadRow};
@@ -49,6 +53,7 @@ use crate::store::StoreError;
 const GOLDEN_FILE: &str = concat!(
     include_str!("../../tests/golden/rows-v1.txt"),
     include_str!("../../tests/golden/rows-v3.txt"),
+    include_str!("../../tests/golden/rows-v5.txt"),
 );
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);
@@ -106,6 +111,7 @@ fn golden_rows_are_encoded_and_decoded_unchanged() {
     cluster_rows(&mut golden);
     directory_rows(&mut golden);
     account_rows(&mut golden);
+    maintenance_rows(&mut golden);
     assert!(
         golden.to_add.is_empty(),
         "missing from the golden file:\n{}",
@@ -451,6 +457,38 @@ fn account_rows(golden: &mut Golden) {
     let name = AccountIdRow { account: id };
     golden.row("email", &at, &name);
     golden.row("access-key", &key::root::access_key(&key), &name);
+}
+
+fn maintenance_rows(golden: &mut Golden) {
+    let (disk, group) = (DiskId::new(0xd1), PlacementGroupId::new(0x0708));
+    let condition = DiskCondition {
+        disk,
+        health: DiskHealth::ReadOnly,
+        reason: "read-only file system".to_owned(),
+        since: TIME,
+        draining_since: Some(Timestamp::from_millis(9)),
+        weight_percent: 250,
+    };
+    let at = key::root::disk_condition(disk);
+    golden.row("disk-condition", &at, &condition);
+    let open = MemberMove {
+        group,
+        shard: 3,
+        sources: vec![disk, DiskId::new(0xd2)],
+        since: TIME,
+    };
+    golden.row("move", &key::root::member_move(group, 3), &open);
+    let controls = Controls {
+        repair_share_percent: 45,
+        is_repair_paused: true,
+        is_rebalancing_paused: false,
+        is_collector_off: true,
+        scrub_period_ms: Some(86_400_000),
+        scrub_requested: Some(TIME),
+    };
+    golden.row("controls", &key::root::controls(), &controls);
+    let value = WorkRow(Bytes::from_static(b"{}"));
+    golden.row("work-record", &key::root::work_record("census"), &value);
 }
 
 fn directory_rows(golden: &mut Golden) {

@@ -5,12 +5,14 @@ use cairn_catalog::adapt_to_version;
 use cairn_schema::proto::{self, mutation::Kind};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
-use cairn_types::id::{Epoch, UploadId};
+use cairn_types::id::{BlobId, Epoch, UploadId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::{
     CompletedPart, DeleteTarget, ETagCondition, UploadKey, WriteCondition,
 };
-use cairn_types::namespace::{AccountMutation, DataMutation, Mutation, Refusal, RootMutation};
+use cairn_types::namespace::{
+    AccountMutation, Control, DataMutation, MaintenanceMutation, Mutation, Refusal, RootMutation,
+};
 use cairn_types::object::{Content, NewObject, NewPart, NewUpload};
 use cairn_types::settings::{Document, InitialSettings, Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
@@ -195,4 +197,18 @@ fn resealing_is_refused_before_version_4() {
     let mutation = Mutation::Root(RootMutation::Account(reseal));
     assert_eq!(adapted(&mutation, 3), Err(Refusal::UpgradeIncomplete));
     assert_eq!(adapted(&mutation, 4), Ok(mutation));
+}
+
+#[test]
+fn maintenance_and_repair_are_refused_before_version_5() {
+    let pause = MaintenanceMutation::SetControl(Control::RepairPaused(true));
+    let old = BlobId::from_bits(1);
+    for mutation in [
+        Mutation::Root(RootMutation::Maintenance(pause)),
+        Mutation::Data(DataMutation::MarkRepaired { blobs: vec![old] }),
+        Mutation::Data(DataMutation::ReplaceBlob { old, new: vec![] }),
+    ] {
+        assert_eq!(adapted(&mutation, 4), Err(Refusal::UpgradeIncomplete));
+        assert_eq!(adapted(&mutation, 5), Ok(mutation));
+    }
 }

@@ -46,3 +46,9 @@ fn log_of_apply_version_3_gives_recorded_state_hashes() {
 fn log_of_apply_version_4_gives_recorded_state_hashes() {
     replay(GroupId::ROOT, include_str!("../golden/log-v4.txt"));
 }
+
+#[test]
+fn logs_of_apply_version_5_give_recorded_state_hashes() {
+    replay(GroupId::ROOT, include_str!("../golden/log-v5-root.txt"));
+    replay(GROUP, include_str!("../golden/log-v5-data.txt"));
+}

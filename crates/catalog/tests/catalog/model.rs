@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use cairn_catalog::{Overlay, Txn, group_clock, query_guarded, state_hash};
 use cairn_testkit::{BTreeStore, audit};
-use cairn_types::id::{BlobId, BucketId, Epoch, RequestId, UploadId};
+use cairn_types::id::{BlobId, BucketId, Epoch, PlacementGroupId, RequestId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
     DeleteRefusal, Deleted, ListObjects, ListUploads, ListVersions, UploadKey,
@@ -196,6 +196,37 @@ fn compare_uploads(store: &BTreeStore, model: &Model, script: &Script) {
     }
 }
 
+/// Compares the pages of referenced and of degraded blobs. Returns the number of degraded blobs.
+fn compare_blob_entries(store: &BTreeStore, model: &Model) -> u64 {
+    let page = |query| match query_data(store, query) {
+        Ok(DataView::Blobs { entries, next }) => (entries, next),
+        other => panic!("{other:?}"),
+    };
+    let mut expected = model.blob_entries();
+    let mut listed = Vec::new();
+    for group in (0..3).map(PlacementGroupId::new) {
+        let mut next = Some(BlobId::new(group, GROUP, 0, 0));
+        while let Some(from) = next {
+            let (entries, after) = page(DataQuery::Blobs { from, limit: 2 });
+            listed.extend(entries);
+            next = after;
+        }
+    }
+    assert_eq!(listed, expected);
+    let named = expected.iter().map(|entry| entry.extent.blob);
+    let freed = model.freed().into_iter().map(|freed| freed.blob);
+    let blobs = named.chain(freed).chain([BlobId::from_bits(0)]).collect();
+    assert_eq!(page(DataQuery::BlobsById { blobs }), (listed, None));
+
+    expected.retain(|entry| !entry.extent.missing_shards.is_empty());
+    let mut after = None;
+    for chunk in expected.chunks(2).chain([[].as_slice()]) {
+        assert_eq!(page(DataQuery::DegradedBlobs { after, limit: 2 }).0, chunk);
+        after = chunk.last().map(|entry| entry.extent.blob);
+    }
+    expected.len() as u64
+}
+
 /// Compares the state of every blob that the history named.
 fn compare_blobs(store: &BTreeStore, model: &Model, script: &Script) {
     let freed = query_data(
@@ -210,15 +241,13 @@ fn compare_blobs(store: &BTreeStore, model: &Model, script: &Script) {
         panic!("no status");
     };
     let referenced = model.referenced();
-    let degraded = referenced
-        .values()
-        .filter(|extent| !extent.missing_shards.is_empty());
+    let degraded_count = compare_blob_entries(store, model);
     assert_eq!(status.clock, model.clock);
     assert_eq!(status.clock, group_clock(store).unwrap());
     assert_eq!(status.horizon, model.horizon);
     assert_eq!(status.freed_blobs, model.freed().len() as u64);
     assert_eq!(status.condemned_blobs, model.condemned.len() as u64);
-    assert_eq!(status.degraded_blobs, degraded.count() as u64);
+    assert_eq!(status.degraded_blobs, degraded_count);
     assert_eq!(status.state_hash, state_hash(store).unwrap());
 
     let ours: BTreeSet<BlobId> = script

@@ -2,6 +2,7 @@
 
 mod listing;
 mod purge;
+mod repair;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,6 +76,8 @@ pub(crate) struct Model {
     pub(crate) buckets: BTreeMap<BucketId, Bucket>,
     freed: BTreeMap<BlobId, Timestamp>,
     pub(crate) condemned: BTreeSet<BlobId>,
+    /// Degraded blobs that were marked as repaired.
+    repaired: BTreeSet<BlobId>,
     drained: BTreeSet<BucketId>,
     /// Buckets with lower ids can no longer be opened.
     bucket_horizon: Option<BucketId>,
@@ -116,6 +119,7 @@ impl Model {
             for blob in self.referenced().into_keys() {
                 if !referenced.contains_key(&blob) {
                     next.freed.insert(blob, next.clock);
+                    next.repaired.remove(&blob);
                 }
             }
             *self = next;
@@ -236,6 +240,8 @@ impl Model {
                 }
                 Ok(DataReply::Done)
             }
+            DataMutation::MarkRepaired { blobs } => Ok(self.mark_repaired(blobs)),
+            DataMutation::ReplaceBlob { old, new } => self.replace_blob(group, *old, new),
             mutation => self.write(group, mutation, random),
         }
     }

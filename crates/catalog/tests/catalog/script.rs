@@ -93,6 +93,9 @@ enum Action {
     Condemn(Vec<Blob>),
     RaiseHorizon(i64),
     Forget(Vec<Index>),
+    MarkRepaired(Vec<Index>),
+    /// Replaces a blob, usually a referenced one, by blobs of the same total length.
+    Replace(Index, Vec<Blob>),
     Expire,
     Retry(Index),
 }
@@ -306,6 +309,12 @@ impl Script {
             Action::Condemn(_) | Action::RaiseHorizon(_) | Action::Forget(_) | Action::Expire => {
                 self.maintenance(action)?
             }
+            Action::MarkRepaired(blobs) => {
+                let blobs = blobs.iter().map(|index| self.committed(*index, model));
+                let blobs = blobs.collect::<Option<_>>()?;
+                DataMutation::MarkRepaired { blobs }
+            }
+            Action::Replace(old, new) => self.replace(self.committed(*old, model)?, new, model),
             Action::Retry(_) => return None,
         })
     }
@@ -328,6 +337,24 @@ impl Script {
             Action::Expire => DataMutation::RunCleanup,
             _ => return None,
         })
+    }
+
+    /// Selects a blob: mostly a referenced one, sometimes any blob that was ever named.
+    fn committed(&self, index: Index, model: &Model) -> Option<BlobId> {
+        let referenced: Vec<BlobId> = model.referenced().into_keys().collect();
+        match index.index(35) % 5 {
+            0 => pick(index, &self.blobs).copied(),
+            _ => pick(index, &referenced).copied(),
+        }
+    }
+
+    fn replace(&mut self, old: BlobId, new: &[Blob], model: &Model) -> DataMutation {
+        let len = model.referenced().get(&old).map_or(1, |old| old.plain_len);
+        let mut new = self.extents(new, 1);
+        // The lengths do not add up if the old blob has fewer bytes than there are new blobs.
+        let rest = len.saturating_sub(new.len() as u64 - 1).max(1);
+        (new[0].plain_len, new[0].stored_len) = (rest, rest);
+        DataMutation::ReplaceBlob { old, new }
     }
 
     /// Selects an upload: mostly an open one, sometimes any upload that was ever created.

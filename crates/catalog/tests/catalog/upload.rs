@@ -12,7 +12,7 @@ use crate::group::{BUCKET, Group, MutationResult, REMOVED, extent, inline, malfo
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-fn create(group: &mut Group, key: &str) -> UploadKey {
+pub(crate) fn create(group: &mut Group, key: &str) -> UploadKey {
     let created = group.mutate(DataMutation::CreateUpload {
         bucket: BUCKET,
         key: object_key(key),
@@ -38,7 +38,12 @@ fn etag() -> ETag {
     ETag::from_md5([8; 16])
 }
 
-fn put_part(group: &mut Group, upload: &UploadKey, number: u16, len: u64) -> MutationResult {
+pub(crate) fn put_part(
+    group: &mut Group,
+    upload: &UploadKey,
+    number: u16,
+    len: u64,
+) -> MutationResult {
     let mut extents = Vec::new();
     let mut rest = len;
     while rest > 0 {
@@ -79,7 +84,7 @@ fn complete(
 }
 
 /// Creates a multipart object with one blob per part.
-fn complete_object(group: &mut Group, key: &str, part_count: u16) -> UploadKey {
+pub(crate) fn complete_object(group: &mut Group, key: &str, part_count: u16) -> UploadKey {
     let upload = create(group, key);
     for number in 1..=part_count {
         assert!(put_part(group, &upload, number, 5 * MIB).is_ok());

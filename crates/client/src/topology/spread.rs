@@ -54,6 +54,22 @@ impl Layout {
         self.spread.crowded.contains(&id)
     }
 
+    /// Whether a blob is at least as safe in the group `new` as in the group `old`: it has as many parity
+    /// shards, and survives the loss of a node, of a host or of a zone if it does so in `old`. `false` if a
+    /// group is unknown.
+    pub fn protects_as_well(&self, new: PlacementGroupId, old: PlacementGroupId) -> bool {
+        let rate = |id| {
+            let group = self.placement_group(id)?;
+            let crowding = crowding(self, group.pool, &group.members)?;
+            Some((self.pool(group.pool)?.profile.m(), crowding.depends_on_one))
+        };
+        let Some(((new_m, new_risks), (old_m, old_risks))) = rate(new).zip(rate(old)) else {
+            return false;
+        };
+        let mut risks = new_risks.into_iter().zip(old_risks);
+        new_m >= old_m && risks.all(|(is_new_risk, is_old_risk)| is_old_risk || !is_new_risk)
+    }
+
     /// Whether a new group of the pool with these members would be crowded.
     pub fn would_be_crowded(&self, pool: PoolId, members: &[DiskId]) -> bool {
         let ratings = crowding(self, pool, members).zip(self.spread.best.get(&pool));

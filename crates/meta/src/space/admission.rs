@@ -73,14 +73,16 @@ pub(crate) fn admit<'a>(
 fn growth(mutation: &Mutation) -> Growth {
     let mutation = match mutation {
         Mutation::Root(RootMutation::ReserveBucket { .. }) => return Growth::Data,
-        // These must never be refused, because processes register nodes, pools and users when they start.
+        // These must never be refused, because processes register nodes, pools and users when they start,
+        // and repair has to go on. The maintenance state and the work records are bounded.
         Mutation::Root(_) => return Growth::Essential,
         Mutation::Data(mutation) => mutation,
     };
     match mutation {
         DataMutation::PutObject { .. }
         | DataMutation::CreateUpload { .. }
-        | DataMutation::PutPart { .. } => Growth::Data,
+        | DataMutation::PutPart { .. }
+        | DataMutation::ReplaceBlob { .. } => Growth::Data,
         DataMutation::CompleteUpload { .. }
         | DataMutation::SetObjectTags { .. }
         | DataMutation::SetObjectAcl { .. }
@@ -102,6 +104,7 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::CondemnBlobs { .. }
         | DataMutation::RaiseHorizon { .. }
         | DataMutation::ForgetBlobs { .. }
+        | DataMutation::MarkRepaired { .. }
         | DataMutation::RunCleanup => Growth::Essential,
     }
 }

@@ -6,7 +6,7 @@ mod reply;
 mod view;
 
 use bytes::Bytes;
-use cairn_types::id::{BucketId, UploadId};
+use cairn_types::id::{BlobId, BucketId, UploadId};
 use cairn_types::namespace::data::{
     CompletedPart, DeleteCondition, ETagCondition, UploadKey, VersionTarget, WriteCondition,
 };
@@ -166,6 +166,14 @@ impl TryFrom<proto::UploadKey> for UploadKey {
             upload: UploadId::new(at("upload").bits_128(&message.upload)?),
         })
     }
+}
+
+fn blob_id(at: Field, bytes: &[u8]) -> Result<BlobId, DecodeError> {
+    at.bits_128(bytes).map(BlobId::from_bits)
+}
+
+fn optional_blob_id(at: Field, bytes: Option<Bytes>) -> Result<Option<BlobId>, DecodeError> {
+    bytes.map(|bytes| blob_id(at, &bytes)).transpose()
 }
 
 fn upload_id_bytes(upload: Option<UploadId>) -> Option<Bytes> {

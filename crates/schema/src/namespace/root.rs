@@ -88,6 +88,7 @@ impl From<&RootMutation> for proto::RootMutation {
                 Kind::ActivateApplyVersion(ActivateApplyVersion { version: *version })
             }
             RootMutation::Account(change) => Kind::Account(change.into()),
+            RootMutation::Maintenance(change) => Kind::Maintenance(change.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -201,6 +202,7 @@ impl TryFrom<proto::RootMutation> for RootMutation {
                     version: activate.version,
                 },
                 Kind::Account(change) => Self::Account(change.try_into()?),
+                Kind::Maintenance(change) => Self::Maintenance(change.try_into()?),
             },
         )
     }
@@ -376,6 +378,7 @@ impl From<&RootQuery> for proto::RootQuery {
                 owner: owner.clone(),
             }),
             RootQuery::Cluster => Kind::Cluster(Empty {}),
+            RootQuery::WorkRecords { prefix } => Kind::WorkRecordsPrefix(prefix.clone()),
             RootQuery::Identities {
                 known,
                 after,
@@ -413,6 +416,7 @@ impl TryFrom<proto::RootQuery> for RootQuery {
                     limit: query.limit,
                 },
                 Kind::Cluster(Empty {}) => Self::Cluster,
+                Kind::WorkRecordsPrefix(prefix) => Self::WorkRecords { prefix },
                 Kind::Identities(query) => {
                     let at = Field::new("RootQuery.IdentitiesQuery", "after");
                     let after = Some(query.after).filter(|after| !after.is_empty());
@@ -473,6 +477,9 @@ impl From<&RootView> for proto::RootView {
             RootView::Identities(page) => Kind::Identities(root_view::IdentitiesView {
                 page: page.as_ref().map(Into::into),
             }),
+            RootView::WorkRecords(records) => Kind::WorkRecords(root_view::WorkRecordsView {
+                records: encode_all(records),
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -496,6 +503,9 @@ impl TryFrom<proto::RootView> for RootView {
                 Kind::Cluster(view) => Self::Cluster(view.info.map(TryInto::try_into).transpose()?),
                 Kind::Identities(view) => {
                     Self::Identities(view.page.map(TryInto::try_into).transpose()?)
+                }
+                Kind::WorkRecords(view) => {
+                    Self::WorkRecords(view.records.into_iter().map(Into::into).collect())
                 }
             },
         )

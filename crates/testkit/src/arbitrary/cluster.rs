@@ -8,7 +8,7 @@ use proptest::collection::vec;
 use proptest::prelude::{Strategy, any};
 use proptest::sample::select;
 
-use super::{epoch, group_id, text};
+use super::{epoch, group_id, maintenance, text};
 
 /// Generates one of the supported erasure profiles.
 pub fn profile() -> impl Strategy<Value = Profile> {
@@ -97,7 +97,7 @@ pub fn topology() -> impl Strategy<Value = Topology> {
         vec(pool(), 0..3),
         vec(placement_group(), 0..3),
         vec(meta_node(), 0..3),
-        any::<u32>(),
+        (any::<u32>(), maintenance()),
     )
         .prop_map(
             |(
@@ -109,7 +109,7 @@ pub fn topology() -> impl Strategy<Value = Topology> {
                 pools,
                 placement_groups,
                 meta_nodes,
-                pool,
+                (pool, maintenance),
             )| Topology {
                 cluster: ClusterId::new(cluster),
                 epoch,
@@ -120,6 +120,7 @@ pub fn topology() -> impl Strategy<Value = Topology> {
                 placement_groups,
                 meta_nodes,
                 write_pool: PoolId::new(pool),
+                maintenance,
             },
         )
 }

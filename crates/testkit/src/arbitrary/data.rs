@@ -14,10 +14,11 @@ use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
 
 use super::object::{new_content, part_number};
 use super::{
-    acl, blob_id, bucket_id, bucket_name, bucket_settings, canonical_id, checksum, checksum_spec,
-    epoch, etag, initial_settings, legal_hold, named_version, new_object, new_part, new_upload,
-    object_checksum, object_headers, object_key, object_settings, object_version, retention,
-    setting_change, storage_class, tags, text, timestamp, upload_id, version_id, versioning,
+    acl, blob_entry, blob_id, bucket_id, bucket_name, bucket_settings, canonical_id, checksum,
+    checksum_spec, epoch, etag, extent, initial_settings, legal_hold, named_version, new_object,
+    new_part, new_upload, object_checksum, object_headers, object_key, object_settings,
+    object_version, retention, setting_change, storage_class, tags, text, timestamp, upload_id,
+    version_id, versioning,
 };
 
 /// Generates write conditions of every variant.
@@ -46,7 +47,7 @@ pub fn data_mutation() -> impl Strategy<Value = DataMutation> {
         7 => bucket_mutation(),
         4 => version_mutation(),
         4 => upload_mutation(),
-        4 => blob_mutation(),
+        6 => blob_mutation(),
     ]
 }
 
@@ -183,6 +184,9 @@ fn blob_mutation() -> BoxedStrategy<DataMutation> {
         timestamp().prop_map(|horizon| DataMutation::RaiseHorizon { horizon }),
         blobs().prop_map(|blobs| DataMutation::ForgetBlobs { blobs }),
         Just(DataMutation::RunCleanup),
+        blobs().prop_map(|blobs| DataMutation::MarkRepaired { blobs }),
+        (blob_id(), vec(extent(), 0..3))
+            .prop_map(|(old, new)| DataMutation::ReplaceBlob { old, new }),
     ]
     .boxed()
 }
@@ -301,6 +305,10 @@ pub fn data_query() -> impl Strategy<Value = DataQuery> {
         vec(blob_id(), 0..4).prop_map(|blobs| DataQuery::UnreferencedBlobs { blobs }),
         blob_id().prop_map(|from| DataQuery::CountBlobs { from }),
         Just(DataQuery::Status),
+        (blob_id(), any::<u32>()).prop_map(|(from, limit)| DataQuery::Blobs { from, limit }),
+        vec(blob_id(), 0..4).prop_map(|blobs| DataQuery::BlobsById { blobs }),
+        (option::of(blob_id()), any::<u32>())
+            .prop_map(|(after, limit)| DataQuery::DegradedBlobs { after, limit }),
     ]
 }
 
@@ -413,6 +421,8 @@ pub fn data_view() -> impl Strategy<Value = DataView> {
         (any::<u64>(), option::of(blob_id()))
             .prop_map(|(referenced, next)| DataView::BlobCount { referenced, next }),
         group_status().prop_map(DataView::Status),
+        (vec(blob_entry(), 0..3), option::of(blob_id()))
+            .prop_map(|(entries, next)| DataView::Blobs { entries, next }),
     ]
 }
 

@@ -9,8 +9,8 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
 use super::{
     account_mutation, bucket_id, bucket_name, canonical_id, disk, disk_id, epoch, group_id,
-    identity_page, initial_settings, meta_node, pool, profile, storage_node, text, timestamp,
-    topology,
+    identity_page, initial_settings, maintenance_mutation, meta_node, pool, profile, storage_node,
+    text, timestamp, topology, work_record,
 };
 
 /// Generates mutations of the root group, all variants equally often.
@@ -69,6 +69,7 @@ pub fn root_mutation() -> impl Strategy<Value = RootMutation> {
         bucket_id().prop_map(|bucket| RootMutation::ReleaseBucket { bucket }),
         any::<u32>().prop_map(|version| RootMutation::ActivateApplyVersion { version }),
         account_mutation().prop_map(RootMutation::Account),
+        maintenance_mutation().prop_map(RootMutation::Maintenance),
     ]
 }
 
@@ -140,6 +141,7 @@ pub fn root_query() -> impl Strategy<Value = RootQuery> {
             }
         ),
         Just(RootQuery::Cluster),
+        text().prop_map(|prefix| RootQuery::WorkRecords { prefix }),
         (epoch(), option::of(canonical_id()), any::<u32>()).prop_map(|(known, after, limit)| {
             RootQuery::Identities {
                 known,
@@ -179,6 +181,7 @@ pub fn root_view() -> impl Strategy<Value = RootView> {
             .prop_map(|(entries, truncated)| RootView::Buckets { entries, truncated }),
         option::of(cluster_info()).prop_map(RootView::Cluster),
         option::of(identity_page()).prop_map(RootView::Identities),
+        vec(work_record(), 0..3).prop_map(RootView::WorkRecords),
     ]
 }
 

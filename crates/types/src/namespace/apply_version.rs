@@ -20,10 +20,15 @@ use crate::storage_class::StorageClass;
 ///
 /// Version 4 adds the resealing of secrets under another master key.
 ///
+/// Version 5 adds the maintenance state, work records, and the repair and replacement of blobs.
+///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
 /// versions. For example, a stored quota also limits a command of version 2.
-pub const APPLY_VERSION: u32 = 4;
+pub const APPLY_VERSION: u32 = 5;
+
+/// Apply version that introduced the maintenance state. Once it is active, every process supports repair.
+pub const MAINTENANCE_VERSION: u32 = 5;
 
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
@@ -36,6 +41,10 @@ impl Mutation {
                 initial.tags.is_some() || initial.public_access_block.is_some()
             }
             Self::Root(RootMutation::Account(AccountMutation::ResealKeys { .. })) => return 4,
+            Self::Root(RootMutation::Maintenance(_))
+            | Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
+                return MAINTENANCE_VERSION;
+            }
             Self::Root(_) => false,
             Self::Data(
                 DataMutation::PurgeBucket { .. }

@@ -12,8 +12,8 @@ pub use mutation::{
 };
 pub use query::{DataQuery, ListObjects, ListUploads, ListVersions};
 pub use view::{
-    Counters, DataView, FreedBlob, GroupStatus, ListedContent, ListedObject, ListedPart,
-    ListedUpload, ListedVersion, PartContent, UploadInfo,
+    BlobEntry, BlobHolder, Counters, DataView, FreedBlob, GroupStatus, ListedContent, ListedObject,
+    ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo,
 };
 
 /// Returns the extents of `content`; empty for inline bytes and for parts.

@@ -1,6 +1,7 @@
 //! Mutations and queries of the root group: topology, accounts and the bucket directory.
 
 use super::account::AccountMutation;
+use super::maintenance::{MaintenanceMutation, WorkRecord};
 use crate::account::{CanonicalId, IdentityPage};
 use crate::cluster::{Disk, MetaNode, Profile, StorageNode, Topology};
 use crate::id::{BucketId, ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
@@ -38,8 +39,8 @@ pub enum RootMutation {
         /// node.
         disks: Vec<Disk>,
     },
-    /// Removes a storage node and its disks. Refused with `TopologyConflict` while a placement group contains
-    /// one of the disks. No effect if the node does not exist.
+    /// Removes a storage node and its disks. Refused with `TopologyConflict` while one of the disks is a
+    /// member or a source in a placement group. No effect if the node does not exist.
     RetireStorage {
         /// Node to remove.
         node: NodeId,
@@ -149,6 +150,8 @@ pub enum RootMutation {
     },
     /// Changes an account or an access key.
     Account(AccountMutation),
+    /// Changes the state of repair and membership.
+    Maintenance(MaintenanceMutation),
 }
 
 /// Result of a mutation of the root group.
@@ -267,6 +270,11 @@ pub enum RootQuery {
         /// Maximum number of accounts, 1 to 500.
         limit: u32,
     },
+    /// Returns work records in the order of their names.
+    WorkRecords {
+        /// Prefix that the names must have.
+        prefix: String,
+    },
 }
 
 /// Constants of the cluster, fixed at genesis, and the apply version.
@@ -302,4 +310,6 @@ pub enum RootView {
     Cluster(Option<ClusterInfo>),
     /// Page of accounts; `None` if the caller's copy is current.
     Identities(Option<IdentityPage>),
+    /// Work records in the order of their names.
+    WorkRecords(Vec<WorkRecord>),
 }

@@ -22,7 +22,7 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
     ];
     let known = prop_oneof![4 => Just(0_i64), 1 => Just(-1), 1 => Just(1)];
     let guard = option::weighted(0.15, (bucket(), known));
-    let version = prop_oneof![1 => Just(1_u32), 2 => Just(2), 3 => 3_u32..=4];
+    let version = prop_oneof![1 => Just(1_u32), 2 => Just(2), 3 => 3_u32..=5];
     (action(), elapsed, age, any::<u64>(), guard, version).prop_map(
         |(action, elapsed_ms, age_ms, random, guard, apply_version)| Step {
             action,
@@ -78,6 +78,8 @@ fn action() -> impl Strategy<Value = Action> {
         1 => prop_oneof![Just(-1_i64), Just(0), Just(5_000), Just(60_000)]
             .prop_map(Action::RaiseHorizon),
         2 => vec(index(), 1..4).prop_map(Action::Forget),
+        2 => vec(index(), 1..4).prop_map(Action::MarkRepaired),
+        3 => (index(), vec(blob(), 1..3)).prop_map(|(old, new)| Action::Replace(old, new)),
         1 => Just(Action::Expire),
         4 => index().prop_map(Action::Retry),
     ]

@@ -8,11 +8,14 @@ use cairn_types::id::NodeId;
 use cairn_types::namespace::{Mutation, Query, RootMutation, RootQuery};
 use tonic::Status;
 
-/// Checks that a caller may run a query. Storage nodes may read only how the cluster is built.
+/// Checks that a caller may run a query. Storage nodes may read only the cluster's constants, its topology
+/// and the work records.
 pub(super) fn check_query(holder: &Holder, query: &Query) -> Result<(), Status> {
     let is_about_cluster = matches!(
         query,
-        Query::Root(RootQuery::Topology { .. } | RootQuery::Cluster)
+        Query::Root(
+            RootQuery::Topology { .. } | RootQuery::Cluster | RootQuery::WorkRecords { .. }
+        )
     );
     if is_about_cluster {
         return Ok(());
@@ -79,7 +82,7 @@ fn check_owner(holder: &Holder, topology: &Topology, node: NodeId) -> Result<(),
 mod tests {
     use cairn_types::cluster::{Disk, Location, StorageNode};
     use cairn_types::id::{ClusterId, DiskId, Epoch, PoolId};
-    use cairn_types::namespace::DataQuery;
+    use cairn_types::namespace::{Control, DataQuery, MaintenanceMutation};
 
     use super::*;
 
@@ -118,6 +121,7 @@ mod tests {
             placement_groups: Vec::new(),
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(0),
+            maintenance: cairn_types::cluster::Maintenance::default(),
         };
         let (mutation, topology) = (Mutation::Root(mutation), || async { Ok(Some(topology)) });
         check_mutation(holder, &mutation, topology).await.is_ok()
@@ -163,6 +167,11 @@ mod tests {
         ] {
             let holder = holder(role, "*");
             assert!(check_query(&holder, &topology).is_ok());
+            let prefix = String::new();
+            assert!(check_query(&holder, &Query::Root(RootQuery::WorkRecords { prefix })).is_ok());
+            let pause = MaintenanceMutation::SetControl(Control::RepairPaused(true));
+            let pause = RootMutation::Maintenance(pause);
+            assert_eq!(permits(&holder, pause).await, serves, "{holder}");
             for query in [&users, &Query::Data(DataQuery::Status)] {
                 assert_eq!(check_query(&holder, query).is_ok(), serves, "{holder}");
             }

@@ -13,12 +13,13 @@ use cairn_types::object::{NewObject, NewPart, NewUpload};
 use cairn_types::settings::InitialSettings;
 use cairn_types::time::Timestamp;
 
-use crate::field::{DecodeError, Field, decode_all, encode_all};
+use super::blob_id;
+use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::object::{named_version, named_version_bytes};
 use crate::proto;
 use crate::proto::data_mutation::{
     self, ChangeSettings, CompleteUpload, CreateUpload, DeleteObjects, DeleteVersions, DrainBucket,
-    Kind, OpenBucket, PutObject, PutPart, RaiseHorizon,
+    Kind, OpenBucket, PutObject, PutPart, RaiseHorizon, ReplaceBlob,
 };
 use crate::proto::{BucketStep, Empty};
 use crate::settings::{
@@ -101,6 +102,11 @@ impl From<&DataMutation> for proto::DataMutation {
             }),
             DataMutation::ForgetBlobs { blobs } => Kind::ForgetBlobs(blobs.as_slice().into()),
             DataMutation::RunCleanup => Kind::ExpireRequests(Empty {}),
+            DataMutation::MarkRepaired { blobs } => Kind::MarkRepaired(blobs.as_slice().into()),
+            DataMutation::ReplaceBlob { old, new } => Kind::ReplaceBlob(ReplaceBlob {
+                old: bits_128(old.get()),
+                replacements: encode_all(new),
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -297,8 +303,19 @@ impl TryFrom<proto::DataMutation> for DataMutation {
                 blobs: blobs.try_into()?,
             }),
             Kind::ExpireRequests(Empty {}) => Ok(Self::RunCleanup),
+            Kind::MarkRepaired(blobs) => Ok(Self::MarkRepaired {
+                blobs: blobs.try_into()?,
+            }),
+            Kind::ReplaceBlob(replace) => replace_blob(replace),
         }
     }
+}
+
+fn replace_blob(message: ReplaceBlob) -> Result<DataMutation, DecodeError> {
+    Ok(DataMutation::ReplaceBlob {
+        old: blob_id(Field::new("DataMutation.ReplaceBlob", "old"), &message.old)?,
+        new: decode_all(message.replacements)?,
+    })
 }
 
 fn put_object(message: PutObject) -> Result<DataMutation, DecodeError> {

@@ -1,16 +1,19 @@
 //! Conversion of data queries.
 
-use cairn_types::id::{BlobId, BucketId};
+use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::DataQuery;
 use cairn_types::namespace::data::{ListObjects, ListUploads, ListVersions};
 use cairn_types::version::NamedVersion;
 
-use super::{upload_id, upload_id_bytes};
+use super::{blob_id, optional_blob_id, upload_id, upload_id_bytes};
 use crate::field::{DecodeError, Field, bits_128};
 use crate::object::{named_version, named_version_bytes};
 use crate::proto;
-use crate::proto::data_query::{FreedBlobsQuery, Kind, ObjectQuery, PartContentsQuery, PartsQuery};
+use crate::proto::data_query::{
+    BlobsQuery, DegradedBlobsQuery, FreedBlobsQuery, Kind, ObjectQuery, PartContentsQuery,
+    PartsQuery,
+};
 use crate::proto::{BucketTarget, Empty};
 
 impl From<&ListObjects> for proto::ListObjects {
@@ -149,6 +152,15 @@ impl From<&DataQuery> for proto::DataQuery {
             DataQuery::UnreferencedBlobs { blobs } => Kind::UnheldBlobs(blobs.as_slice().into()),
             DataQuery::CountBlobs { from } => Kind::CountBlobsFrom(bits_128(from.get())),
             DataQuery::Status => Kind::Status(Empty {}),
+            DataQuery::Blobs { from, limit } => Kind::Blobs(BlobsQuery {
+                from: bits_128(from.get()),
+                limit: *limit,
+            }),
+            DataQuery::BlobsById { blobs } => Kind::BlobsById(blobs.as_slice().into()),
+            DataQuery::DegradedBlobs { after, limit } => Kind::DegradedBlobs(DegradedBlobsQuery {
+                after: after.map(|blob| bits_128(blob.get())),
+                limit: *limit,
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -157,6 +169,7 @@ impl From<&DataQuery> for proto::DataQuery {
 impl TryFrom<proto::DataQuery> for DataQuery {
     type Error = DecodeError;
 
+    #[expect(clippy::too_many_lines, reason = "a flat match with one arm per query")]
     fn try_from(message: proto::DataQuery) -> Result<Self, DecodeError> {
         Ok(
             match Field::new("DataQuery", "kind").required(message.kind)? {
@@ -215,17 +228,24 @@ impl TryFrom<proto::DataQuery> for DataQuery {
                     blobs: blobs.try_into()?,
                 },
                 Kind::CountBlobsFrom(from) => Self::CountBlobs {
-                    from: first_blob(&from)?,
+                    from: blob_id(Field::new("DataQuery", "count_blobs_from"), &from)?,
                 },
                 Kind::Status(Empty {}) => Self::Status,
+                Kind::Blobs(BlobsQuery { from, limit }) => Self::Blobs {
+                    from: blob_id(Field::new("DataQuery.BlobsQuery", "from"), &from)?,
+                    limit,
+                },
+                Kind::BlobsById(blobs) => Self::BlobsById {
+                    blobs: blobs.try_into()?,
+                },
+                Kind::DegradedBlobs(DegradedBlobsQuery { after, limit }) => {
+                    let at = Field::new("DataQuery.DegradedBlobsQuery", "after");
+                    let after = optional_blob_id(at, after)?;
+                    Self::DegradedBlobs { after, limit }
+                }
             },
         )
     }
-}
-
-fn first_blob(bytes: &[u8]) -> Result<BlobId, DecodeError> {
-    let at = Field::new("DataQuery", "count_blobs_from");
-    at.bits_128(bytes).map(BlobId::from_bits)
 }
 
 fn object_message(bucket: BucketId, key: &ObjectKey, version: Option<NamedVersion>) -> ObjectQuery {

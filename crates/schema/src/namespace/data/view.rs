@@ -1,20 +1,21 @@
 //! Conversion of the results of data queries.
 
+mod blob;
 mod row;
 
-use cairn_types::id::BlobId;
 use cairn_types::namespace::DataView;
 
-use super::{upload_id, upload_id_bytes};
+use super::{optional_blob_id, upload_id, upload_id_bytes};
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::object::{named_version, named_version_bytes, versioning, versioning_number};
 use crate::proto;
 use crate::proto::data_view::{
-    FreedBlobs, Kind, Objects, PartContents, Parts, Uploads, UploadsCursor, VersioningView,
+    Blobs, FreedBlobs, Kind, Objects, PartContents, Parts, Uploads, UploadsCursor, VersioningView,
     Versions, VersionsCursor,
 };
 
 impl From<&DataView> for proto::DataView {
+    #[expect(clippy::too_many_lines, reason = "a flat match with one arm per view")]
     fn from(answer: &DataView) -> Self {
         let kind = match answer {
             DataView::Object(object) => Kind::Object(object.as_ref().into()),
@@ -82,6 +83,10 @@ impl From<&DataView> for proto::DataView {
                 next: next.map(|blob| bits_128(blob.get())),
             }),
             DataView::Status(status) => Kind::Status(status.into()),
+            DataView::Blobs { entries, next } => Kind::Blobs(Blobs {
+                entries: encode_all(entries),
+                next: next.map(|blob| bits_128(blob.get())),
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -116,11 +121,14 @@ impl TryFrom<proto::DataView> for DataView {
             Kind::FreedBlobs(page) => Ok(Self::FreedBlobs(decode_all(page.blobs)?)),
             Kind::UnheldBlobs(blobs) => Ok(Self::UnreferencedBlobs(blobs.try_into()?)),
             Kind::BlobCount(proto::BlobCount { referenced, next }) => {
-                let next = next.map(|blob| Field::new("BlobCount", "next").bits_128(&blob));
-                let next = next.transpose()?.map(BlobId::from_bits);
+                let next = optional_blob_id(Field::new("BlobCount", "next"), next)?;
                 Ok(Self::BlobCount { referenced, next })
             }
             Kind::Status(status) => Ok(Self::Status(status.try_into()?)),
+            Kind::Blobs(page) => Ok(Self::Blobs {
+                entries: decode_all(page.entries)?,
+                next: optional_blob_id(Field::new("DataView.Blobs", "next"), page.next)?,
+            }),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Epoch, UploadId, VersionId};
 use crate::lock::{LegalHold, Retention};
 use crate::name::{BucketName, ObjectKey};
-use crate::object::{NewObject, NewPart, NewUpload};
+use crate::object::{Extent, NewObject, NewPart, NewUpload};
 use crate::settings::{InitialSettings, SettingChange};
 use crate::tag::Tags;
 use crate::time::Timestamp;
@@ -327,6 +327,21 @@ pub enum DataMutation {
     /// collection horizon, and parts of removed uploads. Every other command also does a little of this
     /// cleanup. The leader proposes `RunCleanup` when that is not enough, for example in an idle group.
     RunCleanup,
+    /// Removes blobs from the list of degraded blobs, after the shards that their commit left out have been
+    /// rebuilt. Blobs that are not on the list are skipped.
+    MarkRepaired {
+        /// 1 to 1,000 blobs.
+        blobs: Vec<BlobId>,
+    },
+    /// Replaces a blob by other blobs with the same bytes, and frees the old blob. Nothing that clients see
+    /// changes, so object lock, quotas and fences do not apply. Refused with `NoSuchVersion` if nothing
+    /// refers to the old blob any more, unless the same replacement is in effect already.
+    ReplaceBlob {
+        /// Blob to replace.
+        old: BlobId,
+        /// New blobs in the order of their bytes. None may have missing shards.
+        new: Vec<Extent>,
+    },
 }
 
 /// Committed version, as reported to the client that wrote it.

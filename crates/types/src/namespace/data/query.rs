@@ -95,6 +95,28 @@ pub enum DataQuery {
     },
     /// Clock, collection horizon and number of blobs that wait for removal or repair.
     Status,
+    /// Page of the referenced blobs of one placement group, in the order of their ids. The work per page is
+    /// bounded, so a page may be short or empty although more blobs follow.
+    Blobs {
+        /// Lowest blob id of the page. The id also determines the placement group.
+        from: BlobId,
+        /// Maximum number of blobs, 1 to 1,000.
+        limit: u32,
+    },
+    /// Returns those of `blobs` that are referenced, in the order of the query. The work is bounded, so the
+    /// reply may end early, with the first blob that was not looked up as `next`.
+    BlobsById {
+        /// 1 to 1,000 blobs.
+        blobs: Vec<BlobId>,
+    },
+    /// Page of the blobs that were committed with missing shards and are not marked as repaired, in the order
+    /// of their ids. A page may be short, but is empty only if no such blob follows.
+    DegradedBlobs {
+        /// Last blob of the previous page; `None` for the first page.
+        after: Option<BlobId>,
+        /// Maximum number of blobs, 1 to 1,000.
+        limit: u32,
+    },
 }
 
 /// Query for a page of objects.

@@ -4,9 +4,9 @@ use super::WriteCondition;
 use crate::account::CanonicalId;
 use crate::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use crate::etag::ETag;
-use crate::id::{BlobId, Order, UploadId, VersionId};
+use crate::id::{BlobId, BucketId, Order, UploadId, VersionId};
 use crate::name::ObjectKey;
-use crate::object::{Content, ObjectHeaders, ObjectVersion};
+use crate::object::{Content, Extent, ObjectHeaders, ObjectVersion};
 use crate::settings::{BucketSettings, ObjectSettings};
 use crate::storage_class::StorageClass;
 use crate::time::Timestamp;
@@ -165,6 +165,43 @@ pub struct FreedBlob {
     pub freed: Timestamp,
 }
 
+/// Referenced blob, with the version or part that refers to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BlobEntry {
+    /// Extent as committed. Its `missing_shards` are empty once the blob is marked as repaired.
+    pub extent: Extent,
+    /// Bucket of the version or part.
+    pub bucket: BucketId,
+    /// Key of the version or part.
+    pub key: ObjectKey,
+    /// Version or part that refers to the blob.
+    pub holder: BlobHolder,
+    /// Whether the holder is a version that has no other blob. Always `false` for a part.
+    pub is_only_blob: bool,
+}
+
+/// Version or part that refers to a blob.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum BlobHolder {
+    /// Version that was not created by a multipart upload.
+    Version {
+        /// Id of the version.
+        version: VersionId,
+        /// Whether this is the null version.
+        is_null: bool,
+    },
+    /// Part of a multipart upload.
+    Part {
+        /// Id of the upload.
+        upload: UploadId,
+        /// Part number, 1 to 10,000.
+        number: u16,
+        /// Whether the upload has become a version that still exists. Otherwise the upload is open, or its
+        /// parts are about to be freed.
+        is_completed: bool,
+    },
+}
+
 /// Metadata of an open upload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UploadInfo {
@@ -249,4 +286,11 @@ pub enum DataView {
     },
     /// Clock, collection horizon and pending work.
     Status(GroupStatus),
+    /// Referenced blobs, for `Blobs`, `BlobsById` and `DegradedBlobs`.
+    Blobs {
+        /// Blobs of this page.
+        entries: Vec<BlobEntry>,
+        /// First blob that this page does not cover; `None` after the last page.
+        next: Option<BlobId>,
+    },
 }

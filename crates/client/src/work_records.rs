@@ -1,0 +1,60 @@
+//! Client for the records in which background work keeps its progress and results.
+
+use bytes::Bytes;
+use cairn_types::namespace::{MaintenanceMutation, RootQuery, RootView, WorkRecord};
+
+use crate::meta::{MetaClient, MutateError, QueryError};
+
+/// Client for the work records in the root group. Clones share everything.
+#[derive(Debug, Clone)]
+pub struct WorkRecords {
+    meta: MetaClient,
+}
+
+impl WorkRecords {
+    /// Creates a client that sends its requests through `meta`.
+    pub fn new(meta: MetaClient) -> Self {
+        Self { meta }
+    }
+
+    /// Stores a record, replacing any record with that name. An empty value deletes the record.
+    ///
+    /// # Errors
+    /// Refused if a limit of [`WorkRecord`] would be exceeded; otherwise see `MutateError`.
+    pub async fn put(&self, name: &str, value: Bytes) -> Result<(), MutateError> {
+        let name = name.to_owned();
+        let put = MaintenanceMutation::PutWorkRecord { name, value };
+        self.meta.maintain(put).await
+    }
+
+    /// Returns the value of a record; `None` if the record does not exist.
+    ///
+    /// # Errors
+    /// When no node replies, or the leader runs a release without work records.
+    pub async fn get(&self, name: &str) -> Result<Option<Bytes>, QueryError> {
+        let mut records = self.list(name).await?.into_iter();
+        let record = records.find(|record| record.name == name);
+        Ok(record.map(|record| record.value))
+    }
+
+    /// Returns the records whose names start with `prefix`, in the order of their names.
+    ///
+    /// # Errors
+    /// When no node replies, or the leader runs a release without work records.
+    pub async fn list(&self, prefix: &str) -> Result<Vec<WorkRecord>, QueryError> {
+        let prefix = prefix.to_owned();
+        let query = RootQuery::WorkRecords { prefix };
+        match self.meta.query_root(query).await?.value {
+            RootView::WorkRecords(records) => Ok(records),
+            _ => Err(QueryError::unexpected_view()),
+        }
+    }
+
+    /// Deletes a record, if it exists.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn delete(&self, name: &str) -> Result<(), MutateError> {
+        self.put(name, Bytes::new()).await
+    }
+}

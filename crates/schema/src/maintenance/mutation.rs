@@ -1,0 +1,169 @@
+//! Conversion of the mutations of the maintenance state.
+
+use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
+use cairn_types::namespace::{Control, MaintenanceMutation};
+
+use super::{disk_health, disk_health_number};
+use crate::cluster::{disk_id_bytes, disk_ids};
+use crate::field::{DecodeError, Field, bits_128};
+use crate::proto;
+use crate::proto::control;
+use crate::proto::maintenance_mutation::{
+    CloseMove, GroupAtEpoch, Kind, OpenMove, SetDiskHealth, SetDraining, SetWeight,
+};
+
+impl From<&MaintenanceMutation> for proto::MaintenanceMutation {
+    fn from(change: &MaintenanceMutation) -> Self {
+        let kind = match change {
+            MaintenanceMutation::SetDiskHealth {
+                disk,
+                health,
+                reason,
+            } => Kind::SetDiskHealth(SetDiskHealth {
+                disk: bits_128(disk.get()),
+                health: disk_health_number(*health),
+                reason: reason.clone(),
+            }),
+            MaintenanceMutation::SetDraining {
+                disks,
+                is_draining,
+                topology_epoch,
+            } => Kind::SetDraining(SetDraining {
+                disks: disk_id_bytes(disks),
+                is_draining: *is_draining,
+                topology_epoch: topology_epoch.get(),
+            }),
+            MaintenanceMutation::SetWeight {
+                disks,
+                weight_percent,
+            } => Kind::SetWeight(SetWeight {
+                disks: disk_id_bytes(disks),
+                weight_percent: (*weight_percent).into(),
+            }),
+            MaintenanceMutation::OpenMove {
+                group,
+                epoch,
+                shard,
+                to,
+            } => Kind::OpenMove(OpenMove {
+                group: group.get(),
+                epoch: epoch.get(),
+                shard: (*shard).into(),
+                to: bits_128(to.get()),
+            }),
+            MaintenanceMutation::CloseMove {
+                group,
+                epoch,
+                shard,
+            } => Kind::CloseMove(CloseMove {
+                group: group.get(),
+                epoch: epoch.get(),
+                shard: (*shard).into(),
+            }),
+            MaintenanceMutation::RemovePlacementGroup { group, epoch } => {
+                Kind::RemovePlacementGroup(group_at_epoch(*group, *epoch))
+            }
+            MaintenanceMutation::AdvanceGroupEpoch { group, epoch } => {
+                Kind::AdvanceGroupEpoch(group_at_epoch(*group, *epoch))
+            }
+            MaintenanceMutation::RetireDisk { disk } => Kind::RetireDisk(bits_128(disk.get())),
+            MaintenanceMutation::SetControl(control) => Kind::SetControl(control.into()),
+            MaintenanceMutation::PutWorkRecord { name, value } => {
+                let (name, value) = (name.clone(), value.clone());
+                Kind::PutWorkRecord(proto::WorkRecord { name, value })
+            }
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+fn group_at_epoch(group: PlacementGroupId, epoch: Epoch) -> GroupAtEpoch {
+    GroupAtEpoch {
+        group: group.get(),
+        epoch: epoch.get(),
+    }
+}
+
+impl TryFrom<proto::MaintenanceMutation> for MaintenanceMutation {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::MaintenanceMutation) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("MaintenanceMutation", name);
+        Ok(match at("kind").required(message.kind)? {
+            Kind::SetDiskHealth(set) => Self::SetDiskHealth {
+                disk: DiskId::new(at("set_disk_health.disk").bits_128(&set.disk)?),
+                health: disk_health(at("set_disk_health.health"), set.health)?,
+                reason: set.reason,
+            },
+            Kind::SetDraining(set) => Self::SetDraining {
+                disks: disk_ids(at("set_draining.disks"), &set.disks)?,
+                is_draining: set.is_draining,
+                topology_epoch: Epoch::new(set.topology_epoch),
+            },
+            Kind::SetWeight(set) => Self::SetWeight {
+                disks: disk_ids(at("set_weight.disks"), &set.disks)?,
+                weight_percent: at("set_weight.weight_percent").narrow(set.weight_percent)?,
+            },
+            Kind::OpenMove(open) => Self::OpenMove {
+                group: PlacementGroupId::new(open.group),
+                epoch: Epoch::new(open.epoch),
+                shard: at("open_move.shard").narrow(open.shard)?,
+                to: DiskId::new(at("open_move.to").bits_128(&open.to)?),
+            },
+            Kind::CloseMove(close) => Self::CloseMove {
+                group: PlacementGroupId::new(close.group),
+                epoch: Epoch::new(close.epoch),
+                shard: at("close_move.shard").narrow(close.shard)?,
+            },
+            Kind::RemovePlacementGroup(remove) => Self::RemovePlacementGroup {
+                group: PlacementGroupId::new(remove.group),
+                epoch: Epoch::new(remove.epoch),
+            },
+            Kind::AdvanceGroupEpoch(advance) => Self::AdvanceGroupEpoch {
+                group: PlacementGroupId::new(advance.group),
+                epoch: Epoch::new(advance.epoch),
+            },
+            Kind::RetireDisk(disk) => Self::RetireDisk {
+                disk: DiskId::new(at("retire_disk").bits_128(&disk)?),
+            },
+            Kind::SetControl(control) => Self::SetControl(control.try_into()?),
+            Kind::PutWorkRecord(proto::WorkRecord { name, value }) => {
+                Self::PutWorkRecord { name, value }
+            }
+        })
+    }
+}
+
+impl From<&Control> for proto::Control {
+    fn from(change: &Control) -> Self {
+        use control::{Kind, RequestScrub, ScrubPeriod};
+        let kind = match *change {
+            Control::RepairShare(percent) => Kind::RepairSharePercent(percent.into()),
+            Control::RepairPaused(is_paused) => Kind::IsRepairPaused(is_paused),
+            Control::RebalancingPaused(is_paused) => Kind::IsRebalancingPaused(is_paused),
+            Control::CollectorOff(is_off) => Kind::IsCollectorOff(is_off),
+            Control::ScrubPeriod(period_ms) => Kind::ScrubPeriod(ScrubPeriod { period_ms }),
+            Control::RequestScrub => Kind::RequestScrub(RequestScrub {}),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::Control> for Control {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::Control) -> Result<Self, DecodeError> {
+        use control::{Kind, RequestScrub, ScrubPeriod};
+        let at = |name| Field::new("Control", name);
+        Ok(match at("kind").required(message.kind)? {
+            Kind::RepairSharePercent(percent) => {
+                Self::RepairShare(at("repair_share_percent").narrow(percent)?)
+            }
+            Kind::IsRepairPaused(is_paused) => Self::RepairPaused(is_paused),
+            Kind::IsRebalancingPaused(is_paused) => Self::RebalancingPaused(is_paused),
+            Kind::IsCollectorOff(is_off) => Self::CollectorOff(is_off),
+            Kind::ScrubPeriod(ScrubPeriod { period_ms }) => Self::ScrubPeriod(period_ms),
+            Kind::RequestScrub(RequestScrub {}) => Self::RequestScrub,
+        })
+    }
+}
