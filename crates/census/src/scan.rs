@@ -1,0 +1,231 @@
+//! Scan of one placement group: a merge of its blobs in the metadata with the lists of its disks.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use cairn_client::shards::ShardSummary;
+use cairn_client::topology::Layout;
+use cairn_client::{QueryError, TopologyCache};
+use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
+use cairn_types::namespace::data::BlobEntry;
+use futures::future::try_join_all;
+
+use crate::listing::{Window, last_blob};
+use crate::presence::BlobSurvey;
+use crate::survey::{Surveyor, survey_of};
+
+/// Maximum number of blobs per query.
+const PAGE_LEN: u32 = 1000;
+
+/// Number of shards per window of a disk: about 1 MiB of memory.
+const WINDOW_LEN: usize = 8000;
+
+/// Result of a scan for one range of blob ids. Both lists may be empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Page {
+    /// Referenced blobs in the order of their ids; fewer than 2,000.
+    pub blobs: Vec<BlobSurvey>,
+    /// Live shards on members and sources whose blob had no reference when the metadata was read. Their
+    /// write may still be committed.
+    pub unreferenced: Vec<(DiskId, ShardSummary)>,
+}
+
+/// Scan of one placement group, in the order of blob ids. It holds one page per data group and one window per
+/// disk, whatever the number of blobs.
+///
+/// The scan returns every blob that is referenced for its whole duration. A blob that is not in place is
+/// always looked up again, on lists that are newer than its commit, and is left out if it was deleted.
+#[derive(Debug)]
+pub struct GroupScan {
+    surveyor: Surveyor,
+    layout: Arc<Layout>,
+    /// Source of newer layouts, if the scan follows moves.
+    topology: Option<TopologyCache>,
+    group: PlacementGroupId,
+    /// First blob id of the next page; `None` at the end.
+    position: Option<BlobId>,
+    /// Data groups that have blobs left, ascending; `None` before the first page.
+    references: Option<VecDeque<References>>,
+    windows: Vec<Window>,
+    unreachable: BTreeSet<DiskId>,
+}
+
+/// Blobs of one data group that were read, but not returned yet.
+#[derive(Debug)]
+struct References {
+    entries: VecDeque<BlobEntry>,
+    /// Start of the data group's next page; `None` if `entries` has all remaining blobs.
+    next: Option<BlobId>,
+}
+
+impl GroupScan {
+    pub(crate) fn new(surveyor: Surveyor, layout: Arc<Layout>, from: BlobId) -> Self {
+        Self {
+            surveyor,
+            layout,
+            topology: None,
+            group: from.placement_group(),
+            position: Some(from),
+            references: None,
+            windows: Vec::new(),
+            unreachable: BTreeSet::new(),
+        }
+    }
+
+    /// Makes the scan follow moves: before it reports a lost shard, it refreshes `topology`, and looks again
+    /// if the group has other holders by then. Callers that do not make the moves themselves need this.
+    #[must_use]
+    pub fn following(mut self, topology: TopologyCache) -> Self {
+        self.topology = Some(topology);
+        self
+    }
+
+    /// Returns the blob id at which the next page starts; `None` after the last page.
+    pub fn position(&self) -> Option<BlobId> {
+        self.position
+    }
+
+    /// Returns the holders whose list has failed so far. [`Page::unreferenced`] may lack shards of these disks.
+    pub fn unreachable_disks(&self) -> &BTreeSet<DiskId> {
+        &self.unreachable
+    }
+
+    /// Returns the next page, or `None` at the end. Not cancel safe.
+    ///
+    /// # Errors
+    /// When a metadata group does not reply. The scan must then be dropped; a new one can start at its
+    /// position. An unreachable disk is no error.
+    pub async fn next(&mut self) -> Result<Option<Page>, QueryError> {
+        let layout = Arc::clone(&self.layout);
+        let (Some(from), Some(group)) = (self.position, layout.placement_group(self.group)) else {
+            self.position = None;
+            return Ok(None);
+        };
+        let mut references = match self.references.take() {
+            Some(references) => references,
+            None => self.read_first_pages(from).await?,
+        };
+        let read_through = self.read_on(&mut references).await?;
+        self.surveyor
+            .cover(&mut self.windows, &layout, from, WINDOW_LEN)
+            .await;
+        let failed = self.windows.iter().filter(|window| !window.is_reachable());
+        self.unreachable.extend(failed.map(|window| window.disk));
+        let ends = self.windows.iter().map(|window| window.end);
+        let last = ends.fold(read_through, BlobId::min);
+
+        let mut blobs = Vec::new();
+        for pending in &mut references {
+            let entries = &mut pending.entries;
+            let len = entries.partition_point(|entry| entry.extent.blob <= last);
+            let entries = entries.drain(..len);
+            blobs.extend(entries.map(|entry| survey_of(entry, &layout, group, &self.windows)));
+        }
+        self.references = Some(references);
+        let unreferenced = self.take_unreferenced(&blobs, last);
+        let blobs = self.confirm(blobs).await?;
+        self.position = (last < last_blob(self.group)).then(|| BlobId::from_bits(last.get() + 1));
+        Ok(Some(Page {
+            blobs,
+            unreferenced,
+        }))
+    }
+
+    /// Reads one page of each data group from `from` on. A small placement group needs no further query.
+    async fn read_first_pages(&self, from: BlobId) -> Result<VecDeque<References>, QueryError> {
+        let groups = self.layout.topology().data_groups.iter();
+        let first_blob = |group: &GroupId| from.max(BlobId::new(self.group, *group, 0, 0));
+        let pages = groups
+            .filter(|group| **group >= from.group())
+            .map(|group| self.read_page(first_blob(group)));
+        Ok(try_join_all(pages).await?.into())
+    }
+
+    async fn read_page(&self, from: BlobId) -> Result<References, QueryError> {
+        let blobs = &self.surveyor.blobs;
+        let (entries, next) = blobs.page(from.group(), from, PAGE_LEN).await?;
+        Ok(References {
+            entries: entries.into(),
+            next,
+        })
+    }
+
+    /// Reads the next page if the current one is used up. Returns the last blob id of the next result: all
+    /// references up to that id are in `references`.
+    async fn read_on(&self, references: &mut VecDeque<References>) -> Result<BlobId, QueryError> {
+        references.retain(|pending| !pending.entries.is_empty() || pending.next.is_some());
+        if let Some(first) = references.front_mut()
+            && first.entries.is_empty()
+            && let Some(next) = first.next
+            && self.position >= Some(next)
+        {
+            *first = self.read_page(next).await?;
+        }
+        let mut len = 0;
+        for pending in references.iter() {
+            if let Some(next) = pending.next {
+                return Ok(BlobId::from_bits(next.get().saturating_sub(1)));
+            }
+            len += pending.entries.len();
+            if len >= PAGE_LEN as usize
+                && let Some(last) = pending.entries.back()
+            {
+                return Ok(last.extent.blob);
+            }
+        }
+        Ok(last_blob(self.group))
+    }
+
+    /// Advances the windows past `last`, and returns the shards that belong to none of `blobs`.
+    fn take_unreferenced(
+        &mut self,
+        blobs: &[BlobSurvey],
+        last: BlobId,
+    ) -> Vec<(DiskId, ShardSummary)> {
+        let mut unreferenced = Vec::new();
+        for window in &mut self.windows {
+            for shard in window.take_through(last) {
+                let at = blobs.binary_search_by_key(&shard.blob, |blob| blob.entry.extent.blob);
+                if at.is_err() {
+                    unreferenced.push((window.disk, shard));
+                }
+            }
+        }
+        unreferenced
+    }
+
+    /// Looks again at the blobs that are not in place, because a window may be older than their commit, and
+    /// a page older than their deletion.
+    async fn confirm(&mut self, blobs: Vec<BlobSurvey>) -> Result<Vec<BlobSurvey>, QueryError> {
+        let (mut blobs, mut suspects): (Vec<_>, Vec<_>) =
+            blobs.into_iter().partition(BlobSurvey::is_in_place);
+        while !suspects.is_empty() {
+            let entries = suspects.into_iter().map(|blob| blob.entry).collect();
+            suspects = self.surveyor.survey(&self.layout, entries).await?;
+            let is_short = suspects.iter().any(|blob| blob.lost() > 0);
+            // Each further round needs another move of this placement group.
+            if !is_short || !self.follow_moves().await? {
+                break;
+            }
+        }
+        blobs.append(&mut suspects);
+        blobs.sort_by_key(|blob| blob.entry.extent.blob);
+        Ok(blobs)
+    }
+
+    /// Takes the newest layout if the scan follows moves. Returns whether the group's holders have changed.
+    async fn follow_moves(&mut self) -> Result<bool, QueryError> {
+        let Some(topology) = &self.topology else {
+            return Ok(false);
+        };
+        let newest = topology.refresh().await?;
+        let has_changed = newest.placement_group(self.group)
+            != self.layout.placement_group(self.group)
+            || newest.moves_of(self.group) != self.layout.moves_of(self.group);
+        if has_changed {
+            self.windows.clear();
+        }
+        self.layout = newest;
+        Ok(has_changed)
+    }
+}

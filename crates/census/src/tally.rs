@@ -1,0 +1,363 @@
+//! Adds the states of blobs up to the numbers of a census.
+
+use std::collections::BTreeMap;
+
+use cairn_client::{Buckets, QueryError};
+use cairn_types::id::Epoch;
+use cairn_types::namespace::Refusal;
+use cairn_types::namespace::data::BlobHolder;
+use cairn_types::namespace::root::{BucketEntry, BucketState};
+use cairn_types::time::Timestamp;
+use futures::future::try_join_all;
+use serde::{Deserialize, Serialize};
+
+use crate::presence::BlobSurvey;
+use crate::reports::{BucketCensus, Census, Counts, GroupCensus};
+use crate::scan::Page;
+
+/// Maximum number of short versions and parts with several blobs that a tally keeps apart: about 200 MB.
+const MAX_SPLIT_HOLDERS: usize = 2_000_000;
+
+/// Number of buckets whose counters are read at the same time.
+const BUCKETS_PER_ROUND: u32 = 100;
+
+/// Census in progress. Its memory grows with the number of buckets and placement groups, and with the short
+/// versions that have several blobs, up to 2 million of them. Beyond that, the census is approximate.
+///
+/// A tally can be sent as JSON and merged, so that several processes can each count a range of blobs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tally {
+    started_ms: u64,
+    topology_epoch: u64,
+    /// Short versions and parts by bucket id, except those in `split`.
+    buckets: BTreeMap<u64, Counts>,
+    /// Worst loss so far of each short version or part whose other blobs may be in other placement groups.
+    #[serde(with = "pairs")]
+    split: BTreeMap<Holder, Loss>,
+    placement_groups: BTreeMap<u32, GroupCensus>,
+    missing_shards: u64,
+    missing_bytes: u64,
+    is_approximate: bool,
+}
+
+/// Name and size of a bucket at the end of a census.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketTotal {
+    /// Id of the bucket.
+    pub id: u64,
+    /// Name of the bucket.
+    pub name: String,
+    /// Number of versions, including delete markers.
+    pub versions: u64,
+    /// Number of parts in open uploads.
+    pub parts: u64,
+}
+
+/// Identity of a version or of a part of an open upload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Holder {
+    bucket: u64,
+    /// Order of the version in its key range, or id of the upload.
+    id: u128,
+    kind: HolderKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum HolderKind {
+    /// Version in this data group.
+    Version(u16),
+    CompletedUpload,
+    /// Part with this number.
+    OpenPart(u16),
+}
+
+/// Loss of a blob. Worse losses are greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum Loss {
+    Shards(u8),
+    Unreadable,
+}
+
+impl Tally {
+    /// Begins a census at the time `started`, under the topology with this epoch.
+    pub fn new(started: Timestamp, topology_epoch: Epoch) -> Self {
+        Self {
+            started_ms: started.as_millis(),
+            topology_epoch: topology_epoch.get(),
+            buckets: BTreeMap::new(),
+            split: BTreeMap::new(),
+            placement_groups: BTreeMap::new(),
+            missing_shards: 0,
+            missing_bytes: 0,
+            is_approximate: false,
+        }
+    }
+
+    /// Counts the blobs of a page. No blob may be added twice.
+    pub fn add(&mut self, page: &Page) {
+        for blob in &page.blobs {
+            self.add_blob(blob);
+        }
+    }
+
+    /// Adds a tally of other blobs. The start time and the epoch stay those of `self`.
+    pub fn merge(&mut self, other: Self) {
+        for (bucket, counts) in &other.buckets {
+            self.buckets.entry(*bucket).or_default().add(counts);
+        }
+        for (holder, loss) in other.split {
+            self.add_split(holder, loss);
+        }
+        for group in other.placement_groups.into_values() {
+            self.add_group(group);
+        }
+        self.missing_shards += other.missing_shards;
+        self.missing_bytes += other.missing_bytes;
+        self.is_approximate |= other.is_approximate;
+    }
+
+    /// Returns the number of blobs that were counted so far.
+    pub fn blobs(&self) -> u64 {
+        self.placement_groups.values().map(|one| one.blobs).sum()
+    }
+
+    /// Reads the names and sizes of all buckets, and completes the census.
+    ///
+    /// # Errors
+    /// When a metadata group does not reply.
+    pub async fn finish(self, buckets: &Buckets) -> Result<Census, QueryError> {
+        let totals = bucket_totals(buckets).await?;
+        Ok(self.into_census(&totals, buckets.meta().clock().now()))
+    }
+
+    /// Completes the census of the buckets in `totals`. Buckets that were deleted meanwhile are left out.
+    pub fn into_census(mut self, totals: &[BucketTotal], finished: Timestamp) -> Census {
+        for (holder, loss) in std::mem::take(&mut self.split) {
+            self.count(holder, loss);
+        }
+        let mut sum = Counts::default();
+        sum.add_readable(0, 0);
+        let mut buckets = Vec::with_capacity(totals.len());
+        for total in totals {
+            let mut counts = self.buckets.remove(&total.id).unwrap_or_default();
+            // Short versions may have been deleted after they were counted.
+            counts.versions = total.versions.max(counts.under_replicated_versions);
+            counts.parts = total.parts.max(counts.under_replicated_parts);
+            counts.add_readable(0, counts.versions - counts.under_replicated_versions);
+            sum.add(&counts);
+            let bucket = total.name.clone();
+            buckets.push(BucketCensus { bucket, counts });
+        }
+        Census {
+            counts: sum,
+            is_approximate: self.is_approximate,
+            missing_shards: self.missing_shards,
+            missing_bytes: self.missing_bytes,
+            started_ms: self.started_ms,
+            finished_ms: finished.as_millis(),
+            topology_epoch: self.topology_epoch,
+            buckets,
+            placement_groups: self.placement_groups.into_values().collect(),
+        }
+    }
+
+    fn add_blob(&mut self, blob: &BlobSurvey) {
+        let (entry, lost) = (&blob.entry, blob.lost());
+        self.add_group(GroupCensus {
+            group: entry.extent.blob.placement_group().get(),
+            blobs: 1,
+            short_blobs: u64::from(lost > 0),
+            member_bytes: blob.shard_len(),
+        });
+        if lost == 0 {
+            return;
+        }
+        let loss = if blob.is_readable() {
+            let shards = blob.shards.iter().filter(|shard| !shard.is_whole()).count() as u64;
+            self.missing_shards += shards;
+            self.missing_bytes += shards * blob.shard_len();
+            Loss::Shards(u8::try_from(lost).unwrap_or(u8::MAX))
+        } else {
+            Loss::Unreadable
+        };
+        let (id, kind) = match entry.holder {
+            BlobHolder::Version { version, .. } => (
+                version.order().get().into(),
+                HolderKind::Version(entry.extent.blob.group().get()),
+            ),
+            BlobHolder::Part {
+                upload,
+                is_completed: true,
+                ..
+            } => (upload.get(), HolderKind::CompletedUpload),
+            BlobHolder::Part { upload, number, .. } => (upload.get(), HolderKind::OpenPart(number)),
+        };
+        let bucket = entry.bucket.get();
+        let holder = Holder { bucket, id, kind };
+        if entry.is_only_blob && !matches!(kind, HolderKind::OpenPart(_)) {
+            self.count(holder, loss);
+        } else {
+            self.add_split(holder, loss);
+        }
+    }
+
+    fn add_group(&mut self, other: GroupCensus) {
+        let sum = self.placement_groups.entry(other.group).or_default();
+        sum.group = other.group;
+        sum.blobs += other.blobs;
+        sum.short_blobs += other.short_blobs;
+        sum.member_bytes += other.member_bytes;
+    }
+
+    fn add_split(&mut self, holder: Holder, loss: Loss) {
+        if let Some(worst) = self.split.get_mut(&holder) {
+            *worst = loss.max(*worst);
+        } else if self.split.len() < MAX_SPLIT_HOLDERS {
+            self.split.insert(holder, loss);
+        } else {
+            self.is_approximate = true;
+            self.count(holder, loss);
+        }
+    }
+
+    fn count(&mut self, holder: Holder, loss: Loss) {
+        let counts = self.buckets.entry(holder.bucket).or_default();
+        if matches!(holder.kind, HolderKind::OpenPart(_)) {
+            counts.under_replicated_parts += 1;
+            counts.unreadable_parts += u64::from(loss == Loss::Unreadable);
+            return;
+        }
+        counts.under_replicated_versions += 1;
+        match loss {
+            Loss::Shards(lost) => counts.add_readable(lost.into(), 1),
+            Loss::Unreadable => counts.unreadable_versions += 1,
+        }
+    }
+}
+
+impl BucketTotal {
+    /// Reads the counters of a bucket; `None` if the bucket is being created or deleted.
+    ///
+    /// # Errors
+    /// When a data group of the bucket does not reply.
+    pub async fn read(buckets: &Buckets, entry: &BucketEntry) -> Result<Option<Self>, QueryError> {
+        if entry.state == BucketState::Creating {
+            return Ok(None);
+        }
+        match buckets.counters(entry).await {
+            Ok(counters) => Ok(Some(Self {
+                id: entry.bucket.get(),
+                name: entry.name.as_str().to_owned(),
+                versions: counters.versions,
+                parts: counters.parts,
+            })),
+            Err(QueryError::Refused(Refusal::NoSuchBucket)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Returns the totals of all buckets by name, with one query per bucket.
+///
+/// # Errors
+/// When a metadata group does not reply.
+pub async fn bucket_totals(buckets: &Buckets) -> Result<Vec<BucketTotal>, QueryError> {
+    let (mut totals, mut after) = (Vec::new(), String::new());
+    loop {
+        let page = buckets.list(&after, "", BUCKETS_PER_ROUND).await?.value;
+        let entries = page.entries.iter();
+        let read = try_join_all(entries.map(|entry| BucketTotal::read(buckets, entry))).await?;
+        totals.extend(read.into_iter().flatten());
+        match page.entries.last() {
+            Some(last) if page.truncated => last.name.as_str().clone_into(&mut after),
+            _ => return Ok(totals),
+        }
+    }
+}
+
+/// Serializes a map as a list of pairs, because the keys of a JSON object must be strings.
+mod pairs {
+    use std::collections::BTreeMap;
+
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use super::{Holder, Loss};
+
+    pub(super) fn serialize<S: Serializer>(
+        map: &BTreeMap<Holder, Loss>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(map)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<BTreeMap<Holder, Loss>, D::Error> {
+        Vec::<(Holder, Loss)>::deserialize(deserializer).map(BTreeMap::from_iter)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::id::UploadId;
+
+    use super::*;
+    use crate::presence::Presence::Absent;
+    use crate::presence::example;
+
+    fn tally(blobs: Vec<BlobSurvey>) -> Tally {
+        let mut tally = Tally::new(Timestamp::from_millis(1), Epoch::new(1));
+        tally.add(&Page {
+            blobs,
+            unreferenced: Vec::new(),
+        });
+        serde_json::from_str(&serde_json::to_string(&tally).unwrap()).unwrap()
+    }
+
+    fn part(upload: u128, number: u16, is_completed: bool, lost: usize) -> BlobSurvey {
+        let mut blob = example(0, &vec![Absent; lost]);
+        blob.entry.is_only_blob = false;
+        blob.entry.holder = BlobHolder::Part {
+            upload: UploadId::new(u128::MAX - upload),
+            number,
+            is_completed,
+        };
+        blob
+    }
+
+    #[test]
+    fn version_counts_once_by_its_worst_blob_and_open_parts_count_apart() {
+        let mut first = tally(vec![
+            example(1, &[]),
+            example(2, &[Absent]),
+            part(1, 1, true, 1),
+            part(2, 1, true, 3),
+            part(3, 1, false, 1),
+        ]);
+        first.merge(tally(vec![
+            part(1, 2, true, 2),
+            part(2, 2, true, 1),
+            part(3, 1, false, 3),
+            part(3, 2, false, 1),
+        ]));
+        let total = BucketTotal {
+            id: 1,
+            name: "bucket".to_owned(),
+            versions: 10,
+            parts: 5,
+        };
+        let census = first.into_census(&[total], Timestamp::from_millis(2));
+        let expected = Counts {
+            versions: 10,
+            under_replicated_versions: 3,
+            unreadable_versions: 1,
+            versions_by_lost_shards: vec![7, 1, 1],
+            parts: 5,
+            under_replicated_parts: 2,
+            unreadable_parts: 1,
+        };
+        assert_eq!(census.counts, expected);
+        assert_eq!(census.buckets[0].counts, expected);
+        assert_eq!((census.missing_shards, census.missing_bytes), (7, 7000));
+    }
+}
