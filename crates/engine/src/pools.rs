@@ -29,7 +29,7 @@ pub fn next_pool_id(layout: &Layout) -> PoolId {
 
 /// Converts `disks` to candidates for new placement groups, skipping disks that are not in the topology.
 /// `group_count` returns how many groups a disk is already in; disks in fewer groups get more of the new
-/// ones.
+/// ones. The capacity of a candidate is that of its disk times its weight.
 pub fn candidates(
     layout: &Layout,
     disks: &[DiskId],
@@ -42,7 +42,10 @@ pub fn candidates(
         location: layout
             .node(disk.node)
             .map_or_else(Location::default, |node| node.location.clone()),
-        capacity_bytes: disk.capacity_bytes,
+        capacity_bytes: disk
+            .capacity_bytes
+            .saturating_mul(layout.condition(disk.id).weight_percent.into())
+            .div_ceil(100),
         group_count: group_count(disk.id),
     });
     candidates.collect()

@@ -25,7 +25,7 @@ use cairn_s3::query::Query;
 use cairn_types::account::AccessKeyId;
 use cairn_types::cluster::Profile;
 use cairn_types::id::ClusterId;
-use cairn_workers::{IsResponsible, Planner, Workers, WorkersConfig};
+use cairn_workers::{Coordinator, IsResponsible, Planner, UploadExpiry, Workers, WorkersConfig};
 use tokio::net::TcpListener;
 
 use crate::config::{BUDGET_BYTES_MIN, Config, RootCredentials};
@@ -113,6 +113,26 @@ impl Clients {
             collect_interval: Duration::from_millis(section.collect_interval_ms),
             collect_age: Duration::from_millis(section.collect_age_ms),
         };
+        let abort_after = config.cluster.abort_uploads_after.get();
+        if !abort_after.is_zero() {
+            let expiry = UploadExpiry {
+                is_responsible: Arc::clone(&is_responsible),
+                meta: self.meta.clone(),
+                topology: self.topology.clone(),
+                metrics: context.metrics.clone(),
+                abort_after,
+            };
+            tasks.spawn_essential("abort uploads", expiry.run());
+        }
+        let coordinator = Coordinator {
+            is_responsible: Arc::clone(&is_responsible),
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            clock: Arc::clone(&context.clock),
+            away_grace: config.cluster.away_grace.get(),
+        };
+        tasks.spawn_essential("coordinator", coordinator.run());
         let workers = Workers::new(
             is_responsible,
             self.blobs.clone(),
@@ -202,7 +222,11 @@ impl Clients {
                 }
             }),
             monitor,
-            manager: ClusterManager::new(self.meta.clone(), self.topology.clone()),
+            manager: ClusterManager::new(
+                self.meta.clone(),
+                self.topology.clone(),
+                self.shards.clone(),
+            ),
             users,
             buckets: BucketAdmin::new(Buckets::new(self.meta.clone()), bucket_options),
         }
@@ -266,7 +290,7 @@ pub(crate) fn key_pair(credentials: &RootCredentials) -> (String, SecretKey) {
     (credentials.access_key.clone(), secret_key)
 }
 
-fn root_id(cluster: ClusterId) -> CanonicalId {
+pub(crate) fn root_id(cluster: ClusterId) -> CanonicalId {
     let id = format!("{cluster}{cluster}");
     CanonicalId::parse(&id).expect("a cluster id has 32 hexadecimal digits")
 }

@@ -2,19 +2,29 @@
 //!
 //! - `planning` creates pools and placement groups that fit the disks, and `planner` calls it whenever disks
 //!   are added.
+//! - `coordinator` heals the cluster: it runs `disk_states`, which records the health of disks, `repair`, which
+//!   restores shards, and `moves`, which gives placement groups new members.
 //! - `reclaim` removes the shards of freed blobs. These belonged to objects or parts that were replaced or
 //!   deleted.
+//! - `convert` re-encodes blobs of fallback pools and of earlier write pools.
 //! - `collect` removes orphans: blobs that are on a disk although the metadata does not refer to them.
+//! - `uploads` aborts multipart uploads that their clients have forgotten.
 //!
 //! Reclaiming and collecting can be interrupted at any point and repeated, because each step is idempotent.
 //! It would even be safe if several processes worked for the same group. But that would waste work, so each
 //! process works only for the groups that it is responsible for.
 
 pub mod collect;
+mod convert;
+mod coordinator;
+mod disk_states;
+mod moves;
 mod planner;
 pub mod planning;
 pub mod reclaim;
 mod removal;
+mod repair;
+mod uploads;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +34,10 @@ use cairn_client::{Blobs, ShardClient, TopologyCache};
 use cairn_runtime::{Metrics, SharedClock, Tasks};
 use cairn_types::id::GroupId;
 
+pub use convert::Converter;
+pub use coordinator::Coordinator;
 pub use planner::Planner;
+pub use uploads::UploadExpiry;
 
 /// Intervals of the background tasks, and the minimum age of an orphan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, ShardClient, TopologyCache};
 use cairn_erasure::placement::default_profile;
-use cairn_types::cluster::Profile;
+use cairn_types::cluster::{DiskHealth, Profile};
 use cairn_types::id::{DiskId, GroupId, NodeId, PoolId};
 
 use crate::IsResponsible;
@@ -140,11 +140,19 @@ impl Planner {
         Ok(RoundResult::Unfinished)
     }
 
-    /// Returns the disks that are not known to be unavailable.
+    /// Returns the disks that may join new groups: they are not known to be unavailable, and not leaving.
     fn present_disks(&self, layout: &Layout) -> Vec<DiskId> {
         let disks = layout.topology().disks.iter().map(|disk| disk.id);
+        let stays = |disk: &DiskId| {
+            let condition = layout.condition(*disk);
+            let is_lost = matches!(
+                condition.health,
+                DiskHealth::ReadOnly | DiskHealth::Failed | DiskHealth::Gone
+            );
+            !is_lost && !condition.is_draining()
+        };
         disks
-            .filter(|disk| self.shards.is_writable(*disk))
+            .filter(|disk| self.shards.is_writable(*disk) && stays(disk))
             .collect()
     }
 }

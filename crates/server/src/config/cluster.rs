@@ -7,7 +7,7 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 use tokio::runtime::Runtime;
 
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, Period};
 use crate::roles::Role;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
@@ -29,7 +29,7 @@ pub(crate) struct NodeSection {
     pub(crate) worker_threads: u16,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ClusterSection {
     /// The cluster's initial metadata nodes, each as `name=host:port`. They create the cluster, and other
@@ -42,6 +42,23 @@ pub(crate) struct ClusterSection {
     pub(crate) replace_lost_master_key: bool,
     /// Provisioning file that gateways apply after their start, and whenever its content changes.
     pub(crate) provision_file: PathBuf,
+    /// Time after its last part at which an unfinished multipart upload is aborted; 0 means never.
+    pub(crate) abort_uploads_after: Period,
+    /// Time for which a disk or storage node may be away before other disks take its place.
+    pub(crate) away_grace: Period,
+}
+
+impl Default for ClusterSection {
+    fn default() -> Self {
+        Self {
+            members: Vec::new(),
+            master_key_file: PathBuf::new(),
+            replace_lost_master_key: false,
+            provision_file: PathBuf::new(),
+            abort_uploads_after: Period::from_secs(0),
+            away_grace: Period::from_secs(600),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

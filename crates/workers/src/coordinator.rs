@@ -1,0 +1,183 @@
+//! Coordinator of repair and moves, which runs in the process that leads the root group.
+//!
+//! The coordinator keeps nothing that its successor needs: all work is found again in the topology, the
+//! metadata and the lists of the disks. A deposed coordinator may still run for a moment, and does no harm.
+//! Each of its changes to a placement group, in the topology or on a disk, names the epoch at which the
+//! change was found to be safe, and is refused at any later one.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use cairn_census::Surveyor;
+use cairn_client::{
+    Blobs, MetaClient, MutateError, QueryError, ShardClient, ShardError, TopologyCache, WorkRecords,
+};
+use cairn_runtime::SharedClock;
+use cairn_types::cluster::PlacementGroup;
+use cairn_types::id::GroupId;
+use cairn_types::namespace::MaintenanceMutation;
+
+use crate::disk_states::{self, Absences, DiskStates};
+use crate::repair::{Admission, CensusState, Progress, Queue};
+use crate::{IsResponsible, moves, repair};
+
+/// Interval at which the process checks whether it leads the root group.
+const LEADERSHIP_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Interval at which a leader checks whether all processes support repair, until they do.
+const ACTIVATION_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Records the health of disks, restores lost shards, and moves members of placement groups.
+pub struct Coordinator {
+    /// Returns whether this process coordinates. Called for the root group only.
+    pub is_responsible: IsResponsible,
+    /// Client of the metadata groups.
+    pub meta: MetaClient,
+    /// Source of the cluster's disks and placement groups.
+    pub topology: TopologyCache,
+    /// Client of the storage nodes.
+    pub shards: ShardClient,
+    /// Clock for all pauses and graces.
+    pub clock: SharedClock,
+    /// Time for which a disk may be gone before other disks take its place.
+    pub away_grace: Duration,
+}
+
+/// Clients and state of the coordinator during one period of leadership.
+pub(crate) struct Term<'a> {
+    pub(crate) meta: &'a MetaClient,
+    pub(crate) topology: &'a TopologyCache,
+    pub(crate) shards: &'a ShardClient,
+    pub(crate) clock: &'a SharedClock,
+    pub(crate) absences: &'a Absences,
+    pub(crate) blobs: Blobs,
+    pub(crate) records: WorkRecords,
+    pub(crate) surveyor: Surveyor,
+    pub(crate) disks: DiskStates,
+    pub(crate) queue: Queue,
+    pub(crate) admission: Admission,
+    pub(crate) census: CensusState,
+    pub(crate) progress: Progress,
+}
+
+/// Failure of a step of the coordinator. Every step is safe to repeat.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StepError {
+    #[error("read the metadata: {0}")]
+    Query(#[from] QueryError),
+    #[error("change the metadata: {0}")]
+    Change(#[from] MutateError),
+    #[error(transparent)]
+    Disk(#[from] ShardError),
+}
+
+impl Coordinator {
+    /// Coordinates whenever this process is responsible, until the future is dropped.
+    pub async fn run(self) {
+        let absences = Absences::new(self.away_grace);
+        loop {
+            self.await_turn(&absences).await;
+            tracing::debug!("started to coordinate repair");
+            let term = self.begin_term(&absences);
+            // Dropping the term's work also cancels its requests on the storage nodes.
+            tokio::select! {
+                () = Box::pin(term.run()) => {}
+                () = self.await_deposition(&absences) => {}
+            }
+        }
+    }
+
+    /// Waits until this process is responsible and all processes support repair.
+    async fn await_turn(&self, absences: &Absences) {
+        loop {
+            if !self.check_leadership(absences) {
+                tokio::time::sleep(LEADERSHIP_INTERVAL).await;
+            } else if self.meta.has_maintenance().await.unwrap_or(false) {
+                return;
+            } else {
+                tokio::time::sleep(ACTIVATION_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn await_deposition(&self, absences: &Absences) {
+        while self.check_leadership(absences) {
+            tokio::time::sleep(LEADERSHIP_INTERVAL).await;
+        }
+    }
+
+    /// Returns whether this process is responsible. Also updates `absences`, so that a process measures the
+    /// graces before it becomes the leader.
+    fn check_leadership(&self, absences: &Absences) -> bool {
+        let layout = self.topology.current();
+        let conditions = &layout.topology().maintenance.conditions;
+        absences.record(conditions, self.clock.monotonic());
+        (self.is_responsible)(GroupId::ROOT)
+    }
+
+    fn begin_term<'a>(&'a self, absences: &'a Absences) -> Term<'a> {
+        let blobs = Blobs::new(self.meta.clone());
+        Term {
+            meta: &self.meta,
+            topology: &self.topology,
+            shards: &self.shards,
+            clock: &self.clock,
+            absences,
+            records: WorkRecords::new(self.meta.clone()),
+            surveyor: Surveyor::new(blobs.clone(), self.shards.clone()),
+            blobs,
+            disks: DiskStates::default(),
+            queue: Queue::default(),
+            admission: Admission::default(),
+            census: CensusState::default(),
+            progress: Progress::default(),
+        }
+    }
+}
+
+impl Term<'_> {
+    /// Runs all work of the coordinator, forever.
+    async fn run(&self) {
+        let working = async {
+            self.disks.await_first_reports().await;
+            tokio::join!(repair::run(self), moves::run(self));
+        };
+        tokio::join!(disk_states::run(self), working);
+    }
+
+    /// Returns the time on the monotonic clock.
+    pub(crate) fn now(&self) -> Duration {
+        self.clock.monotonic()
+    }
+
+    /// Returns the time that has passed since `start` on the monotonic clock.
+    pub(crate) fn since(&self, start: Duration) -> Duration {
+        self.now().saturating_sub(start)
+    }
+
+    /// Returns whether work that began with this state of a placement group may continue: the group has not
+    /// changed since, and repair is not paused.
+    pub(crate) fn may_work_on(&self, group: &PlacementGroup) -> bool {
+        let layout = self.topology.current();
+        let newest = layout.placement_group(group.id);
+        newest.is_some_and(|newest| newest.epoch == group.epoch)
+            && !layout.controls().is_repair_paused
+    }
+
+    /// Returns whether the operator has paused repair.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.topology.current().controls().is_repair_paused
+    }
+
+    /// Changes the maintenance state, and then refreshes the topology, also if the change has failed.
+    pub(crate) async fn change(&self, mutation: MaintenanceMutation) -> Result<(), StepError> {
+        let changed = self.meta.maintain(mutation).await;
+        self.topology.refresh().await?;
+        Ok(changed?)
+    }
+}
+
+/// Locks state of the coordinator. Poisoning is ignored, because a panic of the coordinator ends the process.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

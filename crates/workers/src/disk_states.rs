@@ -1,0 +1,251 @@
+//! Queries the storage nodes, records the health of their disks in the root group, and retires disks and
+//! nodes that were replaced.
+
+mod absences;
+mod reports;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use cairn_client::shards::DiskSummary;
+use cairn_client::topology::Layout;
+use cairn_types::cluster::{DiskHealth, StorageNode};
+use cairn_types::id::{DiskId, NodeId};
+use cairn_types::namespace::{MaintenanceMutation, RootMutation};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::sync::watch;
+use tokio::time::MissedTickBehavior;
+
+use crate::coordinator::{StepError, Term, lock};
+pub(crate) use absences::Absences;
+use reports::{NodeReport, NodeReports, REPLACED, Verdict, is_replaced, judge_listed};
+
+/// Interval of queries to each storage node.
+const QUERY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Time after the start of a round of queries at which the replies are evaluated, even if some are missing.
+const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// State of the disks as their nodes last reported it. It may be ahead of the conditions in the topology.
+#[derive(Debug, Default)]
+pub(crate) struct DiskStates {
+    /// Disks that serve reads.
+    readable: Mutex<BTreeMap<DiskId, DiskSummary>>,
+    /// Outline of the disks; `None` until all nodes have been queried.
+    outline: watch::Sender<Option<Outline>>,
+    /// Result of the last round of queries.
+    findings: watch::Sender<Findings>,
+}
+
+/// Health of each readable disk, with the incarnation of its node. Any change may cause or end a shortfall.
+pub(crate) type Outline = BTreeMap<DiskId, (DiskHealth, u64)>;
+
+/// Changes of the topology that the reports of the nodes call for.
+#[derive(Debug, Clone, Default)]
+struct Findings {
+    verdicts: Vec<(DiskId, Verdict)>,
+    replaced_nodes: Vec<NodeId>,
+}
+
+impl DiskStates {
+    /// Waits until every node has replied or failed to reply.
+    pub(crate) async fn await_first_reports(&self) {
+        let mut outline = self.outline.subscribe();
+        while outline.borrow_and_update().is_none() {
+            outline.changed().await.expect("`self` has the sender");
+        }
+    }
+
+    /// Returns a receiver that is notified when a disk comes, goes, changes its health or is restarted.
+    pub(crate) fn changes(&self) -> watch::Receiver<Option<Outline>> {
+        self.outline.subscribe()
+    }
+
+    /// Returns the health of a disk that serves reads; `None` for any other disk.
+    pub(crate) fn health(&self, disk: DiskId) -> Option<DiskHealth> {
+        lock(&self.readable).get(&disk).map(|disk| disk.health)
+    }
+
+    pub(crate) fn is_readable(&self, disk: DiskId) -> bool {
+        self.health(disk).is_some()
+    }
+
+    /// Returns the disks that serve reads.
+    pub(crate) fn readable(&self) -> Vec<DiskSummary> {
+        lock(&self.readable).values().cloned().collect()
+    }
+
+    /// Returns the ids of the disks that serve reads, ascending.
+    pub(crate) fn readable_ids(&self) -> Vec<DiskId> {
+        lock(&self.readable).keys().copied().collect()
+    }
+
+    /// Returns whether a disk that serves reads has this health.
+    pub(crate) fn has_any(&self, health: DiskHealth) -> bool {
+        let disks = lock(&self.readable);
+        disks.values().any(|disk| disk.health == health)
+    }
+
+    /// Returns the number of damaged cells of each disk that serves reads and has any.
+    pub(crate) fn damaged_cells(&self) -> BTreeMap<DiskId, u64> {
+        let disks = lock(&self.readable);
+        let damaged = disks.values().filter(|disk| disk.damaged_cells > 0);
+        damaged
+            .map(|disk| (disk.disk, disk.damaged_cells))
+            .collect()
+    }
+
+    fn update(&self, layout: &Layout, reports: &mut NodeReports, now: Duration) {
+        let is_complete = reports.fit_to(layout);
+        let mut summaries = reports.summaries(layout);
+        let topology = layout.topology();
+        let verdicts = topology.disks.iter().filter_map(|disk| {
+            let verdict = match summaries.get(&disk.id) {
+                Some(summary) => judge_listed(summary),
+                None => reports.judge_unlisted(layout, disk, now),
+            };
+            Some((disk.id, verdict?))
+        });
+        let nodes = topology.nodes.iter();
+        let replaced =
+            nodes.filter(|node| reports.is_silent(node.id) && node.is_replaced(&topology.nodes));
+        self.findings.send_replace(Findings {
+            verdicts: verdicts.collect(),
+            replaced_nodes: replaced.map(|node| node.id).collect(),
+        });
+
+        summaries.retain(|disk, summary| {
+            let is_dead = matches!(summary.health, DiskHealth::Failed | DiskHealth::Gone);
+            layout.disk(*disk).is_some() && summary.out_of_service.is_none() && !is_dead
+        });
+        let outline = summaries.iter().map(|(disk, summary)| {
+            let incarnation = layout.node_of(*disk).map_or(0, |node| node.incarnation);
+            (*disk, (summary.health, incarnation))
+        });
+        let outline = Some(outline.collect());
+        *lock(&self.readable) = summaries;
+        self.outline.send_if_modified(|known| {
+            let is_new = *known != outline && (is_complete || known.is_some());
+            if is_new {
+                *known = outline;
+            }
+            is_new
+        });
+    }
+}
+
+/// Waits for `pause`, or until the disks change.
+pub(crate) async fn pause_until_change(
+    changes: &mut watch::Receiver<Option<Outline>>,
+    pause: Duration,
+) {
+    // Both outcomes end the pause.
+    let _ = tokio::time::timeout(pause, changes.changed()).await;
+}
+
+/// Keeps `term.disks` and the conditions in the topology up to date, forever.
+pub(crate) async fn run(term: &Term<'_>) {
+    let committing = async {
+        let mut findings = term.disks.findings.subscribe();
+        while findings.changed().await.is_ok() {
+            let newest = findings.borrow_and_update().clone();
+            if let Err(error) = commit(term, newest).await {
+                tracing::debug!(%error, "failed to record the health of disks");
+            }
+        }
+    };
+    tokio::join!(query_nodes(term), committing);
+}
+
+/// Queries all nodes in rounds. A node that hangs does not delay the rounds, and is left out until its query
+/// has timed out.
+async fn query_nodes(term: &Term<'_>) {
+    let mut reports = NodeReports::default();
+    let mut queries = FuturesUnordered::new();
+    let mut pending = BTreeSet::new();
+    let mut rounds = tokio::time::interval(QUERY_INTERVAL);
+    rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        rounds.tick().await;
+        let layout = term.topology.current();
+        for node in &layout.topology().nodes {
+            if pending.insert(node.id) {
+                queries.push(query(term, Arc::clone(&layout), node.clone()));
+            }
+        }
+        let replies = async {
+            while let Some((node, report)) = queries.next().await {
+                pending.remove(&node);
+                reports.record(node, report);
+            }
+        };
+        // Queries that are still open continue in the next round.
+        let _ = tokio::time::timeout(ROUND_TIMEOUT, replies).await;
+        let layout = term.topology.current();
+        term.disks.update(&layout, &mut reports, term.now());
+    }
+}
+
+async fn query(term: &Term<'_>, layout: Arc<Layout>, node: StorageNode) -> (NodeId, NodeReport) {
+    let since = term.now();
+    let report = match term.shards.query_description(&node).await {
+        Ok(description) => NodeReport::Reply {
+            layout,
+            has_unlabelled: !description.unlabelled.is_empty(),
+            disks: description.disks,
+        },
+        Err(_) => NodeReport::Silence { since },
+    };
+    (node.id, report)
+}
+
+/// Commits the verdicts that differ from the topology, and retires what was replaced and holds nothing.
+async fn commit(term: &Term<'_>, findings: Findings) -> Result<(), StepError> {
+    for (disk, (health, reason)) in findings.verdicts {
+        let layout = term.topology.current();
+        let Some(node) = layout.node_of(disk) else {
+            continue;
+        };
+        let recorded = layout.condition(disk);
+        let was_replaced = health == DiskHealth::Failed && reason == REPLACED;
+        // Other reasons contain numbers that change all the time, so a new one is not worth a commit.
+        if health != recorded.health || (was_replaced && !is_replaced(&recorded)) {
+            let change = MaintenanceMutation::SetDiskHealth {
+                disk,
+                health,
+                reason: reason.clone(),
+            };
+            term.change(change).await?;
+            let (node, health) = (&node.name, health.name());
+            tracing::info!(%disk, node, health, reason, "health of a disk has changed");
+        } else if was_replaced && !is_in_use(&layout, disk) {
+            term.change(MaintenanceMutation::RetireDisk { disk })
+                .await?;
+            tracing::info!(%disk, node = node.name, "retired a replaced disk");
+        }
+    }
+    for node in findings.replaced_nodes {
+        let layout = term.topology.current();
+        let has_disks = layout.topology().disks.iter().any(|disk| disk.node == node);
+        if let (Some(replaced), false) = (layout.node(node), has_disks) {
+            let retire = RootMutation::RetireStorage { node };
+            term.meta.mutate_root(retire).await?;
+            term.topology.refresh().await?;
+            tracing::info!(id = %node, node = replaced.name, "retired a replaced storage node");
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a disk is a member or a source in any placement group.
+fn is_in_use(layout: &Layout, disk: DiskId) -> bool {
+    let topology = layout.topology();
+    let (mut groups, mut moves) = (
+        topology.placement_groups.iter(),
+        topology.maintenance.moves.iter(),
+    );
+    groups.any(|group| group.members.contains(&disk))
+        || moves.any(|open| open.sources.contains(&disk))
+}

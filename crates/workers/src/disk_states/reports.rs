@@ -1,0 +1,199 @@
+//! Last reports of the storage nodes, and the health of disks that follows from them. Does no I/O.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_client::shards::{DiskSummary, slow_among};
+use cairn_client::topology::Layout;
+use cairn_types::cluster::{Disk, DiskCondition, DiskHealth};
+use cairn_types::id::{DiskId, NodeId};
+
+/// Time without a reply after which the disks of a node are gone.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Reason of a failed disk that its node no longer has.
+pub(super) const REPLACED: &str = "replaced";
+
+/// Result of the last query of each node.
+#[derive(Debug, Default)]
+pub(super) struct NodeReports(HashMap<NodeId, NodeReport>);
+
+#[derive(Debug)]
+pub(super) enum NodeReport {
+    Reply {
+        /// Topology from before the query. The reply is no evidence against disks that were registered later.
+        layout: Arc<Layout>,
+        disks: Vec<DiskSummary>,
+        /// Whether a directory of the node has no readable label, like the mount point of a missing disk.
+        has_unlabelled: bool,
+    },
+    Silence {
+        /// Start of the first query without a reply, on the monotonic clock.
+        since: Duration,
+    },
+}
+
+/// Health that a disk should have in the topology, with the reason.
+pub(super) type Verdict = (DiskHealth, String);
+
+impl NodeReports {
+    pub(super) fn record(&mut self, node: NodeId, report: NodeReport) {
+        let is_still_silent = matches!(
+            (self.0.get(&node), &report),
+            (Some(NodeReport::Silence { .. }), NodeReport::Silence { .. })
+        );
+        if !is_still_silent {
+            self.0.insert(node, report);
+        }
+    }
+
+    /// Forgets the nodes that `layout` does not have. Returns whether all its nodes have a report.
+    pub(super) fn fit_to(&mut self, layout: &Layout) -> bool {
+        self.0.retain(|node, _| layout.node(*node).is_some());
+        self.0.len() == layout.topology().nodes.len()
+    }
+
+    pub(super) fn is_silent(&self, node: NodeId) -> bool {
+        matches!(self.0.get(&node), Some(NodeReport::Silence { .. }))
+    }
+
+    /// Returns the disks of all nodes that have replied. Disks that are slow compared with those of the
+    /// whole cluster have the health `Slow`.
+    pub(super) fn summaries(&self, layout: &Layout) -> BTreeMap<DiskId, DiskSummary> {
+        let mut summaries = BTreeMap::new();
+        for report in self.0.values() {
+            if let NodeReport::Reply { disks, .. } = report {
+                summaries.extend(disks.iter().map(|disk| (disk.disk, disk.clone())));
+            }
+        }
+        let was_slow = |disk| layout.condition(disk).health == DiskHealth::Slow;
+        for (disk, reason) in slow_among(summaries.values(), was_slow) {
+            if let Some(summary) = summaries.get_mut(&disk)
+                && summary.health == DiskHealth::In
+            {
+                (summary.health, summary.health_reason) = (DiskHealth::Slow, reason);
+            }
+        }
+        summaries
+    }
+
+    /// Returns the health of a disk that no reply lists; `None` if the reports are no reason to change it.
+    pub(super) fn judge_unlisted(
+        &self,
+        layout: &Layout,
+        disk: &Disk,
+        now: Duration,
+    ) -> Option<Verdict> {
+        let recorded = layout.condition(disk.id);
+        let replaced = Some((DiskHealth::Failed, REPLACED.to_owned()));
+        let reason = match self.0.get(&disk.node)? {
+            NodeReport::Reply { layout, .. } if layout.disk(disk.id).is_none() => return None,
+            NodeReport::Reply { has_unlabelled, .. } => {
+                if !has_unlabelled || is_replaced(&recorded) {
+                    return replaced;
+                }
+                "its node does not find it; is it mounted?"
+            }
+            NodeReport::Silence { since } => {
+                if layout
+                    .node(disk.node)?
+                    .is_replaced(&layout.topology().nodes)
+                {
+                    return replaced;
+                }
+                if now.saturating_sub(*since) < SILENCE_TIMEOUT {
+                    return None;
+                }
+                "its node does not reply"
+            }
+        };
+        // A failed disk gets no grace when it is taken out, or when its node is stopped for that.
+        (recorded.health != DiskHealth::Failed).then(|| (DiskHealth::Gone, reason.to_owned()))
+    }
+}
+
+/// Returns the health of a disk that its node lists; `None` while the disk is being opened or closed, or has
+/// just stopped responding.
+pub(super) fn judge_listed(summary: &DiskSummary) -> Option<Verdict> {
+    let is_undecided = summary.health == DiskHealth::In && summary.out_of_service.is_some();
+    (!is_undecided).then(|| (summary.health, summary.health_reason.clone()))
+}
+
+pub(super) fn is_replaced(condition: &DiskCondition) -> bool {
+    condition.health == DiskHealth::Failed && condition.reason == REPLACED
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::cluster::{Location, Maintenance, StorageNode, Topology};
+    use cairn_types::id::{ClusterId, Epoch, PoolId};
+
+    use super::*;
+
+    const DISK: Disk = Disk {
+        id: DiskId::new(1),
+        node: NodeId::new(1),
+        capacity_bytes: 1,
+    };
+
+    /// Builds a layout with `node_count` nodes of the same name. The first has `DISK`, unless `health` is
+    /// `None`.
+    fn layout(node_count: u64, health: Option<DiskHealth>) -> Arc<Layout> {
+        let node = |id| StorageNode {
+            id: NodeId::new(id),
+            name: "storage-1".to_owned(),
+            address: String::new(),
+            admin_address: String::new(),
+            incarnation: id,
+            location: Location::default(),
+        };
+        let condition = |health| DiskCondition {
+            health,
+            ..DiskCondition::initial(DISK.id)
+        };
+        Arc::new(Layout::new(Topology {
+            cluster: ClusterId::new(1),
+            epoch: Epoch::new(1),
+            data_groups: Vec::new(),
+            nodes: (1..=node_count).map(node).collect(),
+            disks: health.map(|_| DISK).into_iter().collect(),
+            pools: Vec::new(),
+            placement_groups: Vec::new(),
+            meta_nodes: Vec::new(),
+            write_pool: PoolId::new(0),
+            maintenance: Maintenance {
+                conditions: health.map(condition).into_iter().collect(),
+                ..Maintenance::default()
+            },
+        }))
+    }
+
+    #[test]
+    fn unlisted_disk_is_failed_only_if_it_was_replaced() {
+        use DiskHealth::{Failed, Gone, In};
+        let now = Duration::from_secs(100);
+        let silence = |seconds: u64| NodeReport::Silence {
+            since: Duration::from_secs(100 - seconds),
+        };
+        let reply = |known, has_unlabelled| NodeReport::Reply {
+            layout: layout(1, known),
+            disks: Vec::new(),
+            has_unlabelled,
+        };
+        for (name, nodes, recorded, report, expected) in [
+            ("restart", 1, In, silence(4), None),
+            ("outage", 1, In, silence(5), Some(Gone)),
+            ("stopped for an exchange", 1, Failed, silence(60), None),
+            ("new node", 2, Gone, silence(0), Some(Failed)),
+            ("not mounted", 1, In, reply(Some(In), true), Some(Gone)),
+            ("new disk", 1, Gone, reply(Some(In), false), Some(Failed)),
+            ("added after the query", 1, In, reply(None, false), None),
+        ] {
+            let mut reports = NodeReports::default();
+            reports.record(DISK.node, report);
+            let verdict = reports.judge_unlisted(&layout(nodes, Some(recorded)), &DISK, now);
+            assert_eq!(verdict.map(|(health, _)| health), expected, "{name}");
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Restores the shards that writes have left out, and then takes their blobs off the list of degraded blobs.
+
+use std::time::Duration;
+
+use cairn_types::cluster::DiskHealth;
+use cairn_types::id::{BlobId, GroupId};
+use cairn_types::namespace::data::BlobEntry;
+use futures::future::join_all;
+
+use super::restore::survey_and_restore;
+use super::{PAUSE_PER_SEARCH_TIME, last_blob};
+use crate::coordinator::{StepError, Term};
+use crate::disk_states::pause_until_change;
+
+/// Interval of searches in each data group. A disk that comes back starts one at once.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Maximum number of blobs per query and per commit.
+const PAGE_LEN: u32 = 500;
+
+/// Repairs the degraded blobs of all data groups, forever. Slow disks have searches of their own, so that
+/// shards on other disks never wait for them.
+pub(super) async fn run(term: &Term<'_>) {
+    let groups = term.topology.current().topology().data_groups.clone();
+    let mut searches = Vec::new();
+    for group in groups {
+        searches.push(keep_repairing(term, group, DiskHealth::In));
+        searches.push(keep_repairing(term, group, DiskHealth::Slow));
+    }
+    join_all(searches).await;
+}
+
+/// Repairs the degraded blobs of a data group on the disks that have this health.
+async fn keep_repairing(term: &Term<'_>, group: GroupId, health: DiskHealth) {
+    let mut changes = term.disks.changes();
+    loop {
+        let mut pause = SEARCH_INTERVAL;
+        if !term.is_paused() && term.disks.has_any(health) {
+            let started = term.now();
+            match search(term, group, health).await {
+                Ok(0) => pause = pause.max(term.since(started) * PAUSE_PER_SEARCH_TIME),
+                Ok(_) => {}
+                Err(error) => tracing::debug!(%error, %group, "failed to repair degraded blobs"),
+            }
+        }
+        pause_until_change(&mut changes, pause).await;
+    }
+}
+
+/// Goes through the list of degraded blobs once. Returns the number of restored shards.
+async fn search(term: &Term<'_>, group: GroupId, health: DiskHealth) -> Result<usize, StepError> {
+    let is_selected = |disk| term.disks.health(disk) == Some(health);
+    let (mut after, mut restored) = (None, 0);
+    while !term.is_paused() {
+        let mut entries = term.blobs.degraded(group, after, PAGE_LEN).await?;
+        let Some(last) = entries.last().map(|entry| entry.extent.blob) else {
+            break;
+        };
+        entries.retain(|entry| lacks_shard_on(term, entry, health));
+        if entries.is_empty() {
+            // The later blobs of this placement group almost certainly wait for the same disks. The census
+            // finds any exception.
+            after = Some(last_blob(last.placement_group()));
+            continue;
+        }
+        let (blobs, restoration) = survey_and_restore(term, entries, &is_selected).await?;
+        let mut repaired: Vec<BlobId> = Vec::new();
+        for extent in blobs.iter().map(|blob| &blob.entry.extent) {
+            let is_lacking = |shard: &u8| restoration.lacking.contains(&(extent.blob, *shard));
+            if !extent.missing_shards.iter().any(is_lacking) {
+                repaired.push(extent.blob);
+            }
+        }
+        term.blobs.mark_repaired(group, &repaired).await?;
+        restored += restoration.restored;
+        after = Some(last);
+    }
+    Ok(restored)
+}
+
+/// Returns whether the commit of a blob has left out a shard whose member now has this health.
+fn lacks_shard_on(term: &Term<'_>, entry: &BlobEntry, health: DiskHealth) -> bool {
+    let layout = term.topology.current();
+    let Some(group) = layout.placement_group(entry.extent.blob.placement_group()) else {
+        return false;
+    };
+    let shards = entry.extent.missing_shards.iter();
+    let mut members = shards.filter_map(|shard| group.members.get(usize::from(*shard)));
+    members.any(|member| term.disks.health(*member) == Some(health))
+}

@@ -1,0 +1,141 @@
+//! Publishes the progress of repair and moves in a work record.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use cairn_census::RepairReport;
+use cairn_census::reports::{Obstacle, REPAIR_RECORD};
+
+use crate::coordinator::{Term, lock};
+
+/// Interval of reports. A report is written only if it differs from the last one.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Number of intervals over which the rate is averaged.
+const RATE_INTERVALS: usize = 30;
+
+/// Bytes in one interval below which work that no census has announced is too little to measure a rate.
+const MEASURABLE_BYTES: u64 = 4 << 20;
+
+/// Progress since the last report, and the obstacles of moves that cannot be opened.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// Number and bytes of written shards.
+    written: Mutex<(u64, u64)>,
+    /// One obstacle for each blocked placement group.
+    obstacles: Mutex<Vec<Obstacle>>,
+}
+
+/// Bytes and duration of the last intervals with work.
+#[derive(Debug, Default)]
+struct RateWindow(VecDeque<(u64, Duration)>);
+
+impl Progress {
+    pub(super) fn record_shard(&self, len_bytes: u64) {
+        let (shards, bytes) = &mut *lock(&self.written);
+        *shards += 1;
+        *bytes += len_bytes;
+    }
+
+    pub(crate) fn set_obstacles(&self, obstacles: Vec<Obstacle>) {
+        *lock(&self.obstacles) = obstacles;
+    }
+}
+
+impl RateWindow {
+    /// Adds an interval, and returns the new rate in bytes per second if bytes were written in it. Idle
+    /// intervals count only between others, because a large shard takes several intervals.
+    fn add(&mut self, bytes: u64, duration: Duration) -> Option<u64> {
+        if self.0.len() == RATE_INTERVALS {
+            self.0.pop_front();
+        }
+        self.0.push_back((bytes, duration));
+        let busy = self.0.iter().skip_while(|(bytes, _)| *bytes == 0);
+        let (sum, time) = busy.fold((0, Duration::ZERO), |(sum, time), (bytes, duration)| {
+            (sum + u128::from(*bytes), time + *duration)
+        });
+        let rate = (sum * 1000).checked_div(time.as_millis())?;
+        u64::try_from(rate).ok().filter(|_| bytes > 0)
+    }
+}
+
+/// Keeps the record up to date, forever.
+pub(super) async fn run(term: &Term<'_>) {
+    let stored = loop {
+        match term.records.get(REPAIR_RECORD).await {
+            Ok(record) => break record.and_then(|record| RepairReport::from_record(&record)),
+            Err(_) => tokio::time::sleep(REPORT_INTERVAL).await,
+        }
+    };
+    let mut report = stored.clone().unwrap_or_default();
+    let mut published = stored;
+    let mut window = RateWindow::default();
+    let mut reported_at = term.now();
+    loop {
+        tokio::time::sleep(REPORT_INTERVAL).await;
+        update(term, &mut report, &mut window, term.since(reported_at));
+        reported_at = term.now();
+        if published.as_ref() == Some(&report) {
+            continue;
+        }
+        report.updated_ms = term.clock.now().as_millis();
+        let written = term.records.put(REPAIR_RECORD, report.to_record()).await;
+        if let Err(error) = &written {
+            tracing::debug!(%error, "failed to publish the progress of repair");
+        }
+        published = written.is_ok().then(|| report.clone());
+    }
+}
+
+fn update(term: &Term<'_>, report: &mut RepairReport, window: &mut RateWindow, elapsed: Duration) {
+    let (shards, bytes) = std::mem::take(&mut *lock(&term.progress.written));
+    let backlog = term.queue.backlog();
+    let open_moves = term.topology.current().topology().maintenance.moves.len() as u64;
+    let was_busy = report.pending_shards > 0 || report.open_moves > 0;
+    let is_busy = backlog.shards > 0 || open_moves > 0;
+    if was_busy || is_busy || bytes >= MEASURABLE_BYTES {
+        let rate = window.add(bytes, elapsed);
+        report.bytes_per_second = rate.unwrap_or(report.bytes_per_second);
+    } else {
+        *window = RateWindow::default();
+    }
+    (report.done_shards, report.done_bytes) = if is_busy {
+        (report.done_shards + shards, report.done_bytes + bytes)
+    } else {
+        (0, 0)
+    };
+    (report.pending_shards, report.pending_bytes) = (backlog.shards, backlog.bytes);
+    report.open_moves = open_moves;
+    let mut obstacles = term.queue.obstacles();
+    obstacles.extend(lock(&term.progress.obstacles).iter().cloned());
+    report.stuck = summarize(obstacles);
+}
+
+/// Joins equal obstacles, each of which blocks one placement group.
+fn summarize(obstacles: Vec<Obstacle>) -> Vec<Obstacle> {
+    let mut counts: BTreeMap<Obstacle, usize> = BTreeMap::new();
+    for obstacle in obstacles {
+        *counts.entry(obstacle).or_default() += 1;
+    }
+    let joined = counts.into_iter().map(|(obstacle, count)| {
+        let plural = if count == 1 { "" } else { "s" };
+        Obstacle {
+            reason: format!("in {count} placement group{plural}, {}", obstacle.reason),
+            advice: obstacle.advice,
+        }
+    });
+    joined.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rate_counts_idle_intervals_only_between_busy_ones() {
+        let mut window = RateWindow::default();
+        let rates = [0, 0, 600, 0, 300].map(|bytes| window.add(bytes, REPORT_INTERVAL));
+        assert_eq!(rates, [None, None, Some(600), None, Some(300)]);
+    }
+}
