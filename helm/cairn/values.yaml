@@ -42,6 +42,7 @@ meta:
   # the default class. Both are fixed after the installation, but the volumes can be enlarged.
   size: 10Gi
   storageClass: ""
+  # For a backup of the metadata, set settings.backup here: see "Repair and backup" in docs/kubernetes.md.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 2Gi}
@@ -51,9 +52,9 @@ storage:
   # Erasure profile of new objects, as data+parity: 1+1, 2+1, 2+2, 4+2 or 8+4. All groups together need at
   # least data+parity replicas, and at least 3. It also determines the disruption budget.
   profile: 2+2
-  # One StatefulSet per entry. To add capacity, raise `replicas` or add an entry. Entries cannot be removed or
-  # renamed, `replicas` cannot be lowered, and `drives`, `size` and `storageClass` are fixed. An entry also
-  # accepts all keys of `common`, such as nodeSelector.
+  # One StatefulSet per entry. To add capacity, raise `replicas` or add an entry. An upgrade that lowers
+  # `replicas` or removes an entry first moves the data to the remaining pods. `drives`, `size` and
+  # `storageClass` are fixed. An entry also accepts all keys of `common`, such as nodeSelector.
   groups:
     - name: main  # at most 16 characters
       replicas: 4
@@ -64,8 +65,12 @@ storage:
       # Failure domain of all pods of the group; keep them there with a nodeSelector. If it is "", each pod
       # has the zone of its Kubernetes node.
       zone: ""
-  # Lets pods that start from now on take an empty volume in place of a lost one. Changing it restarts nothing.
-  replaceLost: false
+  # Lets a pod take an empty volume in place of a lost one, which repair then fills. Set it to false if a volume
+  # can look empty without being lost, such as a local path whose disk is not mounted. This restarts nothing.
+  replaceLost: true
+  # Time for which an upgrade waits for the data of the pods that it removes. After it, the upgrade fails and
+  # the drain goes on. Keep it below Helm's --timeout.
+  drainTimeoutSeconds: 240
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 1Gi}
@@ -114,6 +119,9 @@ common:
   # Settings of docs/configuration.md, as section: {key: value}. Those that the chart determines are refused.
   settings:
     log: {format: json}
+    # For example, the time after which the data of a missing pod is rebuilt, and the period of the scrub:
+    # cluster: {away_grace: 10m}
+    # storage: {scrub_period: 14d}
   # Time for which a stopping metadata or storage pod waits while another one of its role is down. The grace
   # period is longer by 75 s.
   stopTimeoutSeconds: 300

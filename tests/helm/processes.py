@@ -1,7 +1,7 @@
 """Runs the containers of a rendered release as processes, with their volumes in a temporary directory."""
 
-import base64
 import contextlib
+import json
 import os
 import re
 import subprocess
@@ -75,6 +75,27 @@ class Namespace:
     def label_node(self, labels: dict[str, str]) -> None:
         self.api.objects["nodes"][NODE] = {"metadata": {"name": NODE, "labels": labels}}
 
+    def fake_cluster(self, nodes: list[str] | None, drain_code: int = 0) -> Path:
+        """Replaces the commands that call a console. Returns the file that lists their arguments.
+
+        The cluster has these nodes, or does not respond if `nodes` is None.
+        """
+        directory = self.new_directory()
+        if nodes is not None:
+            (directory / "nodes").write_text(json.dumps([{"name": name} for name in nodes], indent=2))
+        program = self.programs / "cairn"
+        program.unlink()
+        program.write_text(
+            f"""#!/bin/sh
+            [ "$2" = --console-address ] || exec '{BINARY}' "$@"
+            shift 3
+            echo "$*" >>'{directory}/calls'
+            case $1 in nodes) cat '{directory}/nodes' ;; drain) exit {drain_code} ;; esac
+            """
+        )
+        program.chmod(0o755)
+        return directory / "calls"
+
     def ca(self, cluster: str) -> Path:
         """Returns the directory of a CA for a cluster of this name."""
         directory = self.directory / f"ca-{cluster}"
@@ -135,8 +156,13 @@ class Pod:
         match source:
             case {"fieldRef": {"fieldPath": path}}:
                 return {"metadata.name": self.name, "spec.nodeName": NODE}[path]
-            case {"secretKeyRef": {"name": name, "key": key}}:
-                return base64.b64decode(self.namespace.api.objects["secrets"][name]["data"][key]).decode()
+            case {"secretKeyRef": {"name": name, "optional": True}} if (
+                name not in self.namespace.api.objects["secrets"]
+            ):
+                return ""
+            case {"secretKeyRef": {"name": name, "key": key} as reference}:
+                data = self.namespace.api.secret(name)
+                return (data.get(key, b"") if reference.get("optional") else data[key]).decode()
         return self.release.get("ConfigMap", source["configMapKeyRef"]["name"])["data"][
             source["configMapKeyRef"]["key"]
         ]

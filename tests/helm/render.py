@@ -133,7 +133,7 @@ class Objects(Case):
 
     def test_growth_provisioning_and_replacing_disks_restart_no_pod(self) -> None:
         values = storage(main=6, more=2) | {"meta": {"replicas": 5}, "provisioning": {"buckets": ["new"]}}
-        values["storage"]["replaceLost"] = True
+        values["storage"]["replaceLost"] = False
         grown = render(values)
         for before in matrix()["defaults"].of_kind("StatefulSet", "Deployment"):
             self.assertEqual(pod_of(grown.get(before["kind"], before["metadata"]["name"])), pod_of(before))
@@ -321,9 +321,6 @@ class Scripts(Case):
         metadata["annotations"] = {"applied": json.dumps({"spec": {"replicas": 1}})} | metadata["annotations"]
         before = self.secrets()
         for change, reason in (
-            (storage(a=4, b=1, c=4), "cairn-storage-b would shrink from 2 to 1 replicas. Cairn cannot move data"),
-            (storage(a=4), "cairn-storage-b would be removed"),
-            (storage(a=4, c=2), "cairn-storage-b would be removed"),
             (storage(a={"drives": 2}, b=2), "from 1 x 10Gi (class not set) to 2 x 10Gi"),
             (storage(a={"size": "20Gi"}, b=2), "enlarge the PersistentVolumeClaims"),
             (storage(a={"storageClass": "fast"}, b=2), "to 1 x 10Gi (class fast)"),
@@ -336,6 +333,46 @@ class Scripts(Case):
                 self.assertEqual(setup.returncode, 1, setup.stderr)
                 self.assertIn(reason, setup.stderr)
         self.assertEqual(self.changed_since(before), set())
+
+    def test_setup_drains_and_removes_the_pods_that_go_or_fails_with_the_reason(self) -> None:
+        self.store.install(render(storage(a=5, b=2)))
+        leaving = ["cairn-storage-a-4", "cairn-storage-b-0", "cairn-storage-b-1"]
+        smaller = render(storage(a=4))
+        for registered, drain_code, reason in (
+            (None, 0, "the cluster does not respond"),
+            (leaving, 1, "cannot be drained for the reason above"),
+            (leaving, 2, "the drain goes on"),
+        ):
+            with self.subTest(reason):
+                calls = self.store.fake_cluster(registered, drain_code)
+                setup = self.store.run_job(smaller, "Job", "setup")
+                self.assertEqual(setup.returncode, 1, setup.stderr)
+                self.assertIn(reason, setup.stderr)
+                self.assertNotIn("remove-node", calls.read_text())
+
+        # An earlier attempt has removed the last pod.
+        calls = self.store.fake_cluster(["cairn-storage-a-3", *leaving[:2], "cairn-storage-b-10"])
+        self.store.install(smaller)
+        self.assertEqual(
+            calls.read_text().splitlines(),
+            [
+                "nodes --json",
+                "drain --wait --timeout 240s cairn-storage-a-4 cairn-storage-b-0",
+                "remove-node cairn-storage-a-4",
+                "remove-node cairn-storage-b-0",
+            ],
+        )
+
+    def test_setup_refuses_new_pods_on_the_volumes_of_removed_ones(self) -> None:
+        self.store.install(self.release)
+        name, labels = "drive-0-cairn-storage-main-4", {"app.kubernetes.io/component": "storage"}
+        self.api.objects["persistentvolumeclaims"][name] = {"metadata": {"name": name, "labels": labels}}
+        for registered, is_refused in (([], True), (["cairn-storage-main-4"], False), (None, False)):
+            with self.subTest(registered=registered):
+                self.store.fake_cluster(registered)
+                setup = self.store.run_job(render(storage(main=5)), "Job", "setup")
+                self.assertEqual(setup.returncode, int(is_refused), setup.stderr)
+                self.assertEqual("drive-*-cairn-storage-main-4 are left" in setup.stderr, is_refused)
 
     def test_setup_gives_a_running_cluster_no_new_keys(self) -> None:
         self.store.install(self.release)

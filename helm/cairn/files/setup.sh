@@ -1,8 +1,9 @@
 #!/bin/bash
-# Runs before each installation, upgrade and rollback. Refuses changes that would lose data, and creates the
-# Secrets that are missing. It never replaces the root keys, the master key or the CA.
+# Runs before each installation, upgrade and rollback. Refuses changes that would lose data, creates the
+# Secrets that are missing, and drains the storage pods that are about to go. It never replaces the root keys,
+# the master key or the CA.
 #
-# WORKLOADS                            one line per StatefulSet: NAME REPLICAS VOLUMES
+# WORKLOADS                            one line per StatefulSet: NAME ROLE REPLICAS VOLUMES
 # ROOT_SECRET, MASTER_KEY_SECRET       Secrets to generate, if set
 # MASTER_KEY_ENTRY                     entry of the master key
 # META_WORKLOAD, META_CLAIMS           StatefulSet of the metadata nodes, and the names of its claims
@@ -11,33 +12,58 @@
 # CLUSTER_NAME                         name for a new CA, if the CA is to be generated
 # CANNOT_REMOVE, CANNOT_SHRINK, CANNOT_CHANGE   reasons for the refusals
 #
-# secrets.sh lists further variables.
+# secrets.sh and scaling.sh list further variables.
 set -euo pipefail
 shopt -s inherit_errexit
 # shellcheck source=secrets.sh
 . "$(dirname "$0")/secrets.sh"
+# shellcheck source=scaling.sh
+. "$(dirname "$0")/scaling.sh"
 
 statefulsets=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets
 is_running=false
+declare -A installed_replicas=()
+leaving_pods=()
 
 # Usage: check_statefulset NAME
-# Compares the StatefulSet in `response` with its line in WORKLOADS, and sets is_running if a pod is ready.
+# Compares the StatefulSet in `response` with its line in WORKLOADS. Sets is_running if a pod is ready, and adds
+# to installed_replicas and leaving_pods.
 check_statefulset() {
-    local name replicas volumes old_volumes pattern='"spec":\{"replicas":([0-9]+)'
+    local name replicas volumes old_volumes ordinal pattern='"spec":\{"replicas":([0-9]+)'
     old_volumes=$(field annotations cairn/volumes)
     [ -n "$old_volumes" ] || return 0
     [[ $response != *'"readyReplicas":'[1-9]* ]] || is_running=true
     [[ $response =~ $pattern ]] || fail "cannot read the replicas of the StatefulSet $1"
-    local old_replicas=${BASH_REMATCH[1]}
-    while read -r name replicas volumes; do
+    local old_replicas=${BASH_REMATCH[1]} new_replicas=0
+    installed_replicas[$1]=$old_replicas
+    while read -r name _ replicas volumes; do
         [ "$name" = "$1" ] || continue
-        ((replicas >= old_replicas)) ||
-            fail "$1 would shrink from $old_replicas to $replicas replicas. $CANNOT_SHRINK"
+        new_replicas=$replicas
         [ "$volumes" = "$old_volumes" ] ||
             fail "the volumes of $1 would change from $old_volumes to $volumes. $CANNOT_CHANGE"
-        return
     done <<<"$WORKLOADS"
-    fail "$1 would be removed. $CANNOT_REMOVE"
+    if [ "$(field labels app.kubernetes.io/component)" = storage ]; then
+        for ((ordinal = new_replicas; ordinal < old_replicas; ordinal++)); do
+            leaving_pods+=("$1-$ordinal")
+        done
+    elif ((new_replicas == 0)); then
+        fail "$1 would be removed. $CANNOT_REMOVE"
+    elif ((new_replicas < old_replicas)); then
+        fail "$1 would shrink from $old_replicas to $new_replicas replicas. $CANNOT_SHRINK"
+    fi
+}
+
+# Checks the storage pods that an upgrade adds. An installation may bring back a whole store on its old volumes.
+check_new_pods() {
+    local name role replicas ordinal pods=()
+    ((${#installed_replicas[@]} > 0)) || return 0
+    while read -r name role replicas _; do
+        [ "$role" = storage ] || continue
+        for ((ordinal = ${installed_replicas[$name]:-0}; ordinal < replicas; ordinal++)); do
+            pods+=("$name-$ordinal")
+        done
+    done <<<"$WORKLOADS"
+    refuse_removed_volumes "${pods[@]}"
 }
 
 check_statefulsets() {
@@ -133,9 +159,12 @@ ensure_secret() {
 }
 
 check_statefulsets
+check_new_pods
 [ -z "${EXISTING_ROOT_SECRET:-}" ] || check_root_keys
 [ -z "${ROOT_SECRET:-}" ] || ensure_secret "$ROOT_SECRET" generate_root_keys
 [ -z "${MASTER_KEY_SECRET:-}" ] || ensure_secret "$MASTER_KEY_SECRET" generate_master_key
 [ -z "${CLUSTER_NAME:-}" ] || ensure_secret "$CA_SECRET" generate_ca
 # Certificates can be old if the release was uninstalled for a while, because the CronJob did not run then.
 [ -z "${CERTIFICATES:-}" ] || certify $((CERTIFICATE_DAYS * 86400 / 2))
+# Last, because a later refusal could not undo it.
+remove_pods "${leaving_pods[@]}"

@@ -1,11 +1,11 @@
 {{/* Reasons for refusing an upgrade, which the setup hook prints too. */}}
 {{- define "cairn.refusals" -}}
 CANNOT_REMOVE: >-
-  Its pods hold data, which Cairn cannot move to other nodes yet. Keep every entry of storage.groups under its
-  name, and do not change dev.enabled or fullnameOverride; to replace the store, install a second release.
+  Its pods hold the metadata. Do not change dev.enabled or fullnameOverride; to replace the store, install a
+  second release.
 CANNOT_SHRINK: >-
-  Cairn cannot move data away from storage nodes yet, and metadata nodes that are stopped still count for the
-  majority. Keep the number, or see "Scaling" in docs/kubernetes.md.
+  Metadata nodes that are stopped still count for the majority. Keep the number, or see "Scaling" in
+  docs/kubernetes.md.
 CANNOT_CHANGE: >-
   Kubernetes cannot change the volumes of a StatefulSet. Keep drives, size and storageClass, and add an entry to
   storage.groups or enlarge the PersistentVolumeClaims: see "Scaling" in docs/kubernetes.md.
@@ -138,9 +138,11 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
   {{- $volumes := dig "metadata" "annotations" "cairn/volumes" "" . -}}
   {{- if and $volumes (eq (dig "metadata" "labels" "cairn/release" "" .) $.Release.Name) -}}
     {{- $new := get $wanted $name -}}
+    {{- /* The setup hook drains storage pods. */ -}}
+    {{- $isStorage := eq (dig "metadata" "labels" "app.kubernetes.io/component" "" .) "storage" -}}
     {{- if not $new -}}
-      {{- fail (printf "%s would be removed. %s" $name $refusals.CANNOT_REMOVE) -}}
-    {{- else if lt (int $new.replicas) (int .spec.replicas) -}}
+      {{- if not $isStorage }}{{ fail (printf "%s would be removed. %s" $name $refusals.CANNOT_REMOVE) }}{{ end -}}
+    {{- else if and (not $isStorage) (lt (int $new.replicas) (int .spec.replicas)) -}}
       {{- fail (printf "%s would shrink from %d to %d replicas. %s" $name (int .spec.replicas) (int $new.replicas) $refusals.CANNOT_SHRINK) -}}
     {{- else if ne $new.volumes $volumes -}}
       {{- fail (printf "The volumes of %s would change from %s to %s. %s" $name $volumes $new.volumes $refusals.CANNOT_CHANGE) -}}

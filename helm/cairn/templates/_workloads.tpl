@@ -68,7 +68,7 @@ tlsSecret  Secret with its certificates, unless the CSI driver provides them
 
 {{/*
 Number of storage pods that may be stopped at once. A write needs data+1 shards, so it survives parity-1 stopped
-pods. But the shards that it leaves out are not rebuilt, and the object must still be readable while as many other
+pods. But the shards that it leaves out are rebuilt only later, and the object must be readable while as many other
 pods are stopped: this allows half the parity. With one parity shard, writes go to other pods and leave out nothing.
 */}}
 {{- define "cairn.storageDisruptions" -}}

@@ -42,7 +42,7 @@ spec:
       {{- end }}
     - ports: [{protocol: TCP, port: 9000}, {protocol: TCP, port: 9001}]
       from:
-        {{- include "cairn.peer" (list $ "test") | nindent 8 }}
+        {{- include "cairn.peer" (list $ "setup" "test") | nindent 8 }}
     {{- end }}
     {{- with $policy.consoleFrom }}
     - ports: [{protocol: TCP, port: 9001}]

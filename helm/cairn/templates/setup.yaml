@@ -4,10 +4,18 @@
 
 {{- $variables := merge (include "cairn.secretsVariables" . | fromYaml) (include "cairn.refusals" . | fromYaml) }}
 {{- $lines := list }}
+{{- $claims := list }}
 {{- range include "cairn.workloads" . | fromJsonArray }}
-  {{- if .volumes }}{{ $lines = append $lines (printf "%s %d %s" .name (int .replicas) .volumes) }}{{ end }}
+  {{- if .volumes }}{{ $lines = append $lines (printf "%s %s %d %s" .name .role (int .replicas) .volumes) }}{{ end }}
+  {{- if eq .role "storage" }}
+    {{- $workload := .name }}
+    {{- range until (int .replicas) }}{{ $claims = append $claims (printf "drive-0-%s-%d" $workload .) }}{{ end }}
+  {{- end }}
 {{- end }}
 {{- $_ := set $variables "WORKLOADS" (join "\n" $lines) }}
+{{- /* `helm upgrade --reuse-values` lacks values that the installed chart does not have. */}}
+{{- $drainTimeout := .Values.storage.drainTimeoutSeconds | default 240 | int }}
+{{- $_ = merge $variables (dict "CONSOLE" (include "cairn.consoleAddress" .) "CAIRN_S3_REGION" .Values.s3.region "DRAIN_TIMEOUT_SECONDS" $drainTimeout) }}
 {{- with .Values.rootKeys }}
   {{- $_ = merge $variables (dict "ACCESS_KEY_ENTRY" .accessKeyEntry "SECRET_KEY_ENTRY" .secretKeyEntry) }}
   {{- if not (or .existingSecret .accessKey) }}
@@ -16,14 +24,21 @@
     {{- $_ = merge $variables (dict "EXISTING_ROOT_SECRET" .existingSecret "WELL_KNOWN_KEYS" (include "cairn.wellKnownKeys" $)) }}
   {{- end }}
 {{- end }}
-{{- $claims := list }}
 {{- if not (or .Values.masterKey.existingSecret .Values.dev.enabled) }}
-  {{- range until (int .Values.meta.replicas) }}{{ $claims = append $claims (printf "data-%s-meta-%d" $name .) }}{{ end }}
-  {{- $_ = merge $variables (dict "META_WORKLOAD" (printf "%s-meta" $name) "META_CLAIMS" (join " " $claims)) }}
+  {{- $metaClaims := list }}
+  {{- range until (int .Values.meta.replicas) }}{{ $metaClaims = append $metaClaims (printf "data-%s-meta-%d" $name .) }}{{ end }}
+  {{- $claims = concat $claims $metaClaims }}
+  {{- $_ = merge $variables (dict "META_WORKLOAD" (printf "%s-meta" $name) "META_CLAIMS" (join " " $metaClaims)) }}
   {{- $_ = merge $variables (dict "MASTER_KEY_SECRET" (include "cairn.masterKeySecret" .) "MASTER_KEY_ENTRY" .Values.masterKey.entry) }}
 {{- end }}
 {{- if and (include "cairn.hasBuiltinCA" .) (not .Values.tls.builtin.existingCASecret) }}
   {{- $_ = set $variables "CLUSTER_NAME" (include "cairn.clusterName" .) }}
+{{- end }}
+{{- $env := include "cairn.variables" $variables | fromYamlArray }}
+{{- /* The Secret does not exist before the first installation. */}}
+{{- range include "cairn.rootKeysEnv" . | fromYamlArray }}
+  {{- $_ = set .valueFrom.secretKeyRef "optional" true }}
+  {{- $env = append $env . }}
 {{- end }}
 apiVersion: v1
 kind: ServiceAccount
@@ -76,7 +91,7 @@ kind: ConfigMap
 metadata:
   {{- $metadata | nindent 2 }}
 data:
-  {{- (.Files.Glob "files/{api,secrets,setup}.sh").AsConfig | nindent 2 }}
+  {{- (.Files.Glob "files/{api,scaling,secrets,setup}.sh").AsConfig | nindent 2 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -91,6 +106,9 @@ spec:
   egress:
     {{- include "cairn.dnsEgress" . | nindent 4 }}
     {{- include "cairn.apiEgress" . | nindent 4 }}
+    - ports: [{protocol: TCP, port: 9001}]
+      to:
+        {{- include "cairn.peer" (list . (include "cairn.frontend" .)) | nindent 8 }}
 {{- end }}
 ---
 apiVersion: batch/v1
@@ -103,7 +121,7 @@ spec:
   {{- /* The script retries its requests, and a refusal is final. */}}
   backoffLimit: 0
   {{- /* Ends the wait for an image that does not exist. */}}
-  activeDeadlineSeconds: 600
+  activeDeadlineSeconds: {{ add 600 $drainTimeout }}
   ttlSecondsAfterFinished: 3600
   template:
-    {{- include "cairn.jobPod" (dict "root" . "component" "setup" "scripts" "setup" "usesAPI" true "env" (include "cairn.variables" $variables)) | nindent 4 }}
+    {{- include "cairn.jobPod" (dict "root" . "component" "setup" "scripts" "setup" "usesAPI" true "env" (toYaml $env)) | nindent 4 }}

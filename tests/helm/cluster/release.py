@@ -127,7 +127,7 @@ class Release:
     def healthy_status(self) -> Object:
         """Waits until all nodes are up and the status has no problem, and returns it.
 
-        Objects that were written while a storage pod was stopped may lack its shard, because nothing rebuilds it.
+        Objects that were written while a storage pod was stopped may lack its shard until repair is done.
         """
 
         def is_healthy(status: Object) -> bool:

@@ -63,19 +63,31 @@ class Growth(ReleaseTest):
         self.release.helm("rollback", NAME, str(revision))
         self.release.upgrade()
 
+    def test_shrinking_drains_the_last_pod_whose_volume_must_not_come_back(self) -> None:
+        first, second = (group["replicas"] for group in self.release.values["storage"]["groups"])
+        self.release.upgrade(storage=groups(first + 1, second))
+        self.release.healthy_status()
+        s3, pod = self.release.s3(), f"cairn-storage-a-{first}"
+        store(s3, "shrinking")
+
+        self.release.upgrade(storage=groups(first, second))
+
+        self.assertNotIn(pod, [node["name"] for node in self.release.healthy_status()["nodes"]])
+        run(*self.release.admin_command("repair", "--wait", "--timeout=5m"))
+        assert_stored(s3, "shrinking")
+        self.assertIn(f"drive-*-{pod} are left", self.output_of_failed_hook({"storage": groups(first + 1, second)}))
+        self.release.kubectl("delete", "pvc", f"drive-0-{pod}")
+
     def test_upgrades_that_would_lose_data_are_refused(self) -> None:
         before = self.release.processes()
         first, second = self.release.values["storage"]["groups"]
-        wide = second | {"replicas": 4}
-        cases = {
-            "cairn-storage-a would shrink": [first | {"replicas": 2}, wide],
-            "cairn-storage-a would be removed": [wide],
-            "volumes of cairn-storage-a would change": [first | {"drives": 2}, second],
-        }
-        for reason, entries in cases.items():
-            with self.subTest(reason):
-                self.assertIn(reason, self.release.refused_upgrade(storage={"groups": entries}))
-                self.assertIn(reason, self.output_of_failed_hook({"storage": {"groups": entries}}))
+        changed = {"groups": [first | {"drives": 2}, second]}
+        reason = "volumes of cairn-storage-a would change"
+        self.assertIn(reason, self.release.refused_upgrade(storage=changed))
+        self.assertIn(reason, self.output_of_failed_hook({"storage": changed}))
+        # The pods of a new group start only after the hook, so they cannot take the data.
+        renamed = {"groups": [first | {"name": "c", "replicas": 4}]}
+        self.assertIn("cannot drain, because", self.output_of_failed_hook({"storage": renamed}))
         self.assertEqual(self.release.processes(), before)
 
     def output_of_failed_hook(self, changes: Object) -> str:

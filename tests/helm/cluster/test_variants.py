@@ -70,7 +70,6 @@ class ExistingSecrets(ReleaseTest):
         s3, before = self.release.s3(*ROOT_KEYS), ids(self.release.status())
         store(s3, "lost-volumes")
 
-        self.release.upgrade(storage={"replaceLost": True})
         self.release.shell(*documented("A lost volume"))
         self.release.kubectl("delete", "pvc/data-cairn-meta-0", "pod/cairn-meta-0", "--wait=false")
 
@@ -84,7 +83,7 @@ class ExistingSecrets(ReleaseTest):
             }
 
         wait_until(are_replaced, "both pods have joined with new volumes")
-        self.release.upgrade(storage={"replaceLost": False})
+        run(*self.release.admin_command("repair", "--wait", "--timeout=5m"))
         assert_stored(s3, "lost-volumes")
 
 

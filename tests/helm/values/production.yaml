@@ -6,9 +6,15 @@ meta:
   spread: {zone: DoNotSchedule}
   settings:
     meta: {election_timeout_ms: 1s, log_bytes: 1073741824}
+    cluster: {away_grace: 30m}
+    backup: {url: /backup, interval: 1m}
+  extraVolumes: [{name: backup, persistentVolumeClaim: {claimName: shared-backup}}]
+  extraVolumeMounts: [{name: backup, mountPath: /backup}]
 storage:
   profile: 8+4
   nodeSelector: {disks: many}
+  settings:
+    storage: {scrub_period: 7d}
   groups:
     - {name: a, replicas: 4, drives: 3, size: 1Ti, storageClass: local, zone: room-a, nodeSelector: {room: a}}
     - {name: b, replicas: 4, drives: 3, size: 1Ti, storageClass: local, zone: room-b, nodeSelector: {room: b}}
