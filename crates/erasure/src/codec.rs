@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use bytes::{Bytes, BytesMut};
 use cairn_types::cluster::Profile;
-use reed_solomon_erasure::galois_8::ReedSolomon;
+use reed_solomon_erasure::galois_8::{ReedSolomon, mul_slice_xor};
 
 /// Id under which stored extents record this erasure code: systematic Reed–Solomon over GF(2⁸) with a
 /// Vandermonde-derived matrix.
@@ -94,6 +94,47 @@ pub fn codec(profile: Profile) -> &'static dyn ErasureCodec {
         .find(|codec| codec.profile() == profile)
         .map(AsRef::as_ref)
         .expect("every profile is in ALL, so it has a codec")
+}
+
+/// Returns the cell at `index` of a stripe, and computes no other. `cells` is as for
+/// [`ErasureCodec::reconstruct`].
+///
+/// Cost: one pass over `k` present cells. Only the result is allocated.
+///
+/// # Errors
+/// See [`ErasureCodec::reconstruct`]; `CellCount` also if there is no cell at `index`.
+pub fn restore_cell(
+    profile: Profile,
+    cells: &[Option<Bytes>],
+    index: usize,
+) -> Result<Bytes, CodecError> {
+    missing_cells(profile, cells, Restore::All)?;
+    let no_such_cell = CodecError::CellCount {
+        expected: index.saturating_add(1),
+        got: cells.len(),
+    };
+    if let Some(present) = cells.get(index).ok_or(no_such_cell)? {
+        return Ok(present.clone());
+    }
+    // The code is linear. So if each present cell is a unit vector, the restored cell consists of their factors.
+    let unit = |at| {
+        (0..cells.len())
+            .map(|other| u8::from(other == at))
+            .collect()
+    };
+    let units = cells.iter().enumerate();
+    let units = units.map(|(at, cell)| cell.is_some().then(|| unit(at)));
+    let mut units: Vec<Option<Bytes>> = units.collect();
+    codec(profile).reconstruct(&mut units, Restore::All)?;
+    let factors = units.swap_remove(index).expect("all cells are restored");
+    let cell_len = cells.iter().flatten().map(Bytes::len).next().unwrap_or(0);
+    let mut restored = BytesMut::zeroed(cell_len);
+    for (factor, cell) in factors.into_iter().zip(cells) {
+        if let Some(cell) = cell.as_ref().filter(|_| factor != 0) {
+            mul_slice_xor(factor, cell, &mut restored);
+        }
+    }
+    Ok(restored.freeze())
 }
 
 /// The processor cannot run this binary.
@@ -447,5 +488,28 @@ mod tests {
     #[test]
     fn cpu_check_passes_on_this_machine() {
         assert_eq!(cpu_check(), Ok(()));
+    }
+
+    #[test]
+    fn single_cell_is_restored_whichever_others_are_lost() {
+        for profile in Profile::ALL {
+            let cell = |at| {
+                (0..=255_u8)
+                    .map(|byte| byte.wrapping_mul(31) ^ at)
+                    .collect()
+            };
+            let mut whole: Vec<Bytes> = (1..).take(profile.k()).map(cell).collect();
+            whole.extend(codec(profile).encode(&whole).unwrap());
+            for lost in 0_u32..1 << profile.width() {
+                let kept =
+                    |(at, cell): (usize, &Bytes)| (lost >> at & 1 == 0).then(|| cell.clone());
+                let cells: Vec<_> = whole.iter().enumerate().map(kept).collect();
+                let index = lost.trailing_zeros() as usize % profile.width();
+                let is_restorable = lost.count_ones() as usize <= profile.m();
+                let restored = restore_cell(profile, &cells, index).ok();
+                assert_eq!(restored, is_restorable.then(|| whole[index].clone()));
+                assert!(restore_cell(profile, &cells, profile.width()).is_err());
+            }
+        }
     }
 }
