@@ -8,10 +8,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     let files = [
         "cairn/storage/v1/storage.proto",
         "cairn/storage/v1/compute.proto",
+        "cairn/storage/v1/repair.proto",
+        "cairn/disks/v1/disks.proto",
         "cairn/meta/v1/meta.proto",
         "cairn/meta/v1/reports.proto",
         "cairn/stop/v1/stop.proto",
         "cairn/raft/v1/raft.proto",
+        "cairn/raft/v1/backup.proto",
     ];
     let descriptors = protox::compile(files, [root])?;
     tonic_prost_build::configure()

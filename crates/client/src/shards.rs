@@ -4,9 +4,11 @@
 //! bytes: this client never inspects them, and does no erasure coding.
 
 mod compute;
+mod disks;
 mod error;
 mod health;
 mod reader;
+mod repair;
 mod writer;
 
 use std::collections::HashMap;
@@ -22,7 +24,7 @@ use cairn_rpc::proto::storage::{
 };
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_runtime::{SharedClock, Tasks};
-use cairn_types::cluster::StorageNode;
+use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::{BlobId, DiskId, Epoch, NodeId, PlacementGroupId};
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
@@ -33,9 +35,13 @@ use crate::peers::{CONNECTIONS_MAX, Peers};
 use crate::topology::{Layout, TopologyCache};
 
 pub use compute::{CellRange, DecodedCells, Decoding, ReducedCells, ShardAddress};
+pub use disks::{
+    AddDiskError, AddedDisk, DiskLatency, Latency, ScrubProgress, slow_among, slow_disks,
+};
 pub use error::{ShardError, ShardErrorKind};
-use health::DiskHealth;
+use health::KnownDisks;
 pub use reader::{FrameStream, Frames, ShardList, Slice};
+pub use repair::{Rebuild, Rebuilt, RootedShard, SourceCell};
 pub use writer::{Cell, CellSender, ShardHeader};
 
 type NodeStub = StorageClient<InterceptedService<Channel, CallerIdentity>>;
@@ -66,8 +72,17 @@ pub struct DiskSummary {
     pub live_bytes: u64,
     /// Number of bytes in removed shards whose space is not reclaimed yet.
     pub removed_bytes: u64,
-    /// Number of stored cells that reads have found damaged.
+    /// Number of stored cells that reads or the scrub have found damaged.
     pub damaged_cells: u64,
+    /// Health as the node sees it. A disk that is being opened or has just stopped responding is out of
+    /// service, but `In`.
+    pub health: DiskHealth,
+    /// Cause of `health`; empty for `In`.
+    pub health_reason: String,
+    /// Latency in the last few probes; `None` if the disk has not been probed yet.
+    pub latency: Option<DiskLatency>,
+    /// Progress of the scrub.
+    pub scrub: ScrubProgress,
 }
 
 /// Shard of a blob as listed by its disk.
@@ -85,6 +100,8 @@ pub struct ShardSummary {
     pub root: [u8; 16],
     /// Whether the shard is removed and its space not reclaimed yet.
     pub is_removed: bool,
+    /// Stripes whose cells are known to be damaged or missing, ascending.
+    pub damaged_stripes: Vec<u32>,
 }
 
 /// Client for all disks of a cluster. Clones share the connections and the known state of disks.
@@ -92,7 +109,7 @@ pub struct ShardSummary {
 pub struct ShardClient {
     peers: Peers,
     topology: TopologyCache,
-    health: Arc<DiskHealth>,
+    health: Arc<KnownDisks>,
     read_graces: Arc<Mutex<HashMap<NodeId, Duration>>>,
 }
 
@@ -116,7 +133,7 @@ impl ShardClient {
         Self {
             peers,
             topology,
-            health: Arc::new(DiskHealth::new(clock)),
+            health: Arc::new(KnownDisks::new(clock)),
             read_graces: Arc::default(),
         }
     }
@@ -141,9 +158,20 @@ impl ShardClient {
     }
 
     /// Returns whether a write to the disk is likely to succeed: it is not known to be unavailable, out of
-    /// service, slow, full or on a node that is about to stop.
+    /// service, late, full, read-only or on a node that is about to stop.
     pub fn is_writable(&self, disk: DiskId) -> bool {
         self.health.is_writable(disk)
+    }
+
+    /// Returns whether the disk's latency is far above that of the other disks. Such a disk still takes
+    /// writes, but they should go to it only if they need it for a quorum.
+    pub fn is_slow(&self, disk: DiskId) -> bool {
+        self.health.is_slow(disk)
+    }
+
+    /// Returns the last reported size of a disk's live shards in bytes, or 0 before the first report.
+    pub fn live_bytes(&self, disk: DiskId) -> u64 {
+        self.health.live_bytes(disk)
     }
 
     /// Returns the last reported free space of a disk in bytes, or `None` before the first report.
@@ -171,13 +199,18 @@ impl ShardClient {
         nodes.sum()
     }
 
+    /// Returns whether the disk is in service, but known to have no room for new shards.
+    pub fn is_full(&self, disk: DiskId) -> bool {
+        self.health.is_full(disk)
+    }
+
     /// Returns whether a read from the disk is likely to finish soon: it is not known to be unavailable, out
     /// of service or slow.
     pub fn is_readable(&self, disk: DiskId) -> bool {
         self.health.is_readable(disk)
     }
 
-    /// Returns whether the disk was late with a write recently. Writes should then wait less for it.
+    /// Returns whether the disk is slow or was late with a write recently. Writes should then wait less for it.
     pub fn is_suspect(&self, disk: DiskId) -> bool {
         self.health.is_suspect(disk)
     }
@@ -259,8 +292,8 @@ impl ShardClient {
         })
     }
 
-    /// Makes a disk refuse writes to a placement group with an epoch below `epoch`. Durable when this
-    /// returns.
+    /// Makes a disk refuse new writes to a placement group with an epoch below `epoch`. Durable when this
+    /// returns. Returns the number of such writes that began earlier and may still finish.
     ///
     /// # Errors
     /// When the disk did not confirm the epoch.
@@ -269,14 +302,14 @@ impl ShardClient {
         disk: DiskId,
         placement_group: PlacementGroupId,
         epoch: Epoch,
-    ) -> Result<(), ShardError> {
+    ) -> Result<u32, ShardError> {
         let request = small_request(AdvanceEpochRequest {
             disk: id_bytes(disk),
             placement_group: placement_group.get(),
             epoch: epoch.get(),
         });
         let reply = self.stub_of(disk)?.advance_epoch(request).await;
-        self.record_reply(disk, reply).map(drop)
+        Ok(self.record_reply(disk, reply)?.open_writes)
     }
 
     /// Returns the disks of a node, except those whose label it cannot read.
@@ -403,17 +436,21 @@ impl ShardClient {
                         .record_stopping(&description.disks, description.is_stopping);
                     self.record_missing_disks(&layout, node.id, &description.disks);
                     self.store_read_grace(node.id, description.read_grace);
-                    description.all_in_service
+                    Some(description)
                 }
                 Err(error) => {
                     tracing::debug!(node = %node.id, %error, "failed to query a storage node");
                     self.record_node_unavailable(&layout, node.id);
-                    false
+                    None
                 }
             }
         });
-        let in_service = futures::future::join_all(queries).await;
-        in_service.into_iter().all(|all_in_service| all_in_service)
+        let descriptions = futures::future::join_all(queries).await;
+        let disks = descriptions.iter().flatten().flat_map(|node| &node.disks);
+        self.health.record_latencies(&disks.collect::<Vec<_>>());
+        descriptions
+            .iter()
+            .all(|node| node.as_ref().is_some_and(|node| node.all_in_service))
     }
 
     /// Marks as unavailable the disks that are registered for `node` but not reported, such as replaced ones.
@@ -466,6 +503,10 @@ fn disk_summary(message: DiskSummaryMessage) -> Result<DiskSummary, ShardError> 
         .map_err(|status| ShardError::from_status(DiskId::new(0), &status))?;
     Ok(DiskSummary {
         disk,
+        health: disks::health_of(&message),
+        health_reason: message.health_reason,
+        latency: message.latency.map(Into::into),
+        scrub: message.scrub.map(Into::into).unwrap_or_default(),
         path: message.path,
         out_of_service: (!message.in_service).then_some(message.reason),
         capacity_bytes: message.capacity_bytes,

@@ -28,13 +28,17 @@ mod warnings;
     reason = "generated from proto/"
 )]
 pub mod proto {
-    /// `proto/cairn/storage/v1/storage.proto` and `compute.proto`
+    /// `proto/cairn/storage/v1/storage.proto`, `compute.proto` and `repair.proto`
     pub mod storage {
         tonic::include_proto!("cairn.storage.v1");
     }
     /// `proto/cairn/meta/v1/meta.proto` and `reports.proto`
     pub mod meta {
         tonic::include_proto!("cairn.meta.v1");
+    }
+    /// `proto/cairn/disks/v1/disks.proto`
+    pub mod disks {
+        tonic::include_proto!("cairn.disks.v1");
     }
     /// `proto/cairn/stop/v1/stop.proto`
     pub mod stop {

@@ -12,7 +12,7 @@ use cairn_rpc::channel::{Incoming, in_process};
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::Tasks;
-use cairn_storage::{Compute, Storage, StorageConfig};
+use cairn_storage::{Compute, Repair, Storage, StorageConfig};
 use cairn_types::cluster::{Disk, Location, StorageNode};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use cairn_types::namespace::RootMutation;
@@ -72,12 +72,17 @@ impl Roles {
             () = context.tasks.stopped() => bail!("the start was interrupted"),
         };
 
+        storage.watch(&topology);
         let clients = Clients::new(meta, topology, peers, context, &client_tasks);
         let engine = clients.engine(config, context, &client_tasks)?;
         let pool = engine.reduction_pool().clone();
         let memory_bytes = config.reduce_limits().memory_bytes;
         let compute = Compute::new(pool, memory_bytes, None, &context.metrics);
-        serve_storage(&storage, compute, cluster, incoming, context, &server_tasks);
+        let topology = clients.topology.clone();
+        let share = move || topology.current().controls().repair_share_percent;
+        let work = (compute, Repair::new(None, share, &context.metrics));
+        serve_storage(&storage, work, cluster, incoming, context, &server_tasks);
+        clients.start_converter(engine.clone(), Arc::new(|_| true), context, &client_tasks);
         clients.start_workers(config, Arc::new(|_| true), context, &client_tasks);
         Ok(Self {
             cluster,
@@ -162,6 +167,7 @@ async fn open_storage(
     let mut storage_config = StorageConfig::new(directories.disks.clone());
     DEV.name.clone_into(&mut storage_config.node_name);
     storage_config.read_grace = Duration::from_millis(config.storage.read_grace_ms);
+    storage_config.scrub_period = config.storage.scrub_period.get();
     storage_config.leave_free = directories.space_for_metadata();
     storage_config.memory.clone_from(&directories.memory);
     let clock = Arc::clone(&context.clock);
@@ -176,7 +182,7 @@ async fn open_storage(
 /// Serves the disks over in-memory connections.
 fn serve_storage(
     storage: &Storage,
-    compute: Compute,
+    (compute, repair): (Compute, Repair),
     cluster: ClusterId,
     incoming: Incoming,
     context: &ProcessContext,
@@ -184,7 +190,10 @@ fn serve_storage(
 ) {
     let check = |callers| CallerCheck::new(cluster, NODE, callers);
     let compute = storage.compute_service(compute);
+    // The workers share the gateway's connections, and so its role.
+    let repair = InterceptedService::new(storage.repair_service(repair), check(STORAGE_CALLERS));
     let router = cairn_rpc::server::builder(&context.metrics)
+        .add_service(repair)
         .add_service(InterceptedService::new(
             storage.service(),
             check(STORAGE_CALLERS),

@@ -1,4 +1,4 @@
-//! Minimum epoch that writers must use for each placement group. Writes with an older epoch are rejected.
+//! Minimum epoch that writers must use for each placement group. New writes with an older one are rejected.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,7 @@ const MAGIC: &[u8; 8] = b"CEpochs1";
 /// CEpochs1 | placement group (u32), epoch (u64) of each group in order | CRC-32C of everything before it
 /// ```
 ///
-/// Numbers are little endian. A write can also raise the epoch. That epoch is stored in the headers of the
-/// written cells, not in this table.
+/// Numbers are little endian.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EpochTable(BTreeMap<PlacementGroupId, Epoch>);
 

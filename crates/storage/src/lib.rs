@@ -4,7 +4,8 @@
 //!
 //! - [`Storage`]: all disks of a node, and their gRPC [`service`].
 //! - [`Compute`]: reduces arrays that are stored in the shards.
-//! - [`shards`]: one disk in service, with its writers, readers and garbage collector.
+//! - [`Repair`]: rebuilds shards from those on other disks.
+//! - [`shards`]: one disk in service, with its writers, readers, garbage collector and scrub.
 //! - [`ledger`]: the [`index`] and the state that changes together with it. Defines the order of the steps in
 //!   writes and removals.
 //! - [`recovery`]: makes index and segments agree when a disk is opened.
@@ -21,6 +22,7 @@
 mod compute;
 pub mod config;
 pub mod disk;
+mod disk_list;
 pub mod epochs;
 pub mod identity;
 pub mod index;
@@ -30,6 +32,7 @@ pub mod ledger;
 pub mod memory;
 pub mod record;
 pub mod recovery;
+mod repair;
 pub mod scan;
 pub mod service;
 pub mod shards;
@@ -38,6 +41,8 @@ pub mod threads;
 
 pub use compute::Compute;
 pub use config::StorageConfig;
+pub use disk_list::DiskList;
 pub use identity::{identify, identify_all};
 pub use intake::{Intake, IntakeMode};
-pub use storage::{DiskInfo, OpenError, Storage};
+pub use repair::Repair;
+pub use storage::{DiskInfo, DisksService, OpenError, Storage};

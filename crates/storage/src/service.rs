@@ -1,7 +1,9 @@
 //! gRPC service of the disks: converts messages to calls and errors to statuses.
 
 mod compute;
+mod heartbeats;
 mod pieces;
+mod repair;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,17 +15,17 @@ use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
-use futures::future::join_all;
 use futures::{Stream, StreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 
 pub use self::compute::ComputeService;
 use self::pieces::CellAssembler;
+pub use self::repair::RepairService;
 use crate::ledger::WriteConflict;
 use crate::shards::{
     CellFrames, CellSlice, OutOfService, ReadError, ShardSummary, ShardWriter, Shards, WriteError,
 };
-use crate::storage::{DiskSlot, Storage};
+use crate::storage::Storage;
 
 /// Maximum number of blobs in one request.
 const BLOBS_MAX: usize = 65_536;
@@ -38,9 +40,6 @@ const READ_AHEAD: usize = 2;
 /// the largest stripe (8 MiB) takes 14 minutes to arrive. If the writer's host disappears, the connection
 /// fails before this timeout.
 const WRITER_IDLE_TIMEOUT: Duration = Duration::from_mins(15);
-
-/// Timeout for measuring the free space of a disk.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Number of shards in one message of a list.
 const PAGE_LEN: usize = 512;
@@ -70,11 +69,7 @@ impl StorageService {
 
     fn shards(&self, id: &[u8]) -> Result<Arc<Shards>, Status> {
         let id = disk(id)?;
-        let slot = self
-            .storage
-            .slots()
-            .iter()
-            .find(|slot| slot.id() == Some(id));
+        let slot = self.storage.slot(id);
         let slot = slot.ok_or_else(|| {
             Status::unavailable("the disk does not belong to this node, or has not responded yet")
         })?;
@@ -100,7 +95,8 @@ impl proto::storage_server::Storage for StorageService {
                 "the first message must be a header",
             ));
         };
-        let mut writer = begin(&self.shards(&header.disk)?, &header)?;
+        let shards = self.shards(&header.disk)?;
+        let mut writer = begin(&shards, &header)?;
         let mut assembler = CellAssembler::default();
         loop {
             let piece = match next(&mut messages).await? {
@@ -122,6 +118,7 @@ impl proto::storage_server::Storage for StorageService {
             let Some(cell) = assembler.add(piece)? else {
                 continue;
             };
+            shards.record_client_use();
             writer
                 .write_cell(cell.stripe, cell.data, cell.frame_hashes)
                 .await
@@ -163,6 +160,7 @@ impl proto::storage_server::Storage for StorageService {
                         first_frame: slice.first_frame,
                         frame_count: slice.frame_count,
                     };
+                    shards.record_client_use();
                     let frames = shards.read(located, slice).await;
                     frames
                         .map(read_response)
@@ -179,7 +177,7 @@ impl proto::storage_server::Storage for StorageService {
     ) -> Result<Response<proto::RemoveBlobsResponse>, Status> {
         let request = request.into_inner();
         let shards = self.shards(&request.disk)?;
-        let removed = shards.remove(blobs(&request.blobs)?).await;
+        let removed = shards.remove_for_good(blobs(&request.blobs)?).await;
         removed.map_err(|error| write_status(&error))?;
         Ok(Response::new(proto::RemoveBlobsResponse {}))
     }
@@ -237,19 +235,19 @@ impl proto::storage_server::Storage for StorageService {
     ) -> Result<Response<proto::AdvanceEpochResponse>, Status> {
         let request = request.into_inner();
         let group = PlacementGroupId::new(request.placement_group);
-        self.shards(&request.disk)?
-            .advance_epoch(group, Epoch::new(request.epoch))
+        let open_writes = self
+            .shards(&request.disk)?
+            .fence(group, Epoch::new(request.epoch))
             .await
             .map_err(|error| write_status(&error))?;
-        Ok(Response::new(proto::AdvanceEpochResponse {}))
+        Ok(Response::new(proto::AdvanceEpochResponse { open_writes }))
     }
 
     async fn describe(
         &self,
         _request: Request<proto::DescribeRequest>,
     ) -> Result<Response<proto::DescribeResponse>, Status> {
-        // Query the disks in parallel, so that a slow disk does not delay the others.
-        let disks = join_all(self.storage.slots().iter().map(describe)).await;
+        let disks = self.storage.describe().await;
         let read_grace_ms = u64::try_from(self.storage.read_grace().as_millis());
         Ok(Response::new(proto::DescribeResponse {
             disks,
@@ -280,34 +278,6 @@ fn begin(shards: &Arc<Shards>, header: &proto::ShardHeader) -> Result<ShardWrite
         .map_err(|error| write_status(&error))
 }
 
-async fn describe(slot: &DiskSlot) -> proto::DiskSummary {
-    let mut summary = proto::DiskSummary {
-        disk: slot.id().map_or_else(Bytes::new, |id| from_u128(id.get())),
-        path: slot.path.display().to_string(),
-        capacity_bytes: slot.info().map_or(0, |info| info.capacity_bytes),
-        ..proto::DiskSummary::default()
-    };
-    // A disk that does not respond is reported as out of service, and does not delay the others.
-    let status = async {
-        let shards = slot.shards()?;
-        let status = shards.status_within(STATUS_TIMEOUT).await?;
-        Ok::<_, OutOfService>((status, shards.reserve_bytes()))
-    };
-    match status.await {
-        Ok((status, reserve_bytes)) => {
-            summary.in_service = true;
-            summary.capacity_bytes = status.space.capacity_bytes;
-            // Report only the space that shards can use, which excludes the disk's reserve.
-            summary.available_bytes = status.space.available_bytes.saturating_sub(reserve_bytes);
-            summary.live_bytes = status.totals.live_bytes;
-            summary.removed_bytes = status.totals.garbage_bytes;
-            summary.damaged_cells = status.damaged_cells;
-        }
-        Err(error) => summary.reason = error.0,
-    }
-    summary
-}
-
 fn read_response(frames: CellFrames) -> proto::ReadShardResponse {
     proto::ReadShardResponse {
         stripe: frames.stripe,
@@ -326,6 +296,7 @@ fn summary(shard: &ShardSummary) -> proto::ShardSummary {
         stored_bytes: shard.stored_bytes,
         root: Bytes::copy_from_slice(&shard.root),
         removed: shard.removed,
+        damaged_stripes: shard.damaged_stripes.clone(),
     }
 }
 
@@ -334,6 +305,10 @@ fn blobs(ids: &[Bytes]) -> Result<Vec<BlobId>, Status> {
         return Err(Status::invalid_argument("too many blobs"));
     }
     ids.iter().map(|id| blob(id)).collect()
+}
+
+fn required<T>(field: Option<T>) -> Result<T, Status> {
+    field.ok_or_else(|| Status::invalid_argument("a required field is missing"))
 }
 
 fn shard_index(shard: u32) -> Result<u8, Status> {
@@ -352,7 +327,9 @@ fn write_status(error: &WriteError) -> Status {
         }
         WriteError::Conflict(WriteConflict::DifferentContent) => Status::already_exists(text),
         WriteError::Conflict(WriteConflict::UnknownAttempt) => Status::aborted(text),
-        WriteError::Damaged { .. } | WriteError::Invalid(_) => Status::invalid_argument(text),
+        WriteError::Conflict(WriteConflict::WrongRoot)
+        | WriteError::Damaged { .. }
+        | WriteError::Invalid(_) => Status::invalid_argument(text),
         WriteError::Full => Status::resource_exhausted(text),
         WriteError::OutOfService(_) => Status::unavailable(text),
     }

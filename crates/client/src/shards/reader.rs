@@ -173,5 +173,6 @@ fn shard_summary(disk: DiskId, message: &ShardSummaryMessage) -> Result<ShardSum
         stored_bytes: message.stored_bytes,
         root: <[u8; 16]>::try_from(message.root.as_ref()).map_err(|_| malformed())?,
         is_removed: message.removed,
+        damaged_stripes: message.damaged_stripes.clone(),
     })
 }

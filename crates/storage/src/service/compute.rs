@@ -12,13 +12,11 @@ use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::compute_server::ComputeServer;
 use cairn_rpc::proto::storage::decoded_cells::Outcome;
 use cairn_rpc::proto::storage::peer_reads_server::{PeerReads, PeerReadsServer};
-use futures::stream;
-use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
-use super::{ResponseStream, StorageService, read_status, shard_index};
+use super::{ResponseStream, StorageService, heartbeats, read_status, required, shard_index};
 use crate::compute::{Compute, ComputeError, StoredPiece};
-use crate::storage::{DiskSlot, Storage};
+use crate::storage::Storage;
 
 /// Interval of the empty messages that precede a result.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
@@ -54,6 +52,14 @@ impl PeerReads for StorageService {
         request: Request<proto::ReadShardRequest>,
     ) -> Result<Response<Self::ReadPeerShardStream>, Status> {
         proto::storage_server::Storage::read_shard(self, request).await
+    }
+
+    async fn read_source_cell(
+        &self,
+        request: Request<proto::ReadSourceCellRequest>,
+    ) -> Result<Response<proto::ReadSourceCellResponse>, Status> {
+        let reading = self.read_for_rebuild(request.into_inner());
+        reading.await.map(Response::new)
     }
 }
 
@@ -124,42 +130,19 @@ impl proto::compute_server::Compute for ComputeService {
 }
 
 impl ComputeService {
-    /// Starts `work`, and returns a stream of empty messages that ends with its result. Dropping the stream
-    /// stops the work.
-    ///
-    /// The work has a task of its own. Otherwise a caller that stops reading could suspend it while it holds
-    /// memory that other calls need.
     fn respond<M: Default + Send + 'static>(
         &self,
         work: impl Future<Output = Result<M, Status>> + Send + 'static,
     ) -> Response<ResponseStream<M>> {
-        let (mut sender, result) = oneshot::channel();
-        self.disks.storage.tasks().spawn("compute", async move {
-            tokio::select! {
-                // Sending fails if the call was cancelled.
-                result = work => drop(sender.send(result)),
-                () = sender.closed() => {}
-            }
-        });
-        let messages = stream::unfold(Some(result), |result| async {
-            let mut result = result?;
-            Some(
-                match tokio::time::timeout(HEARTBEAT_INTERVAL, &mut result).await {
-                    Ok(Ok(last)) => (last, None),
-                    Ok(Err(_)) => (Err(Status::aborted("the work has stopped")), None),
-                    Err(_) => (Ok(M::default()), Some(result)),
-                },
-            )
-        });
-        Response::new(Box::pin(messages))
+        let tasks = self.disks.storage.tasks();
+        heartbeats::respond(tasks, "compute", HEARTBEAT_INTERVAL, work)
     }
 
     fn stored_piece(&self, piece: proto::StoredPiece) -> Result<StoredPiece, Status> {
         let shard = address(&required(piece.shard)?)?;
-        let mut slots = self.disks.storage.slots().iter();
-        let disk = slots.find(|slot| slot.id() == Some(shard.disk));
+        let slot = self.disks.storage.slot(shard.disk);
         // The status must not be UNAVAILABLE, because this may not be the disk that the caller addressed.
-        let disk = disk.map(DiskSlot::shards).transpose();
+        let disk = slot.map(|slot| slot.shards()).transpose();
         Ok(StoredPiece {
             shard,
             range: cell_range(piece.range)?,
@@ -207,8 +190,4 @@ fn check_count(pieces: usize) -> Result<(), Status> {
         return Err(Status::invalid_argument("too many pieces"));
     }
     Ok(())
-}
-
-fn required<T>(field: Option<T>) -> Result<T, Status> {
-    field.ok_or_else(|| Status::invalid_argument("a required field is missing"))
 }

@@ -64,6 +64,7 @@ impl Shards {
         ranges: &Arc<[CellRange]>,
         first: usize,
     ) -> Vec<Result<RangeBytes, ReadError>> {
+        self.record_client_use();
         let (core, located, ranges) = (Arc::clone(&self.core), located.clone(), Arc::clone(ranges));
         let job = move || {
             let (mut results, mut len) = (Vec::new(), 0);
@@ -87,6 +88,7 @@ impl Shards {
         shard: u8,
         range: CellRange,
     ) -> Result<RangeBytes, ReadError> {
+        self.record_client_use();
         let located = self.locate(blob, shard).await?;
         let core = Arc::clone(&self.core);
         let job = move || read_range(&core, &located, range);

@@ -150,6 +150,7 @@ fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
         placement_groups: Vec::new(),
         meta_nodes: Vec::new(),
         write_pool: PoolId::new(1),
+        maintenance: cairn_types::cluster::Maintenance::default(),
     });
     let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Gateway);
     let channels = ids().zip(connectors.iter().map(|connector| vec![connector.channel()]));
@@ -157,7 +158,7 @@ fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
     ShardClient::new(peers, topology, SystemClock::shared())
 }
 
-fn row(id: NodeId) -> StorageNode {
+pub(crate) fn row(id: NodeId) -> StorageNode {
     StorageNode {
         id,
         name: id.to_string(),
@@ -168,7 +169,7 @@ fn row(id: NodeId) -> StorageNode {
     }
 }
 
-fn files(directory: &Path) -> Vec<PathBuf> {
+pub(crate) fn files(directory: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path());
@@ -304,6 +305,8 @@ async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be
     let cluster = Cluster::start().await;
     let (reduction, pieces) = (sum(Some(vec![100_000]), None), pieces());
     let (release, released) = std::sync::mpsc::channel::<()>();
+    // A starved pool starts a second thread, which must be occupied too.
+    let (release_second, second_released) = std::sync::mpsc::channel::<()>();
     let waiting = async {
         let call = cluster
             .client
@@ -325,8 +328,11 @@ async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be
         assert!(reply.is_err(), "{reply:?}");
         wait_until(|| cluster.memory_used() == 0).await;
         release.send(()).unwrap();
+        release_second.send(()).unwrap();
     };
-    tokio::join!(biased; cluster.pool.run(move || released.recv().unwrap()), waiting);
+    let first = cluster.pool.run(move || released.recv().unwrap());
+    let second = cluster.pool.run(move || second_released.recv().unwrap());
+    tokio::join!(biased; first, second, waiting);
     cluster.stop().await;
 }
 

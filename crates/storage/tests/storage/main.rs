@@ -1,6 +1,8 @@
 //! Tests of the storage role over gRPC, on real files, and on a simulated disk with power cuts.
 
 #[cfg(test)]
+mod compaction;
+#[cfg(test)]
 mod compute;
 #[cfg(test)]
 mod crash;
@@ -8,6 +10,10 @@ mod crash;
 mod golden;
 #[cfg(test)]
 mod reopen;
+#[cfg(test)]
+mod repair;
+#[cfg(test)]
+mod scrub;
 #[cfg(test)]
 mod service;
 #[cfg(test)]

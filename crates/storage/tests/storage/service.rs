@@ -194,6 +194,7 @@ async fn shards_are_written_listed_read_and_removed_over_the_wire() {
         stored_bytes: (2 << 20) + 777,
         root: Bytes::copy_from_slice(&shard.root()),
         removed: false,
+        damaged_stripes: Vec::new(),
     };
     assert_eq!(
         node.list(Bytes::new()).await,

@@ -1,0 +1,271 @@
+//! Rebuilds a shard on a disk of this node, one stripe at a time.
+//!
+//! Every cell that is read is verified by its frame hashes. The new shard replaces the old one only if its
+//! root is the expected one, so a rebuild never makes a shard worse. If the blob is removed meanwhile, the
+//! rebuild fails or leaves an orphan.
+
+mod sources;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_client::ShardClient;
+use cairn_client::shards::{Rebuilt, RootedShard};
+use cairn_erasure::ShardRoot;
+use cairn_runtime::metrics::Counter;
+use cairn_runtime::{Metrics, timer_now};
+use cairn_types::cluster::Profile;
+use cairn_types::id::{BlobId, Epoch};
+use tokio::sync::Semaphore;
+
+use crate::shards::{FULL_SHARE, OutOfService, ShardSummary, ShardWriter, Shards, WriteError};
+use sources::Sources;
+pub(crate) use sources::{Place, Source};
+
+/// Bytes that all rebuilds of a node hold in cells that are being read and decoded.
+const MEMORY_LEN: usize = 64 << 20;
+
+/// Number of stripes that are read at the same time for one node. It matters for small cells only.
+const STRIPES_MAX: usize = 256;
+
+/// Time after which a single step on the target disk ends the rebuild.
+const STEP_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Bytes after which a throttled rebuild waits for a sync. Only then does the time of its writes show, and the
+/// syncs of clients stay short.
+const THROTTLED_SYNC_LEN: u64 = 4 << 20;
+
+/// Resources for the rebuilds of a storage node.
+pub struct Repair {
+    peers: Option<ShardClient>,
+    share_percent: Box<dyn Fn() -> u8 + Send + Sync>,
+    /// One permit for each byte of `MEMORY_LEN`. A rebuild holds none while it pauses.
+    memory: Semaphore,
+    read_bytes: Counter,
+    written_bytes: Counter,
+    metrics: Metrics,
+}
+
+/// Order to make a disk of this node hold a shard.
+pub(crate) struct Order {
+    pub(crate) disk: Arc<Shards>,
+    pub(crate) blob: BlobId,
+    pub(crate) target: RootedShard,
+    pub(crate) epoch: Epoch,
+    pub(crate) stripe_count: u32,
+    /// Upper limit of the length of each cell in bytes.
+    pub(crate) cell_len: usize,
+    /// Erasure profile; `None` if the blob is not committed.
+    pub(crate) profile: Option<Profile>,
+    pub(crate) is_urgent: bool,
+}
+
+/// Reason why a shard was not rebuilt.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RebuildError {
+    #[error("too few cells of stripe {0} are intact")]
+    TooFewCells(u32),
+    #[error("read a cell of stripe {stripe}: {reason}")]
+    Unreachable { stripe: u32, reason: String },
+    #[error("the cells of the sources do not give the expected root")]
+    WrongRoot,
+    #[error("the disk does not respond")]
+    Stalled,
+    #[error(transparent)]
+    Write(#[from] WriteError),
+}
+
+/// State of the target before a rebuild; the label of `cairn_repair_rebuilt_shards_total`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Missing,
+    Damaged,
+    Different,
+    /// The shard was missing, and another disk had it.
+    Moved,
+}
+
+impl Repair {
+    /// Creates the resources. `peers` reads from other storage nodes; it is `None` if this node is the only
+    /// one. `share_percent` returns the current share of a disk's time, from 1 to 100, that repair may take
+    /// while clients use the disk.
+    pub fn new(
+        peers: Option<ShardClient>,
+        share_percent: impl Fn() -> u8 + Send + Sync + 'static,
+        metrics: &Metrics,
+    ) -> Self {
+        for cause in Cause::ALL {
+            cause.counter(metrics);
+        }
+        Self {
+            peers,
+            share_percent: Box::new(share_percent),
+            memory: Semaphore::new(MEMORY_LEN),
+            read_bytes: metrics.counter("cairn_repair_read_bytes_total", &[]),
+            written_bytes: metrics.counter("cairn_repair_written_bytes_total", &[]),
+            metrics: metrics.clone(),
+        }
+    }
+
+    /// Makes the target durable with the expected root. Dropping the future discards what was written.
+    pub(crate) async fn rebuild(
+        &self,
+        order: &Order,
+        sources: Vec<Source>,
+    ) -> Result<Rebuilt, RebuildError> {
+        let RootedShard { shard, root, .. } = order.target;
+        let own = in_time(order.disk.summary(order.blob, shard)).await??;
+        let Some(cause) = Cause::of(order, own.as_ref()) else {
+            return Ok(Rebuilt::default());
+        };
+        // Without a commit, nothing shows that this root is the right one, so no other shard is replaced.
+        let writer = match order.profile {
+            Some(_) => (order.disk).begin_replacement(order.blob, shard, order.epoch, root)?,
+            None => order.disk.begin(order.blob, shard, order.epoch)?,
+        };
+        let mut sources = Sources::new(self, order, own, sources);
+        let (written_bytes, pause) = self.write_shard(order, &mut sources, writer).await?;
+        let is_moved = cause == Cause::Missing && sources.has_copied();
+        let cause = if is_moved { Cause::Moved } else { cause };
+        cause.counter(&self.metrics).inc();
+        // A small shard has no other pause, and the caller would send the next order at once.
+        take_pause(pause).await;
+        Ok(Rebuilt {
+            read_bytes: sources.read_bytes(),
+            written_bytes,
+        })
+    }
+
+    /// Writes all cells and finishes the shard. Returns their length, and the pause that is still due.
+    async fn write_shard(
+        &self,
+        order: &Order,
+        sources: &mut Sources<'_>,
+        mut writer: ShardWriter,
+    ) -> Result<(u64, Duration), RebuildError> {
+        let disk = &order.disk;
+        let (mut root, mut len, mut synced_len) = (ShardRoot::new(), 0, 0);
+        for stripe in 0..order.stripe_count {
+            let due = sources.resume_at().saturating_duration_since(timer_now());
+            take_pause(due).await;
+            // A disk that hangs must not take the memory that rebuilds on other disks need.
+            in_time(writer.await_room()).await??;
+            let memory = self.memory.acquire_many(memory_len(order)).await;
+            let mut memory = memory.expect("the semaphore is never closed");
+            let (data, hashes) = sources.cell(stripe).await?;
+            drop(memory.split(memory.num_permits().saturating_sub(data.len())));
+            root.update(&hashes);
+            let cell_len = data.len() as u64;
+            len += cell_len;
+            let is_last = stripe + 1 == order.stripe_count;
+            if is_last && root.finish() != order.target.root {
+                return Err(RebuildError::WrongRoot);
+            }
+            let share_percent = self.share_for(order);
+            let is_throttled = share_percent < FULL_SHARE && disk.is_used_by_clients();
+            let is_sync_due = is_throttled && !is_last && len - synced_len >= THROTTLED_SYNC_LEN;
+            let writing = async {
+                queue(&mut writer, stripe, (data, hashes), is_last).await?;
+                drop(memory);
+                if is_sync_due {
+                    writer.sync().await?;
+                    synced_len = len;
+                }
+                Ok::<_, WriteError>(())
+            };
+            let (written, pause) = in_time(disk.paced(share_percent, writing)).await?;
+            written?;
+            self.written_bytes.inc_by(cell_len);
+            sources.delay(pause);
+        }
+        let (finished, pause) = in_time(disk.paced(self.share_for(order), writer.finish())).await?;
+        finished?;
+        let due = sources.resume_at().saturating_duration_since(timer_now());
+        Ok((len, pause.max(due)))
+    }
+
+    /// Returns the share of each disk's time that applies to an order now.
+    fn share_for(&self, order: &Order) -> u8 {
+        if order.is_urgent {
+            FULL_SHARE
+        } else {
+            (self.share_percent)().clamp(1, FULL_SHARE)
+        }
+    }
+}
+
+impl std::fmt::Debug for Repair {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Repair").finish_non_exhaustive()
+    }
+}
+
+impl Cause {
+    const ALL: [Self; 4] = [Self::Missing, Self::Damaged, Self::Different, Self::Moved];
+
+    /// Returns why the disk's own shard must be rebuilt, or `None` if it stays as it is.
+    fn of(order: &Order, own: Option<&ShardSummary>) -> Option<Self> {
+        let Some(own) = own.filter(|own| !own.removed) else {
+            return Some(Self::Missing);
+        };
+        match (
+            own.root == order.target.root,
+            own.damaged_stripes.is_empty(),
+        ) {
+            (true, true) => None,
+            (false, _) if order.profile.is_none() => None,
+            (false, true) => Some(Self::Different),
+            (_, false) => Some(Self::Damaged),
+        }
+    }
+
+    fn counter(self, metrics: &Metrics) -> Counter {
+        let name = match self {
+            Self::Missing => "missing",
+            Self::Damaged => "damaged",
+            Self::Different => "different",
+            Self::Moved => "moved",
+        };
+        metrics.counter("cairn_repair_rebuilt_shards_total", &[("cause", name)])
+    }
+}
+
+impl From<OutOfService> for RebuildError {
+    fn from(error: OutOfService) -> Self {
+        Self::Write(error.into())
+    }
+}
+
+/// Passes a cell with its frame hashes to the disk's writer. Only the last cell stays in `writer`.
+async fn queue(
+    writer: &mut ShardWriter,
+    stripe: u32,
+    (data, hashes): (Bytes, Bytes),
+    is_last: bool,
+) -> Result<(), WriteError> {
+    writer.write_cell(stripe, data, hashes).await?;
+    if !is_last {
+        writer.send_held_cell().await?;
+    }
+    Ok(())
+}
+
+/// Returns the memory for one stripe: the `k` cells that are read, and the one that is decoded.
+fn memory_len(order: &Order) -> u32 {
+    let cells = order.profile.map_or(1, |coded| coded.k() + 1);
+    let len = (cells * order.cell_len).clamp(MEMORY_LEN / STRIPES_MAX, MEMORY_LEN);
+    u32::try_from(len).expect("at most MEMORY_LEN")
+}
+
+async fn take_pause(pause: Duration) {
+    // Even a sleep of zero length takes a tick of the timer.
+    if !pause.is_zero() {
+        tokio::time::sleep(pause).await;
+    }
+}
+
+async fn in_time<T>(step: impl Future<Output = T>) -> Result<T, RebuildError> {
+    let step = tokio::time::timeout(STEP_TIMEOUT, step).await;
+    step.map_err(|_| RebuildError::Stalled)
+}

@@ -1,0 +1,278 @@
+//! Obtains the cells of a rebuild from as few reads as possible: one if a disk has the same shard, otherwise
+//! `k`. A further source is read only in place of one that has failed for that stripe.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_client::ShardErrorKind;
+use cairn_client::shards::{RootedShard, SourceCell};
+use cairn_erasure::codec::restore_cell;
+use cairn_erasure::frame::{frame_hashes, verify_frames};
+use cairn_runtime::timer_now;
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::{Order, RebuildError, Repair};
+use crate::shards::{PAUSE_MAX, ReadError, ShardSummary, Shards};
+
+/// Time after which a read from a disk of this node counts as failed.
+const LOCAL_READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Shard from which cells can be read.
+pub(crate) struct Source {
+    pub(crate) shard: RootedShard,
+    pub(crate) place: Place,
+}
+
+/// Location of a source's disk.
+pub(crate) enum Place {
+    Local(Arc<Shards>),
+    /// The disk belongs to this node, but is not open. Contains the reason.
+    Closed(String),
+    Remote,
+}
+
+/// Sources of one rebuild.
+pub(super) struct Sources<'a> {
+    repair: &'a Repair,
+    order: &'a Order,
+    /// Sources by preference, beginning with the target's own shard if it has one.
+    candidates: Vec<Candidate>,
+    read_bytes: u64,
+    has_copied: bool,
+    /// End of the pauses that disks have demanded.
+    resume_at: Instant,
+}
+
+struct Candidate {
+    source: Source,
+    /// Stripes that are not read, because their cells are known to be damaged.
+    damaged_stripes: Vec<u32>,
+    /// Whether the shard or its disk was unavailable, so that the source is read only if no other is left.
+    has_failed: bool,
+}
+
+/// Reason why a source returned no cell.
+enum Failure {
+    DamagedCell,
+    MissingShard,
+    /// A later attempt may succeed. Contains the reason.
+    Unreachable(String),
+}
+
+impl<'a> Sources<'a> {
+    /// Creates the list. `own` is the shard that the target has now.
+    pub(super) fn new(
+        repair: &'a Repair,
+        order: &'a Order,
+        own: Option<ShardSummary>,
+        sources: Vec<Source>,
+    ) -> Self {
+        let own = own.map(|own| Candidate {
+            source: Source {
+                shard: order.target,
+                place: Place::Local(Arc::clone(&order.disk)),
+            },
+            damaged_stripes: own.damaged_stripes,
+            has_failed: false,
+        });
+        let peers = repair.peers.as_ref();
+        let others = sources.into_iter();
+        let others = others.filter(|source| source.shard != order.target);
+        let others = others.map(|source| Candidate {
+            has_failed: peers.is_some_and(|peers| !peers.is_readable(source.shard.disk)),
+            damaged_stripes: Vec::new(),
+            source,
+        });
+        Self {
+            repair,
+            order,
+            candidates: own.into_iter().chain(others).collect(),
+            read_bytes: 0,
+            has_copied: false,
+            resume_at: timer_now(),
+        }
+    }
+
+    /// Returns the total length of the cells that were read.
+    pub(super) fn read_bytes(&self) -> u64 {
+        self.read_bytes
+    }
+
+    /// Returns whether a cell was copied instead of decoded.
+    pub(super) fn has_copied(&self) -> bool {
+        self.has_copied
+    }
+
+    /// Returns the time before which the next stripe must not be read.
+    pub(super) fn resume_at(&self) -> Instant {
+        self.resume_at
+    }
+
+    /// Postpones the next stripe until at least `pause` from now.
+    pub(super) fn delay(&mut self, pause: Duration) {
+        self.resume_at = self.resume_at.max(timer_now() + pause.min(PAUSE_MAX));
+    }
+
+    /// Returns the target's cell of a stripe, with its frame hashes.
+    pub(super) async fn cell(&mut self, stripe: u32) -> Result<(Bytes, Bytes), RebuildError> {
+        let is_intact = |candidate: &Candidate| !candidate.damaged_stripes.contains(&stripe);
+        let mut is_untried: Vec<bool> = self.candidates.iter().map(is_intact).collect();
+        let mut cells = vec![None; self.order.profile.map_or(0, |profile| profile.width())];
+        let mut error = RebuildError::TooFewCells(stripe);
+        while !self.is_decodable(&cells) {
+            let chosen = self.choose(&is_untried, &cells, false);
+            let Some(chosen) = chosen.or_else(|| self.choose(&is_untried, &cells, true)) else {
+                return Err(error);
+            };
+            let sources = chosen.iter().filter_map(|at| self.candidates.get(*at));
+            let results = join_all(sources.map(|one| self.read(&one.source, stripe))).await;
+            for (at, result) in chosen.into_iter().zip(results) {
+                let tried = self.candidates.get_mut(at).zip(is_untried.get_mut(at));
+                let (candidate, is_untried) = tried.expect("`choose` returns positions of sources");
+                *is_untried = false;
+                candidate.has_failed = !matches!(result, Ok(_) | Err(Failure::DamagedCell));
+                let shard = candidate.source.shard.shard;
+                match result {
+                    Ok(cell) => {
+                        self.record_read(&cell);
+                        if shard == self.order.target.shard {
+                            self.has_copied = true;
+                            return Ok((cell.data, cell.frame_hashes));
+                        }
+                        if let Some(place) = cells.get_mut(usize::from(shard)) {
+                            *place = Some(cell.data);
+                        }
+                    }
+                    Err(Failure::Unreachable(reason)) => {
+                        error = RebuildError::Unreachable { stripe, reason };
+                    }
+                    Err(Failure::DamagedCell | Failure::MissingShard) => {}
+                }
+            }
+        }
+        self.decode(stripe, cells).await
+    }
+
+    fn record_read(&mut self, cell: &SourceCell) {
+        self.read_bytes += cell.data.len() as u64;
+        self.repair.read_bytes.inc_by(cell.data.len() as u64);
+        self.delay(cell.pause);
+    }
+
+    fn is_decodable(&self, cells: &[Option<Bytes>]) -> bool {
+        let count = cells.iter().flatten().count();
+        self.order.profile.is_some_and(|coded| count >= coded.k())
+    }
+
+    /// Returns the positions of the sources to read next: one with the target's shard, or enough others to
+    /// make `k` cells. Returns `None` if the untried sources do not suffice.
+    fn choose(
+        &self,
+        is_untried: &[bool],
+        cells: &[Option<Bytes>],
+        includes_failed: bool,
+    ) -> Option<Vec<usize>> {
+        let mut usable: Vec<(usize, &Candidate)> = (self.candidates.iter().enumerate())
+            .filter(|(at, _)| is_untried.get(*at) == Some(&true))
+            .filter(|(_, candidate)| includes_failed || !candidate.has_failed)
+            .collect();
+        usable.sort_by_key(|(_, candidate)| candidate.has_failed);
+        let shards = || usable.iter().map(|(at, one)| (*at, one.source.shard.shard));
+        if let Some((at, _)) = shards().find(|(_, shard)| *shard == self.order.target.shard) {
+            return Some(vec![at]);
+        }
+        let needed = self.order.profile?.k() - cells.iter().flatten().count();
+        let mut is_lacking: Vec<bool> = cells.iter().map(Option::is_none).collect();
+        let is_first = |(_, shard): &(usize, u8)| {
+            let is_lacking = is_lacking.get_mut(usize::from(*shard));
+            is_lacking.is_some_and(std::mem::take)
+        };
+        let chosen = shards().filter(is_first).map(|(at, _)| at);
+        let chosen: Vec<usize> = chosen.take(needed).collect();
+        (chosen.len() == needed).then_some(chosen)
+    }
+
+    /// Reads a whole cell and verifies it.
+    async fn read(&self, source: &Source, stripe: u32) -> Result<SourceCell, Failure> {
+        let cell = match &source.place {
+            Place::Local(disk) => self.read_local(disk, source.shard, stripe).await?,
+            Place::Closed(reason) => return Err(Failure::Unreachable(reason.clone())),
+            Place::Remote => self.read_remote(source.shard, stripe).await?,
+        };
+        if !(1..=self.order.cell_len).contains(&cell.data.len()) {
+            return Err(Failure::DamagedCell);
+        }
+        Ok(cell)
+    }
+
+    async fn read_local(
+        &self,
+        disk: &Shards,
+        source: RootedShard,
+        stripe: u32,
+    ) -> Result<SourceCell, Failure> {
+        let reading = disk.read_source(self.order.blob, source.shard, source.root, stripe);
+        let reading = disk.paced(self.repair.share_for(self.order), reading);
+        let Ok((result, pause)) = tokio::time::timeout(LOCAL_READ_TIMEOUT, reading).await else {
+            return Err(Failure::Unreachable("a disk does not respond".to_owned()));
+        };
+        match result {
+            Ok(frames) => Ok(SourceCell {
+                data: frames.data,
+                frame_hashes: frames.hashes,
+                pause,
+            }),
+            Err(ReadError::Damaged { .. }) => Err(Failure::DamagedCell),
+            Err(ReadError::Missing | ReadError::OutOfRange) => Err(Failure::MissingShard),
+            Err(error @ ReadError::OutOfService(_)) => Err(Failure::Unreachable(error.to_string())),
+        }
+    }
+
+    async fn read_remote(&self, source: RootedShard, stripe: u32) -> Result<SourceCell, Failure> {
+        let Some(peers) = &self.repair.peers else {
+            let reason = format!("disk {} is not on this node", source.disk);
+            return Err(Failure::Unreachable(reason));
+        };
+        let (blob, share_percent) = (self.order.blob, self.repair.share_for(self.order));
+        let reading = peers.read_source_cell(blob, source, stripe, share_percent);
+        let cell = reading.await.map_err(|error| match error.kind {
+            ShardErrorKind::Damaged => Failure::DamagedCell,
+            ShardErrorKind::Missing | ShardErrorKind::Malformed => Failure::MissingShard,
+            ShardErrorKind::Full
+            | ShardErrorKind::Stale
+            | ShardErrorKind::Unavailable
+            | ShardErrorKind::Unknown => Failure::Unreachable(error.to_string()),
+        })?;
+        // Hashing a cell takes less time than receiving it did, so it stays on this thread.
+        let verified = verify_frames(
+            blob,
+            stripe,
+            source.shard,
+            0,
+            &cell.data,
+            &cell.frame_hashes,
+        );
+        verified.map_err(|_| Failure::DamagedCell)?;
+        Ok(cell)
+    }
+
+    /// Computes the target's cell from `k` others, and hashes its frames.
+    async fn decode(
+        &self,
+        stripe: u32,
+        cells: Vec<Option<Bytes>>,
+    ) -> Result<(Bytes, Bytes), RebuildError> {
+        let (blob, shard) = (self.order.blob, self.order.target.shard);
+        let profile = self.order.profile.expect("`is_decodable` needs a profile");
+        let decoding = tokio::task::spawn_blocking(move || {
+            let cell = restore_cell(profile, &cells, shard.into()).ok()?;
+            let hashes = frame_hashes(blob, stripe, shard, &cell);
+            Some((cell, hashes))
+        });
+        let decoded = decoding.await.map_err(|_| RebuildError::Stalled)?;
+        // Decoding fails only if the cells differ in length, so that they cannot belong to one blob.
+        decoded.ok_or(RebuildError::WrongRoot)
+    }
+}

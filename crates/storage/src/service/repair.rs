@@ -1,0 +1,225 @@
+//! gRPC service `Repair` for metadata nodes, and the reads that rebuilds on other nodes make.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_client::shards::RootedShard;
+use cairn_erasure::CELL_LEN_MAX;
+use cairn_erasure::codec::REED_SOLOMON;
+use cairn_erasure::geometry::STRIPES_MAX;
+use cairn_rpc::bytes::{blob, disk, from_u128, to_u128};
+use cairn_rpc::proto::storage as proto;
+use cairn_rpc::proto::storage::repair_server::RepairServer;
+use cairn_types::cluster::Profile;
+use cairn_types::id::{Epoch, PlacementGroupId};
+use tonic::{Request, Response, Status};
+
+use super::heartbeats::respond;
+use super::{
+    BLOBS_MAX, ResponseStream, StorageService, out_of_service_status, read_status, required,
+    shard_index, write_status,
+};
+use crate::repair::{Order, Place, RebuildError, Repair, Source};
+use crate::shards::FULL_SHARE;
+use crate::storage::Storage;
+
+/// Interval of the empty messages that precede a result.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Maximum number of sources of one rebuild.
+const SOURCES_MAX: usize = 256;
+
+/// Implementation of the gRPC service `Repair`.
+#[derive(Debug, Clone)]
+pub struct RepairService {
+    disks: StorageService,
+    repair: Arc<Repair>,
+}
+
+impl Storage {
+    /// Creates the gRPC service that rebuilds shards on these disks, and drops placement groups from them.
+    pub fn repair_service(&self, repair: Repair) -> RepairServer<RepairService> {
+        RepairServer::new(RepairService {
+            disks: StorageService::new(self.clone()),
+            repair: Arc::new(repair),
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl proto::repair_server::Repair for RepairService {
+    type RebuildShardStream = ResponseStream<proto::RebuildShardResponse>;
+    type DropPlacementGroupStream = ResponseStream<proto::DropPlacementGroupResponse>;
+
+    async fn rebuild_shard(
+        &self,
+        request: Request<proto::RebuildShardRequest>,
+    ) -> Result<Response<Self::RebuildShardStream>, Status> {
+        let storage = &self.disks.storage;
+        // A rebuild does not count as a write in flight: a stop must not wait for a throttled one.
+        if storage.intake().is_stopping() {
+            return Err(Status::unavailable("the node is stopping"));
+        }
+        let request = request.into_inner();
+        let order = self.order(&request)?;
+        let sources = request.sources.iter();
+        let sources = sources.map(|source| self.source(&order, source));
+        let sources = sources.collect::<Result<_, _>>()?;
+        let repair = Arc::clone(&self.repair);
+        let work = async move {
+            let rebuilt = repair.rebuild(&order, sources).await?;
+            let result = Some(proto::RebuiltShard {
+                read_bytes: rebuilt.read_bytes,
+                written_bytes: rebuilt.written_bytes,
+            });
+            Ok(proto::RebuildShardResponse { result })
+        };
+        Ok(respond(
+            storage.tasks(),
+            "rebuild",
+            HEARTBEAT_INTERVAL,
+            work,
+        ))
+    }
+
+    async fn list_damaged(
+        &self,
+        request: Request<proto::ListDamagedRequest>,
+    ) -> Result<Response<proto::ListDamagedResponse>, Status> {
+        let shards = self.disks.shards(&request.get_ref().disk)?;
+        let damaged = shards.damaged_shards().await;
+        let damaged = damaged.map_err(|error| out_of_service_status(&error))?;
+        let shards = damaged.into_iter().take(BLOBS_MAX);
+        let shards = shards.map(|(blob, shard)| proto::DamagedShard {
+            blob: from_u128(blob.get()),
+            shard: shard.into(),
+        });
+        Ok(Response::new(proto::ListDamagedResponse {
+            shards: shards.collect(),
+        }))
+    }
+
+    async fn drop_placement_group(
+        &self,
+        request: Request<proto::DropPlacementGroupRequest>,
+    ) -> Result<Response<Self::DropPlacementGroupStream>, Status> {
+        let request = request.into_inner();
+        let shards = self.disks.shards(&request.disk)?;
+        let group = PlacementGroupId::new(request.placement_group);
+        let tasks = self.disks.storage.tasks();
+        let step_tasks = tasks.clone();
+        let work = async move {
+            let dropping = shards.drop_group(group, Epoch::new(request.epoch), &step_tasks);
+            let shard_count = dropping.await.map_err(|error| write_status(&error))?;
+            Ok(proto::DropPlacementGroupResponse {
+                shard_count: Some(shard_count),
+            })
+        };
+        Ok(respond(tasks, "drop", HEARTBEAT_INTERVAL, work))
+    }
+}
+
+impl RepairService {
+    fn order(&self, request: &proto::RebuildShardRequest) -> Result<Order, Status> {
+        let message = required(request.target.as_ref())?;
+        let target = rooted_shard(message)?;
+        let profile = request.coding.map(profile).transpose()?;
+        let is_valid = (1..=STRIPES_MAX).contains(&request.stripe_count)
+            && request.sources.len() <= SOURCES_MAX
+            && profile.is_none_or(|profile| usize::from(target.shard) < profile.width());
+        if !is_valid {
+            return Err(Status::invalid_argument(
+                "the shard index, or the number of stripes or sources, is out of range",
+            ));
+        }
+        Ok(Order {
+            disk: self.disks.shards(&message.disk)?,
+            blob: blob(&request.blob)?,
+            target,
+            epoch: Epoch::new(request.epoch),
+            stripe_count: request.stripe_count,
+            cell_len: request.cell_len.min(CELL_LEN_MAX) as usize,
+            profile,
+            is_urgent: request.is_urgent,
+        })
+    }
+
+    fn source(&self, order: &Order, message: &proto::RootedShard) -> Result<Source, Status> {
+        let shard = rooted_shard(message)?;
+        let is_valid = match order.profile {
+            Some(profile) => usize::from(shard.shard) < profile.width(),
+            None => shard.shard == order.target.shard,
+        };
+        if !is_valid {
+            return Err(Status::invalid_argument(
+                "the shard index of a source is out of range",
+            ));
+        }
+        let place = match self
+            .disks
+            .storage
+            .slot(shard.disk)
+            .map(|slot| slot.shards())
+        {
+            Some(Ok(shards)) => Place::Local(shards),
+            Some(Err(error)) => Place::Closed(error.to_string()),
+            None => Place::Remote,
+        };
+        Ok(Source { shard, place })
+    }
+}
+
+impl StorageService {
+    /// Serves `PeerReads.ReadSourceCell`.
+    pub(super) async fn read_for_rebuild(
+        &self,
+        request: proto::ReadSourceCellRequest,
+    ) -> Result<proto::ReadSourceCellResponse, Status> {
+        let message = required(request.source)?;
+        let (shards, source) = (self.shards(&message.disk)?, rooted_shard(&message)?);
+        let blob = blob(&request.blob)?;
+        let share_percent = u8::try_from(request.share_percent).ok();
+        let share_percent = share_percent
+            .filter(|share| (1..=FULL_SHARE).contains(share))
+            .ok_or_else(|| Status::invalid_argument("the share must be 1 to 100"))?;
+        let reading = shards.read_source(blob, source.shard, source.root, request.stripe);
+        let (frames, pause) = shards.paced(share_percent, reading).await;
+        let frames = frames.map_err(|error| read_status(&error))?;
+        Ok(proto::ReadSourceCellResponse {
+            data: frames.data,
+            frame_hashes: frames.hashes,
+            pause_us: u32::try_from(pause.as_micros()).unwrap_or(u32::MAX),
+        })
+    }
+}
+
+impl From<RebuildError> for Status {
+    fn from(error: RebuildError) -> Self {
+        match &error {
+            RebuildError::TooFewCells(_) | RebuildError::WrongRoot => {
+                Self::data_loss(error.to_string())
+            }
+            // The status must not be UNAVAILABLE, which would blame the target disk for its sources.
+            RebuildError::Unreachable { .. } | RebuildError::Stalled => {
+                Self::aborted(error.to_string())
+            }
+            RebuildError::Write(error) => write_status(error),
+        }
+    }
+}
+
+fn rooted_shard(message: &proto::RootedShard) -> Result<RootedShard, Status> {
+    Ok(RootedShard {
+        disk: disk(&message.disk)?,
+        shard: shard_index(message.shard)?,
+        root: to_u128("root", &message.root)?.to_be_bytes(),
+    })
+}
+
+fn profile(coding: proto::Coding) -> Result<Profile, Status> {
+    let counts = u8::try_from(coding.k).ok().zip(u8::try_from(coding.m).ok());
+    counts
+        .filter(|_| coding.erasure_code == u32::from(REED_SOLOMON))
+        .and_then(|(k, m)| Profile::new(k, m).ok())
+        .ok_or_else(|| Status::invalid_argument("unknown erasure code or profile"))
+}

@@ -1,0 +1,136 @@
+//! Limits the share of a disk's time that repair takes while clients use the disk.
+//!
+//! The disk counts as busy with repair while at least one read or write of repair is in progress. Repair never
+//! waits here: each operation returns a pause, which its rebuild takes before it continues. So a node that
+//! serves another node's rebuild replies at once, and a slow reply always means a slow disk.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use super::Shards;
+
+/// Time in milliseconds after a client's last read or write for which the disk counts as used by clients.
+const CLIENT_GRACE_MS: u64 = 1000;
+
+/// Maximum pause. It bounds the effect of a single stall, and the time until a raised share takes effect.
+pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// Share in percent at which repair is not throttled.
+pub(crate) const FULL_SHARE: u8 = 100;
+
+/// Use of one disk by clients and by repair.
+#[derive(Debug, Default)]
+pub(super) struct Pacing {
+    /// End of the use by clients, in milliseconds of the monotonic clock.
+    used_until: AtomicU64,
+    repair: Mutex<RepairTime>,
+}
+
+/// Account of the time that repair has taken. All times are on the monotonic clock.
+#[derive(Debug, Default)]
+struct RepairTime {
+    open_count: usize,
+    /// Start of the busy time that is not charged yet.
+    charged_until: Duration,
+    /// Time at which the charged busy time is within the share again.
+    resume_at: Duration,
+}
+
+/// Guard that counts an operation of repair as in progress.
+struct OpenOperation<'a>(&'a Pacing);
+
+impl Shards {
+    /// Records a read or write on behalf of a client.
+    pub(crate) fn record_client_use(&self) {
+        let until = self.core.monotonic() + CLIENT_GRACE_MS;
+        self.pacing.used_until.store(until, Ordering::Relaxed);
+    }
+
+    /// Returns whether a client has read or written during the last second.
+    pub(crate) fn is_used_by_clients(&self) -> bool {
+        self.core.monotonic() < self.pacing.used_until.load(Ordering::Relaxed)
+    }
+
+    /// Runs a read or write of repair. Returns its result, and the pause that keeps all repair on this disk
+    /// within `share_percent` of the time.
+    pub(crate) async fn paced<T>(
+        &self,
+        share_percent: u8,
+        operation: impl Future<Output = T>,
+    ) -> (T, Duration) {
+        self.pacing.lock().open(self.core.clock.monotonic());
+        let _open = OpenOperation(&self.pacing);
+        let result = operation.await;
+        let is_throttled = share_percent < FULL_SHARE && self.is_used_by_clients();
+        let share_percent = is_throttled.then_some(share_percent);
+        let mut time = self.pacing.lock();
+        let pause = time.charge(self.core.clock.monotonic(), share_percent);
+        (result, pause)
+    }
+}
+
+impl Pacing {
+    fn lock(&self) -> MutexGuard<'_, RepairTime> {
+        self.repair.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for OpenOperation<'_> {
+    fn drop(&mut self) {
+        self.0.lock().open_count -= 1;
+    }
+}
+
+impl RepairTime {
+    fn open(&mut self, now: Duration) {
+        if self.open_count == 0 {
+            self.charged_until = now;
+        }
+        self.open_count += 1;
+    }
+
+    /// Charges the busy time up to `now` and returns the pause. Without a share, that time is free.
+    fn charge(&mut self, now: Duration, share_percent: Option<u8>) -> Duration {
+        let start = std::mem::replace(&mut self.charged_until, now);
+        let Some(share_percent) = share_percent else {
+            return Duration::ZERO;
+        };
+        let cost = now.saturating_sub(start) * 100 / u32::from(share_percent.max(1));
+        self.resume_at = (self.resume_at.max(start) + cost).min(now + PAUSE_MAX);
+        self.resume_at.saturating_sub(now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn ms(millis: u64) -> Duration {
+        Duration::from_millis(millis)
+    }
+
+    #[test]
+    fn pause_makes_the_busy_time_the_given_share() {
+        let cases = [
+            (Some(25), 10, ms(30)),
+            (Some(1), 10, ms(990)),
+            (Some(1), 1000, PAUSE_MAX),
+            (None, 10, ms(0)),
+        ];
+        for (share_percent, busy_ms, pause) in cases {
+            let mut time = RepairTime::default();
+            time.open(ms(5000));
+            assert_eq!(time.charge(ms(5000 + busy_ms), share_percent), pause);
+        }
+    }
+
+    #[test]
+    fn overlapping_operations_are_charged_once_and_wait_together() {
+        let mut time = RepairTime::default();
+        time.open(ms(0));
+        time.open(ms(5));
+        assert_eq!(time.charge(ms(10), Some(25)), ms(30));
+        assert_eq!(time.charge(ms(20), Some(25)), ms(60));
+    }
+}
