@@ -42,6 +42,12 @@ pub enum StageError<E: Error + Send + Sync + 'static> {
         /// Cause, usually the last error of a disk.
         reason: String,
     },
+    /// Like `Unavailable`, when the main cause is that disks are full.
+    #[error("the disks are full: {reason}")]
+    Full {
+        /// Cause, usually the last error of a disk.
+        reason: String,
+    },
 }
 
 /// Failure of a read.
@@ -57,8 +63,8 @@ pub enum ReadError {
         /// Length of the object.
         len: u64,
     },
-    /// The version was replaced or removed after its record was read, but before its parts were read. The
-    /// caller should look up the key again.
+    /// The version was replaced or removed after its record was read, but before its parts were read or its
+    /// placement group was looked up. The caller should look up the key again.
     #[error("the version was replaced while its parts were looked up")]
     Superseded,
     /// No memory became free in time.

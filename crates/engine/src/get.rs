@@ -2,6 +2,7 @@
 
 mod download;
 mod hedge_budget;
+mod holders;
 mod latency;
 pub(crate) mod pin;
 pub(crate) mod plan;

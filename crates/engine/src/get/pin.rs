@@ -62,8 +62,8 @@ async fn pin(shared: &SharedEngine, sections: &[Section]) {
     let mut by_disk: HashMap<DiskId, Vec<BlobId>> = HashMap::new();
     for section in sections {
         if let Section::Blob { location, .. } = section {
-            for disk in &location.disks {
-                by_disk.entry(*disk).or_default().push(location.blob);
+            for disk in location.holders.disks(shared) {
+                by_disk.entry(disk).or_default().push(location.blob);
             }
         }
     }

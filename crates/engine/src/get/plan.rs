@@ -8,12 +8,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use cairn_client::{QueryError, Uploads};
 use cairn_erasure::{CellSlice, FRAME_LEN, Geometry, codec};
-use cairn_types::id::{BlobId, DiskId, UploadId};
+use cairn_types::id::{BlobId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::PartContent;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, Extent, ObjectVersion, PartSpan};
 
+use super::holders::Holders;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
 
@@ -25,8 +26,7 @@ const PARTS_PER_PAGE: u32 = 1000;
 pub(crate) struct BlobLocation {
     pub(crate) blob: BlobId,
     pub(crate) geometry: Geometry,
-    /// Disk of each shard, indexed by shard number.
-    pub(crate) disks: Vec<DiskId>,
+    pub(crate) holders: Holders,
 }
 
 /// Contiguous part of the requested bytes that is stored in one place.
@@ -369,15 +369,21 @@ async fn locate(shared: &SharedEngine, extent: &Extent) -> Result<BlobLocation, 
     let geometry = Geometry::new(extent.profile, extent.cell_len, extent.stored_len)
         .map_err(|error| invalid_record(&error.to_string()))?;
     let id = extent.blob.placement_group();
-    let layout = shared.topology.with_placement_group(id).await?;
-    let group = layout
-        .placement_group(id)
-        .filter(|group| group.members.len() == extent.profile.width())
-        .ok_or_else(|| invalid_record("its placement group has the wrong number of disks"))?;
+    let mut layout = shared.topology.current();
+    if layout.placement_group(id).is_none() {
+        layout = shared.topology.refresh().await?;
+    }
+    // A placement group is removed only when no version refers to it any more.
+    let group = layout.placement_group(id).ok_or(ReadError::Superseded)?;
+    if group.members.len() != extent.profile.width() {
+        return Err(invalid_record(
+            "its placement group has the wrong number of disks",
+        ));
+    }
     Ok(BlobLocation {
         blob: extent.blob,
         geometry,
-        disks: group.members.clone(),
+        holders: Holders::new(&layout, id),
     })
 }
 

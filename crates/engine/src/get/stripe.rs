@@ -15,8 +15,10 @@
 //! `HedgeBudget`. No tokens are needed if all late disks were already known to be slow, and the disks of the
 //! other cells are not.
 //!
-//! If fewer than `k` cells can be read because disks are unavailable, the reader retries these disks for a
-//! while, because a restarting node or a disk that is being opened will be back soon.
+//! A cell counts as failed only when no other disk is likely to have it; during a move, several may (see
+//! `holders`). If fewer than `k` cells can be read, the reader gets the newest topology and tries all disks that
+//! are left. It also retries unavailable disks for a while, because a restarting node or a disk that is being
+//! opened will be back soon.
 //!
 //! The caller holds memory for the requested frames. A degraded read reserves memory for the other cells from
 //! the transfer budget, all at once. It may have to wait for this memory, but cannot deadlock: a read that
@@ -36,6 +38,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 
 use super::ONGOING_DOWNLOAD_TIMEOUT;
+use super::holders::Routes;
 use super::plan::StripeRead;
 use crate::budget::{BudgetExhausted, Reservation};
 use crate::engine::SharedEngine;
@@ -81,11 +84,14 @@ struct RequestedFrames {
     /// whole span, because `CellState` tracks that request.
     is_requested: bool,
     received: Option<Bytes>,
+    /// Disk of the latest request for the cell, whichever frames it was for.
+    disk: Option<DiskId>,
 }
 
 /// Result of one request to a disk.
 struct CellReply {
     shard: usize,
+    disk: DiskId,
     frames: FrameRange,
     result: Result<Bytes, ShardError>,
 }
@@ -105,6 +111,7 @@ enum Event {
 struct StripeReader<'a> {
     shared: &'a SharedEngine,
     read: &'a StripeRead,
+    routes: Routes<'a>,
     span: FrameRange,
     /// State of the requested frames in each cell, indexed by shard number.
     requested: Vec<RequestedFrames>,
@@ -152,6 +159,10 @@ pub(crate) async fn read_stripe(
         }
         let waits_for_memory = matches!(reader.decode_memory, DecodeMemory::Waiting(_));
         if reader.in_flight.is_empty() && !waits_for_memory {
+            // Boxed because this future is large, and hardly any read needs it.
+            if Box::pin(reader.relocate()).await {
+                continue;
+            }
             if !reader.may_recover() || shared.clock.monotonic() + pause > deadline {
                 return Err(reader.failure());
             }
@@ -185,6 +196,7 @@ impl<'a> StripeReader<'a> {
         Self {
             shared,
             read,
+            routes: Routes::new(shared, &read.location.holders),
             span: FrameRange {
                 first,
                 count: end.unwrap_or(first) - first,
@@ -213,20 +225,39 @@ impl<'a> StripeReader<'a> {
         }
     }
 
-    /// Returns whether the read could succeed if the unavailable disks were back.
+    /// Requests failed cells from the disks that are left in the newest topology. Returns whether there are any.
+    async fn relocate(&mut self) -> bool {
+        if self.last_exhausted.is_some() {
+            return false;
+        }
+        self.routes.update().await;
+        self.retry_failed()
+    }
+
+    /// Returns whether the read could succeed if the unavailable disks or the root group were back.
     fn may_recover(&self) -> bool {
         let is_lost = |cell: &&CellState| matches!(cell, CellState::Failed { can_retry: false });
         let lost = self.cells.iter().filter(is_lost).count();
-        self.last_exhausted.is_none() && lost <= self.read.location.geometry.profile().m()
+        let is_within_parity = lost <= self.read.location.geometry.profile().m();
+        self.last_exhausted.is_none() && (is_within_parity || self.routes.may_be_outdated())
     }
 
     fn retry_unavailable(&mut self) {
-        for cell in &mut self.cells {
-            if matches!(cell, CellState::Failed { can_retry: true }) {
+        self.routes.forget(ShardErrorKind::Unavailable);
+        self.retry_failed();
+    }
+
+    /// Makes failed cells that have an untried disk available as substitutes. Returns whether there are any.
+    fn retry_failed(&mut self) -> bool {
+        let mut has_any = false;
+        for (shard, cell) in self.cells.iter_mut().enumerate() {
+            if matches!(cell, CellState::Failed { .. }) && self.routes.next(shard).is_some() {
                 *cell = CellState::NotRequested;
+                has_any = true;
             }
         }
         self.request_substitutes();
+        has_any
     }
 
     fn failure(self) -> ReadError {
@@ -313,14 +344,16 @@ impl<'a> StripeReader<'a> {
     }
 
     fn report_late_reads(&self, late: &[usize]) {
-        let disks = &self.read.location.disks;
-        for disk in late.iter().filter_map(|shard| disks.get(*shard)) {
-            self.shared.shards.report_read(*disk, true);
+        let requests = late.iter().filter_map(|shard| self.requested.get(*shard));
+        for disk in requests.filter_map(|request| request.disk) {
+            self.shared.shards.report_read(disk, true);
         }
     }
 
     fn handle_reply(&mut self, reply: CellReply) {
         let (shard, frames) = (reply.shard, reply.frames);
+        let failure = reply.result.as_ref().err().map(|error| error.kind);
+        self.routes.record(shard, reply.disk, failure);
         match reply.result {
             Ok(bytes) => {
                 self.received_len += bytes.len();
@@ -337,8 +370,9 @@ impl<'a> StripeReader<'a> {
                     requested.received = Some(bytes);
                 }
             }
+            Err(_) if self.is_readable(shard) => self.request(shard, frames),
             Err(error) => {
-                let can_retry = error.kind == ShardErrorKind::Unavailable;
+                let can_retry = self.routes.can_retry(shard);
                 self.last_error = Some(error);
                 self.is_degraded = true;
                 self.set(shard, CellState::Failed { can_retry });
@@ -428,13 +462,16 @@ impl<'a> StripeReader<'a> {
     }
 
     fn request(&mut self, shard: usize, frames: FrameRange) {
-        let Some(disk) = self.read.location.disks.get(shard).copied() else {
-            return;
+        let Some(disk) = self.routes.next(shard) else {
+            let can_retry = self.routes.can_retry(shard);
+            return self.set(shard, CellState::Failed { can_retry });
         };
         if frames == self.span {
             self.set(shard, CellState::InFlight { is_late: false });
-        } else if let Some(requested) = self.requested.get_mut(shard) {
-            requested.is_requested = true;
+        }
+        if let Some(requested) = self.requested.get_mut(shard) {
+            requested.is_requested |= frames != self.span;
+            requested.disk = Some(disk);
         }
         let (engine, read) = (self.shared, self.read);
         self.in_flight.push(Box::pin(async move {
@@ -451,6 +488,7 @@ impl<'a> StripeReader<'a> {
             }
             CellReply {
                 shard,
+                disk,
                 frames,
                 result,
             }
@@ -538,11 +576,8 @@ impl<'a> StripeReader<'a> {
             .map(frames_of)
     }
 
-    /// Returns `false` if the shard's disk is marked as slow, unavailable or out of service. A read from that
-    /// disk may still succeed.
     fn is_readable(&self, shard: usize) -> bool {
-        let disk = self.read.location.disks.get(shard);
-        disk.is_some_and(|disk| self.shared.shards.is_readable(*disk))
+        self.routes.is_readable(shard)
     }
 
     fn set(&mut self, shard: usize, state: CellState) {

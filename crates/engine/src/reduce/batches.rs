@@ -7,6 +7,7 @@ use bytes::Bytes;
 use cairn_client::shards::{CellRange, ShardAddress};
 use cairn_erasure::{CellSlice, FRAME_LEN};
 
+use crate::engine::SharedEngine;
 use crate::get::plan::{BlobLocation, ReadPlan, Section};
 
 /// Bytes per data shard, and number of pieces, after which a batch ends with its current stripe.
@@ -63,11 +64,10 @@ impl Piece {
 }
 
 impl BlobPieces {
-    /// Returns the location of a data shard of the blob.
-    pub(super) fn address(&self, shard: u8) -> ShardAddress {
-        let disk = self.location.disks.get(usize::from(shard));
+    /// Returns the most likely location of a data shard of the blob.
+    pub(super) fn address(&self, shared: &SharedEngine, shard: u8) -> ShardAddress {
         ShardAddress {
-            disk: *disk.expect("a location has a disk for each shard"),
+            disk: self.location.holders.best(shared, shard),
             blob: self.location.blob,
             shard,
         }

@@ -163,7 +163,7 @@ fn assign(run: &Run, plan: &ReadPlan, decoding: &Decoding, output_len: u64) -> O
             return None;
         }
         for piece in &batch.pieces {
-            let address = batch.address(piece.slice.cell);
+            let address = batch.address(&run.shared, piece.slice.cell);
             if !run.shared.shards.is_readable(address.disk) {
                 return None;
             }

@@ -62,7 +62,7 @@ impl PushDown {
         }
         let mut calls = Vec::new();
         for (shard, pieces) in by_shard {
-            let address = batch.address(shard);
+            let address = batch.address(&self.run.shared, shard);
             if self.is_useful(&pieces) && self.is_usable(address.disk) {
                 calls.push((address, pieces));
             } else {

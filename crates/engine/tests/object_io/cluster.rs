@@ -41,6 +41,8 @@ pub(crate) struct Setup {
     pub(crate) profile: &'static str,
     pub(crate) cell_len: u32,
     pub(crate) config: Config,
+    /// Number of disks besides the members of the placement group.
+    pub(crate) spare_disks: usize,
     /// Time for which the disks report that they keep removed data. If it is set, the engine's shard client
     /// polls the disks' status.
     pub(crate) read_grace: Option<Duration>,
@@ -56,6 +58,7 @@ impl Default for Setup {
             profile: "4+2",
             cell_len: 64 * 1024,
             config,
+            spare_disks: 0,
             read_grace: None,
         }
     }
@@ -69,6 +72,8 @@ pub(crate) struct Cluster {
     pub(crate) metrics: Metrics,
     pub(crate) bucket: Arc<BucketEntry>,
     pub(crate) meta: MetaClient,
+    /// The engine's topology. Nothing refreshes it in the background.
+    pub(crate) topology: TopologyCache,
 }
 
 impl Cluster {
@@ -78,7 +83,8 @@ impl Cluster {
         let tasks = Tasks::new();
         let metadata = InMemoryMetadata::new(clock.clone());
         let profile = Profile::parse(setup.profile).unwrap();
-        let ids: Vec<_> = (1..).take(profile.width()).map(DiskId::new).collect();
+        let count = profile.width() + setup.spare_disks;
+        let ids: Vec<_> = (1..).take(count).map(DiskId::new).collect();
         let disks = Disks::new(ids.clone());
         let compute = ComputeNode::new(disks.clone());
         let (connection, incoming) = in_process();
@@ -118,7 +124,7 @@ impl Cluster {
         let parts = Dependencies {
             buckets,
             shards,
-            topology,
+            topology: topology.clone(),
             cpu: CpuPool::new(2).unwrap(),
             clock,
             tasks,
@@ -132,6 +138,7 @@ impl Cluster {
             metrics,
             bucket,
             meta,
+            topology,
         }
     }
 
@@ -304,7 +311,7 @@ async fn create_topology(meta: &MetaClient, setup: &Setup, profile: Profile, dis
     let groups = RootMutation::CreatePlacementGroups {
         pool,
         topology_epoch: epoch,
-        members: vec![disks.to_vec()],
+        members: vec![disks[..profile.width()].to_vec()],
     };
     meta.mutate(GroupId::ROOT, Mutation::Root(groups))
         .await

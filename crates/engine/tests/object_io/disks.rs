@@ -106,6 +106,10 @@ impl Disks {
         shards.filter(|key| !state.removed.contains(key)).count()
     }
 
+    pub(crate) fn is_pinned(&self, disk: DiskId, blob: BlobId) -> bool {
+        self.state().pinned.contains(&(disk, blob))
+    }
+
     pub(crate) fn pin_count(&self) -> usize {
         self.state().pinned.len()
     }
@@ -113,6 +117,13 @@ impl Disks {
     /// Removes a shard without a trace.
     pub(crate) fn lose(&self, disk: DiskId, blob: BlobId) {
         self.state().shards.remove(&(disk, blob));
+    }
+
+    /// Takes a shard from one disk and puts it on another.
+    pub(crate) fn move_shard(&self, blob: BlobId, from: DiskId, to: DiskId) {
+        let mut state = self.state();
+        let shard = state.shards.remove(&(from, blob)).unwrap();
+        state.shards.insert((to, blob), shard);
     }
 
     /// Flips one bit of every cell of a shard.
@@ -349,7 +360,7 @@ impl Storage for Disks {
         &self,
         _: Request<AdvanceEpochRequest>,
     ) -> Result<Response<AdvanceEpochResponse>, Status> {
-        Ok(Response::new(AdvanceEpochResponse {}))
+        Ok(Response::new(AdvanceEpochResponse::default()))
     }
 
     async fn describe(
@@ -369,7 +380,7 @@ impl Storage for Disks {
             available_bytes: 1 << 39,
             live_bytes: 0,
             removed_bytes: 0,
-            damaged_cells: 0,
+            ..DiskSummary::default()
         });
         Ok(Response::new(DescribeResponse {
             disks: disks.collect(),

@@ -83,7 +83,7 @@ async fn check(cluster: &Cluster, request: ReduceRequest, array: &[u8]) -> Reduc
 }
 
 /// Checks the sum of a range whose elements straddle the ends of all cells.
-async fn check_sum(cluster: &Cluster, bytes: &[u8]) -> ReduceCost {
+pub(crate) async fn check_sum(cluster: &Cluster, bytes: &[u8]) -> ReduceCost {
     let range = 3..3 + (bytes.len() - 3) / 8 * 8;
     check(
         cluster,
