@@ -72,8 +72,8 @@ impl Holders {
     }
 
     /// Returns the disk that is most likely to return a shard soon.
-    pub(crate) fn best(&self, shared: &SharedEngine, shard: u8) -> DiskId {
-        let disk = Routes::new(shared, self).next(shard.into());
+    pub(crate) fn best(&self, engine: &SharedEngine, shard: u8) -> DiskId {
+        let disk = Routes::new(engine, self).next(shard.into());
         disk.expect("a list keeps a disk for each shard")
     }
 

@@ -65,9 +65,9 @@ impl Piece {
 
 impl BlobPieces {
     /// Returns the most likely location of a data shard of the blob.
-    pub(super) fn address(&self, shared: &SharedEngine, shard: u8) -> ShardAddress {
+    pub(super) fn address(&self, engine: &SharedEngine, shard: u8) -> ShardAddress {
         ShardAddress {
-            disk: self.location.holders.best(shared, shard),
+            disk: self.location.holders.best(engine, shard),
             blob: self.location.blob,
             shard,
         }

@@ -256,7 +256,7 @@ async fn download_survives_the_replacement_of_the_object() {
     let mut setup = Setup::default();
     setup.config.read_ahead_bytes = 1;
     setup.config.pin_after = Duration::from_millis(20);
-    assert_download_survives_replacement(setup).await;
+    Box::pin(assert_download_survives_replacement(setup)).await;
 }
 
 #[tokio::test]
@@ -265,7 +265,7 @@ async fn download_survives_the_replacement_on_nodes_with_a_short_grace() {
     setup.config.read_ahead_bytes = 1;
     setup.config.pin_after = Duration::from_hours(1);
     setup.read_grace = Some(Duration::from_millis(60));
-    assert_download_survives_replacement(setup).await;
+    Box::pin(assert_download_survives_replacement(setup)).await;
 }
 
 async fn assert_download_survives_replacement(setup: Setup) {

@@ -106,7 +106,7 @@ impl Moving {
 }
 
 #[tokio::test]
-async fn source_is_read_instead_of_parity_and_the_empty_member_is_asked_once() {
+async fn source_is_read_instead_of_parity_and_the_empty_member_gets_one_request() {
     let moving = Moving::start("4+2").await;
     let cluster = &moving.cluster;
     moving.open(1, disk(6)).await;

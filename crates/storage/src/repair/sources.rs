@@ -10,6 +10,7 @@ use cairn_client::shards::{RootedShard, SourceCell};
 use cairn_erasure::codec::restore_cell;
 use cairn_erasure::frame::{frame_hashes, verify_frames};
 use cairn_runtime::timer_now;
+use cairn_types::cluster::Profile;
 use futures::future::join_all;
 use tokio::time::Instant;
 
@@ -119,7 +120,7 @@ impl<'a> Sources<'a> {
     pub(super) async fn cell(&mut self, stripe: u32) -> Result<(Bytes, Bytes), RebuildError> {
         let is_intact = |candidate: &Candidate| !candidate.damaged_stripes.contains(&stripe);
         let mut is_untried: Vec<bool> = self.candidates.iter().map(is_intact).collect();
-        let mut cells = vec![None; self.order.profile.map_or(0, |profile| profile.width())];
+        let mut cells = vec![None; self.order.profile.map_or(0, Profile::width)];
         let mut error = RebuildError::TooFewCells(stripe);
         while !self.is_decodable(&cells) {
             let chosen = self.choose(&is_untried, &cells, false);
