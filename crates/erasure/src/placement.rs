@@ -1,10 +1,14 @@
 //! Chooses the disks that form each placement group.
 
+mod spread;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_types::cluster::{Location, Profile};
 use cairn_types::id::{DiskId, NodeId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+pub use spread::{Crowding, FailureDomains};
 
 /// Disk that may become a member of placement groups.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,0 +1,213 @@
+//! Chooses new members for existing placement groups: after a loss, for a drain, and for balance.
+//!
+//! All functions are pure and deterministic. They count an open move as done, so that planning again while
+//! moves run continues the earlier plan.
+
+mod balance;
+mod forecast;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+
+use cairn_client::shards::DiskSummary;
+use cairn_client::topology::Layout;
+use cairn_types::cluster::{DiskHealth, PlacementGroup, Profile};
+use cairn_types::id::{DiskId, PlacementGroupId};
+
+pub use balance::balance;
+use forecast::Forecast;
+
+/// Space that disks and placement groups use.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Disks that are in service. No other disk becomes a member.
+    pub disks: HashMap<DiskId, DiskUsage>,
+    /// Bytes that one member of each group stores; 0 for a group that is not listed.
+    pub groups: HashMap<PlacementGroupId, u64>,
+}
+
+/// Space of a disk, as reported by its node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DiskUsage {
+    /// Bytes in shards that have not been removed.
+    pub live_bytes: u64,
+    /// Bytes in removed shards whose space is not reclaimed yet.
+    pub removed_bytes: u64,
+    /// Free space for shards in bytes.
+    pub available_bytes: u64,
+}
+
+impl From<&DiskSummary> for DiskUsage {
+    fn from(summary: &DiskSummary) -> Self {
+        Self {
+            live_bytes: summary.live_bytes,
+            removed_bytes: summary.removed_bytes,
+            available_bytes: summary.available_bytes,
+        }
+    }
+}
+
+impl Usage {
+    /// Returns the bytes that one member of a group stores.
+    pub fn member_bytes(&self, group: PlacementGroupId) -> u64 {
+        self.groups.get(&group).copied().unwrap_or(0)
+    }
+}
+
+/// Replacement of one member of a placement group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PlannedMove {
+    /// Placement group whose member moves.
+    pub group: PlacementGroupId,
+    /// Index of the member.
+    pub shard: u8,
+    /// Present member.
+    pub from: DiskId,
+    /// New member.
+    pub to: DiskId,
+    /// Bytes that the new member has to store.
+    pub bytes: u64,
+}
+
+/// Reason why a member of a placement group cannot be replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {}", self.reason(), self.advice())]
+pub enum NoPlace {
+    /// The topology has no such group or member.
+    Unknown,
+    /// All usable disks hold a shard of the group already.
+    Disks {
+        /// Profile of the group.
+        profile: Profile,
+    },
+    /// All other usable disks are on nodes that hold as many shards of the group as they may.
+    Nodes {
+        /// Profile of the group.
+        profile: Profile,
+    },
+    /// No suitable disk has enough free space.
+    Space {
+        /// Bytes of the member.
+        bytes: u64,
+    },
+}
+
+impl NoPlace {
+    /// Describes the obstacle.
+    pub fn reason(&self) -> String {
+        match self {
+            Self::Unknown => "the placement group does not exist any more".to_owned(),
+            Self::Disks { profile } => format!(
+                "profile {profile} needs {} usable disks, and there are fewer",
+                profile.width()
+            ),
+            Self::Nodes { profile } => format!(
+                "with profile {profile}, the other disks would leave so many shards on one node that its loss makes objects unreadable"
+            ),
+            Self::Space { bytes } => format!(
+                "no suitable disk has room for {} MiB of a placement group",
+                bytes.div_ceil(1 << 20)
+            ),
+        }
+    }
+
+    /// Describes what the operator can do.
+    pub fn advice(&self) -> String {
+        match self {
+            Self::Unknown => "try again",
+            Self::Disks { .. } => "add a storage node or a disk, or bring back those that are down",
+            Self::Nodes { .. } => {
+                "add a storage node, or a disk to a node that loses one, or bring back those that are down"
+            }
+            Self::Space { .. } => "add a storage node or a disk, or delete objects",
+        }
+        .to_owned()
+    }
+}
+
+/// Chooses the disk that replaces member `shard` of a group. `is_usable` returns whether a disk may receive
+/// shards now; a draining disk never does.
+///
+/// The disk has room for the member, and does not give its node more than `m` shards of the group, unless a
+/// node has as many already. Of such disks, the result is the one with the best spread over nodes, hosts and
+/// zones; then one that the member is moving away from; then the one that is least full for its capacity and
+/// weight.
+///
+/// Cost: linear in the number of groups, quadratic in the number of disks.
+///
+/// # Errors
+/// See [`NoPlace`].
+pub fn replacement(
+    layout: &Layout,
+    usage: &Usage,
+    group: PlacementGroupId,
+    shard: u8,
+    is_usable: impl Fn(DiskId) -> bool,
+) -> Result<DiskId, NoPlace> {
+    let forecast = Forecast::new(layout, usage, &[], is_usable);
+    Ok(forecast.best_move(group, shard)?.to)
+}
+
+/// Plans the moves that empty the disks `leaving` and all disks that are draining already, as repeated calls
+/// of [`replacement`] would.
+///
+/// A disk that still works is not drained into the place that a lost member of the same group needs.
+///
+/// # Errors
+/// The first member without a place.
+pub fn drain_plan(
+    layout: &Layout,
+    usage: &Usage,
+    leaving: &[DiskId],
+    is_usable: impl Fn(DiskId) -> bool,
+) -> Result<Vec<PlannedMove>, NoPlace> {
+    let is_leaving = |disk: DiskId| leaving.contains(&disk) || layout.condition(disk).is_draining();
+    let mut forecast = Forecast::new(layout, usage, leaving, is_usable);
+    let mut groups: Vec<&PlacementGroup> = layout.topology().placement_groups.iter().collect();
+    // The largest groups are the hardest to fit.
+    groups.sort_by_key(|group| std::cmp::Reverse(usage.member_bytes(group.id)));
+    let mut moves = Vec::new();
+    for group in groups {
+        let members = || (0_u8..).zip(group.members.iter().copied());
+        let works = |disk: DiskId| is_working(layout, usage, disk);
+        let gives_up_a_working_disk = members().any(|(_, disk)| is_leaving(disk) && works(disk));
+        for (shard, disk) in members() {
+            if is_leaving(disk) || (gives_up_a_working_disk && !works(disk)) {
+                let planned = forecast.best_move(group.id, shard)?;
+                forecast.apply(&planned);
+                moves.extend(is_leaving(disk).then_some(planned));
+            }
+        }
+    }
+    Ok(moves)
+}
+
+/// Returns the number of placement groups that survive the loss of any one host, and of any one zone, before
+/// `moves` but not after them.
+pub fn weakened_groups(layout: &Layout, moves: &[PlannedMove]) -> [u64; 2] {
+    let usage = Usage::default();
+    let mut forecast = Forecast::new(layout, &usage, &[], |_| false);
+    for planned in moves {
+        forecast.apply(planned);
+    }
+    let [mut hosts, mut zones] = [0, 0];
+    for group in forecast.groups.values() {
+        let survives = |members| {
+            let most = forecast.domains.most_members(members);
+            most.map(|count| count <= group.profile.m())
+        };
+        let [_, host_before, zone_before] = survives(group.present_members);
+        let [_, host_after, zone_after] = survives(&group.members);
+        hosts += u64::from(host_before && !host_after);
+        zones += u64::from(zone_before && !zone_after);
+    }
+    [hosts, zones]
+}
+
+/// Whether a disk is in service and can stay a member.
+fn is_working(layout: &Layout, usage: &Usage, disk: DiskId) -> bool {
+    let health = layout.condition(disk).health;
+    usage.disks.contains_key(&disk)
+        && matches!(health, DiskHealth::In | DiskHealth::Slow | DiskHealth::Full)
+}
