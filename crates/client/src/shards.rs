@@ -81,7 +81,7 @@ pub struct DiskSummary {
     pub health_reason: String,
     /// Latency in the last few probes; `None` if the disk has not been probed yet.
     pub latency: Option<DiskLatency>,
-    /// Progress of the scrub.
+    /// Position and findings of the periodic verification of all frames.
     pub scrub: ScrubProgress,
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::disk_list::DiskList;
 use crate::memory::Memory;
 
 /// Longest read grace of disks in memory. It is short, so that the memory of deleted data is freed soon.
@@ -25,6 +26,11 @@ pub struct StorageConfig {
     /// A directory that is not listed here and has no label is not used. It is probably the mount point of a
     /// disk that is not mounted, and labelling it would hide that.
     pub label_new: BTreeSet<PathBuf>,
+    /// Disks that were added or removed while the node ran. `disks` may be empty only if this list is not.
+    pub disk_list: DiskList,
+    /// Time within which each disk is scrubbed once, unless the cluster's controls set another. Zero means
+    /// only on request.
+    pub scrub_period: Duration,
     /// Whether `Storage::open` returns as soon as the labels are read. Each disk then comes into service once
     /// its index is open. Otherwise `open` also waits for the indexes of all disks that respond, which may
     /// take hours if an index must be rebuilt.
@@ -50,6 +56,8 @@ impl StorageConfig {
             node_name: String::new(),
             label_new: disks.iter().cloned().collect(),
             disks,
+            disk_list: DiskList::default(),
+            scrub_period: Duration::from_hours(14 * 24),
             opens_in_background: false,
             label_timeout: Duration::from_secs(10),
             read_grace: Duration::from_secs(30),

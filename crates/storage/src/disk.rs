@@ -59,11 +59,28 @@ pub trait Disk: Send + Sync + Debug + 'static {
     /// `NotFound`, or another I/O error.
     fn segment_len(&self, segment: u32) -> io::Result<u64>;
 
+    /// Returns the number of bytes that a segment occupies: without holes, with preallocated space.
+    ///
+    /// # Errors
+    /// `NotFound`, or another I/O error.
+    fn allocated_bytes(&self, segment: u32) -> io::Result<u64>;
+
     /// Reads up to `len` bytes from `offset`; returns fewer only at the end of the segment.
     ///
     /// # Errors
     /// `NotFound`, or another I/O error.
     fn read(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>>;
+
+    /// Like `read`, but gets the bytes from the medium, and neither uses nor fills a cache.
+    ///
+    /// # Errors
+    /// `NotFound`, or another I/O error.
+    fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.read(segment, offset, len)
+    }
+
+    /// Drops whatever is cached of a segment, so that later reads get what the medium has.
+    fn evict(&self, _segment: u32) {}
 
     /// Writes `parts` consecutively from `offset` on, without copying them into one buffer.
     ///
@@ -108,6 +125,27 @@ pub trait Disk: Send + Sync + Debug + 'static {
     /// # Errors
     /// Any I/O error.
     fn space(&self) -> io::Result<Space>;
+
+    /// Returns whether the file system is mounted read-only.
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
+    /// Overwrites one block that holds no data and syncs it, so that the caller can measure the latency.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    fn probe_sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Reads the block of `probe_sync` from the medium.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    fn probe_read(&self) -> io::Result<()> {
+        Ok(())
+    }
 
     /// Returns the directory of the index. If the index is lost, it can be rebuilt from the segments.
     fn index_dir(&self) -> &Path;

@@ -43,7 +43,7 @@ pub enum LabelError {
     Newer(u32),
     /// The label is damaged, or the file has other content.
     #[error(
-        "the label is damaged: restore the file from a copy; do not empty the disk, because lost shards are not rebuilt yet"
+        "the label is damaged: restore the file from a copy, or empty the directory and replace the disk"
     )]
     Damaged,
 }

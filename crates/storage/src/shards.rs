@@ -1,7 +1,5 @@
 //! Shards of one disk: writing, reading, removing and listing.
 
-use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -11,28 +9,46 @@ use cairn_erasure::geometry::STRIPES_MAX;
 use cairn_runtime::{Metrics, SharedClock};
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
-use crate::disk::{Disk, Space, is_full, is_resource_exhaustion};
+use crate::disk::{Disk, Space};
 use crate::epochs;
 use crate::index::IndexError;
 use crate::label::Label;
-use crate::ledger::{Ledger, SpaceTotals, WriteConflict};
+use crate::ledger::{Ledger, Purpose, SpaceTotals, WriteConflict};
 use crate::record::{CELL_LEN_MAX, Seed};
 use crate::recovery::{RecoveryError, RecoveryReport, recover};
 use crate::threads::{DiskThreads, ThreadsClosed};
 
 mod collector;
+mod compaction;
 mod damage;
+mod exhaustion;
+mod health;
+mod listing;
 mod metrics;
+mod moves;
+mod pacing;
+mod probe;
 mod ranges;
 mod reader;
+mod scrub;
 mod writer;
 
+pub(crate) use health::CHECK_INTERVAL;
+pub use listing::ShardSummary;
+pub(crate) use metrics::remove_disk_gauges;
+pub(crate) use pacing::{FULL_SHARE, PAUSE_MAX};
 pub(crate) use ranges::{RangeBytes, frames_of};
 pub use reader::{CellFrames, CellSlice, LocatedShard, ReadError};
+pub use scrub::ScrubSettings;
 
+use compaction::Compaction;
 use damage::DamagedCells;
+use health::Faults;
 use metrics::DiskMetrics;
+use pacing::Pacing;
+use probe::Probes;
 use ranges::RangeReaders;
+use scrub::Scrub;
 use writer::{CellRecord, Command, Failure, SegmentWriter};
 
 /// Number of segment writers per disk. Each has its own segment and thread, so that one can accept cells
@@ -51,17 +67,6 @@ const PINS_MAX: usize = 100_000;
 
 /// Maximum lifetime of a pin. A reader that needs a blob for longer must renew its pin.
 const MAX_PIN_TIMEOUT: Duration = Duration::from_mins(10);
-
-/// Number of unreadable areas within [`BAD_AREA_WINDOW_MS`] after which a disk is taken out of service. A few
-/// bad sectors are tolerated, because their data can be reconstructed from other disks. Many of them mean
-/// that the disk is failing.
-const BAD_AREAS_MAX: usize = 16;
-
-/// Time in milliseconds for which an unreadable area counts towards [`BAD_AREAS_MAX`].
-const BAD_AREA_WINDOW_MS: u64 = 60_000;
-
-/// Read errors within an area of this many bytes count once, because a bad sector may affect several cells.
-const AREA_LEN: u64 = 1 << 20;
 
 /// Time in milliseconds after opening a disk during which the space of removed shards is not freed. A restart
 /// loses all pins, and readers need this time to renew them. The value is three times the interval at which
@@ -99,23 +104,6 @@ pub enum WriteError {
 #[error("the disk is out of service: {0}")]
 pub struct OutOfService(pub String);
 
-/// Entry in a list of shards.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ShardSummary {
-    /// Blob that the shard belongs to.
-    pub blob: BlobId,
-    /// Index of the shard in its blob.
-    pub shard: u8,
-    /// Number of cells.
-    pub stripe_count: u32,
-    /// Total length of the cells in bytes.
-    pub stored_bytes: u64,
-    /// Root hash of the shard: the hash of all its frame hashes.
-    pub root: [u8; HASH_LEN],
-    /// Whether the shard was removed, but is still readable because its space has not been freed yet.
-    pub removed: bool,
-}
-
 /// Space usage of a disk, and the number of its damaged cells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskStatus {
@@ -123,7 +111,7 @@ pub struct DiskStatus {
     pub space: Space,
     /// Bytes of live shards and of garbage.
     pub totals: SpaceTotals,
-    /// Number of stored cells that reads have found damaged.
+    /// Number of stored cells that reads or the scrub have found damaged.
     pub damaged_cells: u64,
 }
 
@@ -134,6 +122,10 @@ pub struct Shards {
     writers: Vec<SegmentWriter>,
     threads: DiskThreads,
     range_readers: RangeReaders,
+    compaction: tokio::sync::Mutex<Compaction>,
+    pacing: Pacing,
+    /// Locked while a step of the drop of a placement group runs.
+    drop_step: tokio::sync::Mutex<()>,
 }
 
 /// State that the threads of a disk share.
@@ -146,15 +138,11 @@ pub(crate) struct Core {
     read_grace: Duration,
     metrics: DiskMetrics,
     damaged: DamagedCells,
-    /// Reason why the disk is out of service. Never cleared.
-    out_of_service: OnceLock<String>,
-    /// Reason why the disk accepts no more writes. Never cleared.
-    writes_stopped: OnceLock<String>,
+    faults: Faults,
+    probes: Probes,
+    scrub: Scrub,
     /// Time when the disk was opened, in milliseconds of the monotonic clock.
     opened_at: u64,
-    /// Time of the last read error in each unreadable area, in milliseconds of the monotonic clock. The key
-    /// is the segment and the number of the area in it.
-    bad_areas: Mutex<BTreeMap<(u32, u64), u64>>,
     space: Mutex<Space>,
     /// Minimum size of the reserve in bytes. It is set if the disk shares its file system with other data.
     min_reserve_bytes: OnceLock<u64>,
@@ -175,12 +163,12 @@ impl Shards {
         metrics: &Metrics,
     ) -> Result<(Self, RecoveryReport), RecoveryError> {
         let seed = label.seed;
-        let now = clock.now().as_millis();
-        let recovered = recover(&*disk, seed, label.segment_len_bytes, WRITERS, now)?;
+        let recovered = recover(&*disk, seed, label.segment_len_bytes, WRITERS)?;
         let space = disk.space()?;
         let opened_at = millis(clock.monotonic());
         let core = Arc::new(Core {
             damaged: DamagedCells::load(&*disk, label.disk, metrics),
+            scrub: Scrub::load(&*disk, opened_at),
             disk,
             label,
             seed,
@@ -188,10 +176,9 @@ impl Shards {
             clock,
             read_grace,
             metrics: DiskMetrics::new(metrics, &label),
-            out_of_service: OnceLock::new(),
-            writes_stopped: OnceLock::new(),
+            faults: Faults::default(),
+            probes: Probes::default(),
             opened_at,
-            bad_areas: Mutex::default(),
             space: Mutex::new(space),
             min_reserve_bytes: OnceLock::new(),
             epochs_file: Mutex::new(()),
@@ -208,6 +195,9 @@ impl Shards {
                 writers,
                 threads,
                 range_readers: RangeReaders::default(),
+                compaction: tokio::sync::Mutex::default(),
+                pacing: Pacing::default(),
+                drop_step: tokio::sync::Mutex::default(),
             },
             recovered.report,
         ))
@@ -223,11 +213,37 @@ impl Shards {
         shard: u8,
         epoch: Epoch,
     ) -> Result<ShardWriter, WriteError> {
+        self.begin_attempt(blob, shard, epoch, Purpose::Store)
+    }
+
+    /// Like `begin`, but the new shard supersedes a damaged, different or removed one. `finish` commits it
+    /// only if it has the root hash `root`; until then, and after any failure, the old shard stays.
+    ///
+    /// # Errors
+    /// The epoch is stale, or the disk is full or out of service.
+    pub fn begin_replacement(
+        self: &Arc<Self>,
+        blob: BlobId,
+        shard: u8,
+        epoch: Epoch,
+        root: [u8; HASH_LEN],
+    ) -> Result<ShardWriter, WriteError> {
+        self.begin_attempt(blob, shard, epoch, Purpose::Replace { root })
+    }
+
+    fn begin_attempt(
+        self: &Arc<Self>,
+        blob: BlobId,
+        shard: u8,
+        epoch: Epoch,
+        purpose: Purpose,
+    ) -> Result<ShardWriter, WriteError> {
         self.core.check_writable()?;
-        if self.core.last_space().available_bytes < self.core.reserve_bytes() {
+        let is_full = self.core.last_space().available_bytes < self.core.reserve_bytes();
+        if is_full && !matches!(purpose, Purpose::Move { .. }) {
             return Err(WriteError::Full);
         }
-        let sequence = self.core.ledger.begin(blob, shard, epoch)?;
+        let sequence = self.core.ledger.begin(blob, shard, epoch, purpose)?;
         let writer = (0..self.writers.len())
             .min_by_key(|writer| self.writers.get(*writer).map(SegmentWriter::load))
             .unwrap_or(0);
@@ -306,23 +322,6 @@ impl Shards {
         }
     }
 
-    /// Lists at most `limit` shards after `after`, ordered by blob. With `group`, lists only the shards of
-    /// this placement group.
-    ///
-    /// # Errors
-    /// The disk is out of service.
-    pub async fn list(
-        &self,
-        after: Option<(BlobId, u8)>,
-        group: Option<PlacementGroupId>,
-        limit: usize,
-    ) -> Result<Vec<ShardSummary>, OutOfService> {
-        let core = Arc::clone(&self.core);
-        self.threads
-            .run(move || core.list(after, group, limit))
-            .await?
-    }
-
     /// Raises the epoch of a placement group, so that writes with an older epoch are rejected. The new epoch
     /// is durable when this method returns.
     ///
@@ -385,9 +384,19 @@ impl Shards {
         self.core.min_reserve_bytes.get_or_init(|| bytes);
     }
 
-    /// Returns the reason why the disk is out of service, or `None` if it is in service.
-    pub fn out_of_service(&self) -> Option<&str> {
-        self.core.out_of_service.get().map(String::as_str)
+    /// Replaces a small file in the directory of the disk.
+    pub(crate) async fn replace_file(
+        &self,
+        name: &'static str,
+        content: Vec<u8>,
+    ) -> Result<(), WriteError> {
+        let core = Arc::clone(&self.core);
+        let writing = self.threads.run(move || {
+            core.check_not_read_only()?;
+            let written = core.disk.replace_file(name, &content);
+            written.map_err(|error| core.handle_write_error("write a file", &error))
+        });
+        writing.await.map_err(OutOfService::from)?
     }
 
     /// Closes the disk: completes accepted writes, frees preallocated space and flushes the index. Blocks.
@@ -397,7 +406,8 @@ impl Shards {
         }
         self.threads.close();
         damage::save(&self.core);
-        if self.core.out_of_service.get().is_none()
+        scrub::save_progress(&self.core);
+        if self.core.check_not_read_only().is_ok()
             && let Err(error) = self.core.ledger.index().flush()
         {
             tracing::warn!(%error, "failed to flush the index of a disk");
@@ -410,56 +420,20 @@ impl std::fmt::Debug for Core {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Core")
             .field("disk", &self.label.disk)
-            .field("out_of_service", &self.out_of_service)
+            .field("faults", &self.faults)
             .finish_non_exhaustive()
     }
 }
 
 impl Core {
-    pub(crate) fn check_in_service(&self) -> Result<(), OutOfService> {
-        match self.out_of_service.get() {
-            None => Ok(()),
-            Some(reason) => Err(OutOfService(reason.clone())),
-        }
-    }
-
     /// Like `check_in_service`, but also fails if the disk accepts no more writes. Call this before
     /// operations that change the index.
     pub(crate) fn check_writable(&self) -> Result<(), WriteError> {
-        self.check_in_service()?;
-        match self.writes_stopped.get() {
-            None => Ok(()),
-            Some(_) => Err(WriteError::Full),
+        self.check_not_read_only()?;
+        if self.ledger.is_stalled() {
+            return Err(WriteError::Full);
         }
-    }
-
-    /// Takes the disk out of service until it is opened again. Only the first reason is kept.
-    pub(crate) fn take_out_of_service(&self, step: &str, error: &dyn Display) -> OutOfService {
-        let reason = format!("{step}: {error}");
-        if self.out_of_service.set(reason.clone()).is_ok() {
-            tracing::error!(disk = %self.label.disk, reason, "disk failed and is out of service");
-            self.metrics.in_service.set(0);
-        }
-        OutOfService(self.out_of_service.get().cloned().unwrap_or(reason))
-    }
-
-    /// Handles an I/O error by taking the disk out of service. The disk stays in service if the cause is only
-    /// a shortage of file descriptors or memory.
-    pub(crate) fn handle_io_error(&self, step: &str, error: &std::io::Error) -> OutOfService {
-        if is_resource_exhaustion(error) {
-            tracing::warn!(disk = %self.label.disk, step, %error, "failed to access a disk: out of file descriptors or memory");
-            return OutOfService(format!("{step}: {error}"));
-        }
-        self.take_out_of_service(step, error)
-    }
-
-    /// Like `handle_io_error`, but a full disk stays in service.
-    pub(crate) fn handle_write_error(&self, step: &str, error: &std::io::Error) -> WriteError {
-        if is_full(error) {
-            WriteError::Full
-        } else {
-            self.handle_io_error(step, error).into()
-        }
+        Ok(())
     }
 
     pub(crate) fn now(&self) -> u64 {
@@ -484,7 +458,11 @@ impl Core {
 
     /// Measures the capacity and free space of the disk.
     pub(crate) fn measure(&self) -> std::io::Result<Space> {
-        let space = self.disk.space()?;
+        let space = self.disk.space().inspect_err(|error| {
+            if error.kind() == std::io::ErrorKind::NotFound {
+                self.mark_gone();
+            }
+        })?;
         *self.space.lock().unwrap_or_else(PoisonError::into_inner) = space;
         Ok(space)
     }
@@ -514,14 +492,11 @@ impl Core {
     /// Like `status`, but with the last measured space instead of a new measurement.
     fn cached_status(&self) -> Result<DiskStatus, OutOfService> {
         self.check_in_service()?;
-        let space = match self.writes_stopped.get() {
-            None => self.last_space(),
+        let mut space = self.last_space();
+        if self.ledger.is_stalled() {
             // Report no free space, so that writers choose other disks.
-            Some(_) => Space {
-                available_bytes: 0,
-                ..self.last_space()
-            },
-        };
+            space.available_bytes = 0;
+        }
         Ok(DiskStatus {
             space,
             totals: self.ledger.totals(),
@@ -533,40 +508,6 @@ impl Core {
         self.metrics.set_space(space, self.ledger.totals());
     }
 
-    fn list(
-        &self,
-        after: Option<(BlobId, u8)>,
-        group: Option<PlacementGroupId>,
-        limit: usize,
-    ) -> Result<Vec<ShardSummary>, OutOfService> {
-        self.check_in_service()?;
-        let first = group.map_or(0, |group| u128::from(group.get()) << 96);
-        let first = (BlobId::from_bits(first), 0);
-        let start = after.map_or(first, |after| after.max(first));
-        let mut summaries = Vec::new();
-        let visit = self
-            .ledger
-            .index()
-            .visit_shards(start.0, start.1, |blob, shard, row| {
-                if group.is_some_and(|group| blob.placement_group() != group) {
-                    return false;
-                }
-                if Some((blob, shard)) != after {
-                    summaries.push(ShardSummary {
-                        blob,
-                        shard,
-                        stripe_count: u32::try_from(row.cells.len()).unwrap_or(u32::MAX),
-                        stored_bytes: row.stored_bytes(),
-                        root: row.root,
-                        removed: row.removed_at.is_some(),
-                    });
-                }
-                summaries.len() < limit
-            });
-        visit.map_err(|error| self.take_out_of_service("list shards", &error))?;
-        Ok(summaries)
-    }
-
     fn advance_epoch(&self, group: PlacementGroupId, epoch: Epoch) -> Result<(), WriteError> {
         self.check_in_service()?;
         let _lock = self
@@ -576,61 +517,29 @@ impl Core {
         let Some(table) = self.ledger.raised_epochs(group, epoch) else {
             return Ok(());
         };
-        // First make the epoch durable, then apply it, and only then acknowledge it.
-        self.disk
-            .replace_file(epochs::FILE_NAME, &table.encode())
-            .map_err(|error| self.handle_write_error("write epochs", &error))?;
+        // First make the epoch durable, then apply it, and only then acknowledge it. A read-only disk rejects
+        // all writes anyway.
+        if !self.is_read_only() {
+            self.disk
+                .replace_file(epochs::FILE_NAME, &table.encode())
+                .map_err(|error| self.handle_write_error("write epochs", &error))?;
+        }
         self.ledger.set_epoch(group, epoch);
         Ok(())
     }
 
     /// Handles a failed access to the index. Most errors take the disk out of service.
     ///
-    /// If the index only ran out of space, reads continue, but writes stop until the disk is opened again.
-    /// The failed change is missing from the index. A later change would mark its records as indexed, so that
-    /// recovery would skip them.
+    /// If the index only ran out of space, reads continue, but writes stop until there is space again.
     pub(crate) fn handle_index_error(&self, error: &IndexError) -> OutOfService {
         if !error.is_full() {
             return self.take_out_of_service("access the index", error);
         }
-        let reason = self.stop_writes(error.to_string());
-        OutOfService(reason.to_owned())
-    }
-
-    fn stop_writes(&self, reason: String) -> &str {
-        if self.writes_stopped.get().is_none() {
-            tracing::error!(disk = %self.label.disk, reason, "disk rejects writes until it is opened again");
+        if !matches!(error, IndexError::Stalled) {
+            tracing::warn!(disk = %self.label.disk, %error, "disk rejects writes until its index has space");
+            self.ledger.stall();
         }
-        self.writes_stopped.get_or_init(|| reason)
-    }
-
-    /// Handles a failed read: records that this area of the disk is unreadable. Too many such areas within a
-    /// short time take the disk out of service. An error is not recorded if the process or machine only ran
-    /// out of file descriptors or memory.
-    pub(crate) fn handle_read_error(
-        &self,
-        segment: u32,
-        offset: u64,
-        error: &std::io::Error,
-    ) -> Result<(), OutOfService> {
-        if is_resource_exhaustion(error) {
-            return Err(self.handle_io_error("read segment", error));
-        }
-        tracing::warn!(disk = %self.label.disk, segment, offset, %error, "failed to read from a disk");
-        let now = self.monotonic();
-        let bad_areas = {
-            let mut areas = self
-                .bad_areas
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
-            areas.retain(|_, failed_at| now < failed_at.saturating_add(BAD_AREA_WINDOW_MS));
-            areas.insert((segment, offset / AREA_LEN), now);
-            areas.len()
-        };
-        if bad_areas < BAD_AREAS_MAX {
-            return Ok(());
-        }
-        Err(self.take_out_of_service("read segment", error))
+        OutOfService(error.to_string())
     }
 
     /// Returns whether readers have had time to renew the pins that they held before the disk was opened.

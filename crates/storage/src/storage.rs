@@ -2,22 +2,31 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use cairn_client::TopologyCache;
 use cairn_runtime::{Metrics, SharedClock, Tasks};
+use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
-use tokio::sync::oneshot;
 
 use crate::config::StorageConfig;
 use crate::disk::posix::DirectoryError;
+use crate::disk_list::DiskList;
 use crate::intake::Intake;
 use crate::label::LabelError;
-use crate::shards::{OutOfService, Shards};
+use crate::shards::OutOfService;
 
+mod changes;
+mod description;
 mod opening;
+mod slot;
+mod watching;
 
+pub use changes::DisksService;
 use opening::DiskOpener;
+pub(crate) use slot::DiskSlot;
+use slot::SlotState;
 
 /// Pause between two garbage collections of a disk.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
@@ -143,31 +152,21 @@ pub struct DiskInfo {
 /// Disks of a node. Clones share the disks.
 #[derive(Debug, Clone)]
 pub struct Storage {
-    slots: Arc<DiskSlots>,
+    disks: Arc<NodeDisks>,
     read_grace: Duration,
     intake: Intake,
     tasks: Tasks,
 }
 
-/// One slot per configured directory.
-pub(crate) type DiskSlots = Vec<DiskSlot>;
-
-/// Slot for one configured directory. It holds the state of that disk, whether the disk works or not.
-#[derive(Debug)]
-pub(crate) struct DiskSlot {
-    pub(crate) path: PathBuf,
-    /// Identity and size of the disk. It is set once the label has been read.
-    info: OnceLock<DiskInfo>,
-    state: RwLock<SlotState>,
-}
-
-#[derive(Debug, Clone)]
-enum SlotState {
-    /// The label or the index is being read. The text is reported as the reason why the disk is not in
-    /// service.
-    Opening(&'static str),
-    Open(Arc<Shards>),
-    Closed(String),
+/// State that the clones of a `Storage` share.
+struct NodeDisks {
+    opener: DiskOpener,
+    /// One slot per directory that was configured or added.
+    slots: Mutex<Vec<Arc<DiskSlot>>>,
+    /// Source of the scrub's controls. It is set once the disks are watched.
+    topology: OnceLock<TopologyCache>,
+    /// Locked while a disk is added or retired.
+    list: tokio::sync::Mutex<DiskList>,
 }
 
 impl Storage {
@@ -190,7 +189,8 @@ impl Storage {
         metrics: &Metrics,
     ) -> Result<Self, OpenError> {
         let distinct: BTreeSet<&PathBuf> = config.disks.iter().collect();
-        if distinct.is_empty() || distinct.len() != config.disks.len() {
+        let has_removed_disks = config.disk_list.entries().next().is_some();
+        if (distinct.is_empty() && !has_removed_disks) || distinct.len() != config.disks.len() {
             return Err(OpenError::Directories);
         }
         let config = config.clone().adapted_to_memory();
@@ -202,25 +202,32 @@ impl Storage {
             clock,
             metrics: metrics.clone(),
         };
+        let disks = NodeDisks {
+            slots: Mutex::new(opener.open_all()?),
+            topology: OnceLock::new(),
+            list: tokio::sync::Mutex::new(opener.config.disk_list.clone()),
+            opener,
+        };
         let storage = Self {
-            slots: opener.open_all()?,
+            disks: Arc::new(disks),
             read_grace,
             intake: Intake::default(),
             tasks: tasks.child(),
         };
-        storage.start_collecting();
+        for slot in storage.slots() {
+            storage.start_collecting(&slot);
+        }
         Ok(storage)
     }
 
     /// Returns the disks whose labels were read so far, in service or not.
     pub fn disks(&self) -> Vec<DiskInfo> {
-        let infos = self.slots.iter().filter_map(DiskSlot::info);
-        infos.cloned().collect()
+        self.slots().iter().filter_map(|slot| slot.info()).collect()
     }
 
     /// Whether the label or the index of a disk is still being read.
     pub fn is_opening(&self) -> bool {
-        self.slots.iter().any(DiskSlot::is_opening)
+        self.slots().iter().any(|slot| slot.is_opening())
     }
 
     /// Returns the switch that makes the gRPC service reject new shards.
@@ -234,7 +241,7 @@ impl Storage {
     /// # Errors
     /// A disk is out of service.
     pub async fn collect(&self) -> Result<(), OutOfService> {
-        for slot in self.slots.iter() {
+        for slot in self.slots() {
             let shards = slot.shards()?;
             while shards.collect().await? > 0 {}
         }
@@ -247,10 +254,11 @@ impl Storage {
         if !self.tasks.stop_and_join(CLOSE_TIMEOUT).await {
             tracing::warn!("background tasks of the disks did not end in time");
         }
-        let closing: Vec<_> = self
-            .slots
+        let closed = SlotState::Closed(DiskHealth::In, "the disk was closed".to_owned());
+        let slots = self.slots();
+        let closing: Vec<_> = slots
             .iter()
-            .filter_map(|slot| Some((slot, start_closing(slot.take()?)?)))
+            .filter_map(|slot| Some((slot, slot.release(closed.clone())?)))
             .collect();
         let all_closed = async {
             for (slot, closed) in closing {
@@ -275,99 +283,42 @@ impl Storage {
         &self.tasks
     }
 
-    pub(crate) fn slots(&self) -> &[DiskSlot] {
-        &self.slots
+    /// Returns the slots of all directories that are in use, whether their disks work or not.
+    pub(crate) fn slots(&self) -> Vec<Arc<DiskSlot>> {
+        let slots = self.disks.lock_slots();
+        let used = slots.iter().filter(|slot| !slot.is_vacant());
+        used.cloned().collect()
     }
 
-    fn start_collecting(&self) {
-        for index in 0..self.slots.len() {
-            let slots = Arc::clone(&self.slots);
-            self.tasks.spawn_essential("disk-collect", async move {
-                loop {
-                    tokio::time::sleep(COLLECT_INTERVAL).await;
-                    let Some(Ok(shards)) = slots.get(index).map(DiskSlot::shards) else {
-                        continue;
-                    };
-                    // Errors can be ignored here, because they were logged when they occurred.
-                    while matches!(shards.collect().await, Ok(1..)) {}
-                }
-            });
-        }
-    }
-}
-
-/// Closes a disk on a separate thread, because the call never returns if the disk hangs.
-fn start_closing(shards: Arc<Shards>) -> Option<oneshot::Receiver<()>> {
-    let (done, closed) = oneshot::channel();
-    let started = std::thread::Builder::new()
-        .name("disk-close".to_owned())
-        .spawn(move || {
-            shards.close();
-            drop(shards);
-            // Ignore a send error: the receiver may have stopped waiting.
-            let _ = done.send(());
-        });
-    if let Err(error) = started {
-        tracing::warn!(%error, "failed to start a thread to close a disk");
-        return None;
-    }
-    Some(closed)
-}
-
-impl DiskSlot {
-    fn new(path: PathBuf) -> Self {
-        Self {
-            path,
-            info: OnceLock::new(),
-            state: RwLock::new(SlotState::Opening(
-                "the disk has not returned its label yet",
-            )),
-        }
+    /// Returns the slot of a disk.
+    pub(crate) fn slot(&self, disk: DiskId) -> Option<Arc<DiskSlot>> {
+        let slots = self.disks.lock_slots();
+        slots.iter().find(|slot| slot.id() == Some(disk)).cloned()
     }
 
-    /// Returns the identity of the disk once its label is read.
-    pub(crate) fn info(&self) -> Option<&DiskInfo> {
-        self.info.get()
-    }
-
-    /// Returns the id of the disk once its label is read.
-    pub(crate) fn id(&self) -> Option<DiskId> {
-        self.info().map(|info| info.id)
-    }
-
-    /// Returns the disk if it is in service.
-    pub(crate) fn shards(&self) -> Result<Arc<Shards>, OutOfService> {
-        match &*self.state.read().unwrap_or_else(PoisonError::into_inner) {
-            SlotState::Opening(step) => Err(OutOfService((*step).to_owned())),
-            SlotState::Open(shards) => Ok(Arc::clone(shards)),
-            SlotState::Closed(reason) => Err(OutOfService(reason.clone())),
-        }
-    }
-
-    fn is_opening(&self) -> bool {
-        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
-        matches!(*state, SlotState::Opening(_))
-    }
-
-    /// Replaces the state of a disk that is still opening. If the disk was closed meanwhile, the state is
-    /// kept and `next` is returned as the error.
-    fn advance(&self, next: SlotState) -> Result<(), SlotState> {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-        match &*state {
-            SlotState::Opening(_) => {
-                *state = next;
-                Ok(())
+    fn start_collecting(&self, slot: &Arc<DiskSlot>) {
+        let slot = Arc::clone(slot);
+        self.tasks.spawn_essential("disk-collect", async move {
+            loop {
+                tokio::time::sleep(COLLECT_INTERVAL).await;
+                let Ok(shards) = slot.shards() else {
+                    continue;
+                };
+                // Errors can be ignored here, because they were logged when they occurred.
+                let _ = shards.reclaim().await;
             }
-            SlotState::Open(_) | SlotState::Closed(_) => Err(next),
-        }
+        });
     }
+}
 
-    fn take(&self) -> Option<Arc<Shards>> {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-        let closed = SlotState::Closed("the disk was closed".to_owned());
-        match std::mem::replace(&mut *state, closed) {
-            SlotState::Open(shards) => Some(shards),
-            SlotState::Opening(_) | SlotState::Closed(_) => None,
-        }
+impl NodeDisks {
+    fn lock_slots(&self) -> MutexGuard<'_, Vec<Arc<DiskSlot>>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl std::fmt::Debug for NodeDisks {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.lock_slots().iter()).finish()
     }
 }

@@ -5,9 +5,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_runtime::SharedClock;
+use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 
-use super::DiskSummary;
+use super::{DiskSummary, slow_among};
 
 /// Interval of status queries to the nodes.
 pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,13 +35,14 @@ const LATE_READS_MAX: u32 = 3;
 const MIN_FREE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// State of all disks. A disk without any report counts as healthy.
-pub(super) struct DiskHealth {
+pub(super) struct KnownDisks {
     clock: SharedClock,
     disks: Mutex<HashMap<DiskId, DiskState>>,
 }
 
 /// Known health of one disk. All times are on the monotonic clock.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct DiskState {
     /// End of the quarantine after a failed request.
     failed_until: Duration,
@@ -58,7 +60,11 @@ struct DiskState {
     /// Whether the node's last status report showed too little free space, or a write has since failed for
     /// lack of space.
     is_full: bool,
+    is_read_only: bool,
+    /// Whether the disk's latency is far above that of the other disks of its node or of the cluster.
+    is_slow: bool,
     available_bytes: Option<u64>,
+    live_bytes: u64,
 }
 
 impl DiskState {
@@ -67,7 +73,7 @@ impl DiskState {
     }
 }
 
-impl DiskHealth {
+impl KnownDisks {
     pub(super) fn new(clock: SharedClock) -> Self {
         Self {
             clock,
@@ -130,8 +136,19 @@ impl DiskHealth {
                 }
                 state.out_of_service = disk.out_of_service.is_some();
                 state.is_full = disk.available_bytes < MIN_FREE_BYTES;
+                state.is_read_only = disk.health == DiskHealth::ReadOnly;
                 state.available_bytes = Some(disk.available_bytes);
+                state.live_bytes = disk.live_bytes;
             });
+        }
+    }
+
+    /// Compares the latencies of all disks that were reported, and records which disks are slow.
+    pub(super) fn record_latencies(&self, disks: &[&DiskSummary]) {
+        let slow = slow_among(disks.iter().copied(), |disk| self.is_slow(disk));
+        for disk in disks {
+            let is_slow = disk.health == DiskHealth::Slow || slow.contains_key(&disk.disk);
+            self.update(disk.disk, |state| state.is_slow = is_slow);
         }
     }
 
@@ -147,7 +164,17 @@ impl DiskHealth {
         let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
         disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && state.late_to_write_until <= now;
-            !state.out_of_service && !state.is_full && !state.is_stopping && is_prompt
+            let takes_shards = !state.is_full && !state.is_read_only && !state.is_stopping;
+            !state.out_of_service && takes_shards && is_prompt
+        })
+    }
+
+    pub(super) fn is_full(&self, disk: DiskId) -> bool {
+        let now = self.clock.monotonic();
+        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = disks.get(&disk);
+        state.is_some_and(|state| {
+            state.is_full && !state.out_of_service && state.unavailable_until <= now
         })
     }
 
@@ -156,7 +183,7 @@ impl DiskHealth {
         let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
         disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && state.late_to_read_until <= now;
-            !state.out_of_service && is_prompt
+            !state.out_of_service && !state.is_slow && is_prompt
         })
     }
 
@@ -164,7 +191,17 @@ impl DiskHealth {
         let now = self.clock.monotonic();
         let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
         let state = disks.get(&disk);
-        state.is_some_and(|state| state.suspect_until > now)
+        state.is_some_and(|state| state.is_slow || state.suspect_until > now)
+    }
+
+    pub(super) fn is_slow(&self, disk: DiskId) -> bool {
+        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        disks.get(&disk).is_some_and(|state| state.is_slow)
+    }
+
+    pub(super) fn live_bytes(&self, disk: DiskId) -> u64 {
+        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        disks.get(&disk).map_or(0, |state| state.live_bytes)
     }
 
     pub(super) fn available_bytes(&self, disk: DiskId) -> Option<u64> {
@@ -188,7 +225,7 @@ mod tests {
     #[test]
     fn writes_avoid_a_disk_that_is_full_out_of_service_or_failed_recently() {
         let clock = ManualClock::new(Timestamp::from_millis(1_000));
-        let health = DiskHealth::new(clock.clone());
+        let health = KnownDisks::new(clock.clone());
         let disk = DiskId::new(1);
         assert!(health.is_writable(disk));
 
@@ -212,7 +249,7 @@ mod tests {
     #[test]
     fn unavailable_disk_is_used_again_after_a_description_that_was_queried_later() {
         let clock = ManualClock::new(Timestamp::from_millis(1_000));
-        let health = DiskHealth::new(clock.clone());
+        let health = KnownDisks::new(clock.clone());
         let disk = DiskId::new(1);
         clock.advance(QUARANTINE_TIMEOUT);
         let queried_at = health.now();
@@ -239,7 +276,7 @@ mod tests {
     #[test]
     fn full_disk_is_read_but_not_written_to_until_it_reports_free_space() {
         let clock = ManualClock::new(Timestamp::from_millis(1_000));
-        let health = DiskHealth::new(clock.clone());
+        let health = KnownDisks::new(clock.clone());
         let disk = DiskId::new(1);
         health.record_description(&[summary(None, u64::MAX)], health.now());
         health.record_full(disk);
@@ -254,7 +291,7 @@ mod tests {
     #[test]
     fn late_writes_do_not_affect_reads_and_late_reads_do_not_affect_writes() {
         let clock = ManualClock::new(Timestamp::from_millis(1_000));
-        let health = DiskHealth::new(clock.clone());
+        let health = KnownDisks::new(clock.clone());
         let disk = DiskId::new(1);
         health.record_late_write(disk);
         assert!(!health.is_writable(disk) && health.is_readable(disk));
@@ -283,6 +320,10 @@ mod tests {
             live_bytes: 0,
             removed_bytes: 0,
             damaged_cells: 0,
+            health: DiskHealth::In,
+            health_reason: String::new(),
+            latency: None,
+            scrub: crate::shards::ScrubProgress::default(),
         }
     }
 }

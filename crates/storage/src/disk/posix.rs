@@ -3,7 +3,10 @@
 //! ```text
 //! label                  id and owner of the disk
 //! epochs                 epochs below which writers are rejected
-//! damaged                cells that reads have found damaged
+//! damaged                cells that reads or the scrub have found damaged
+//! scrub                  position of the scrub
+//! probe                  block with which the latency is measured
+//! disks                  disks that were added to the node or removed; see `disk_list`
 //! segments/00000001.seg  shards; see `record`
 //! index/                 RocksDB; see `index`
 //! ```
@@ -11,18 +14,23 @@
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rustix::buffer::spare_capacity;
-use rustix::fs::{FallocateFlags, FlockOperation};
+use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfsMountFlags};
 use rustix::io::Errno;
 
 use super::{Disk, SegmentFile, Space};
 
 /// Maximum number of segment files that are kept open, not counting the files that the segment writers hold.
 const OPEN_FILES_MAX: usize = 128;
+
+/// Alignment in bytes of the offset, length and buffer of a read that bypasses the page cache.
+const BLOCK_LEN: usize = 4096;
+
+const PROBE_FILE: &str = "probe";
 
 /// Type number of tmpfs, from statfs(2).
 const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
@@ -32,7 +40,8 @@ const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 /// - `lost+found`, which a new file system contains
 /// - the directory of the metadata role, if both roles share a disk
 /// - temporary files that an interrupted write left behind
-const ALLOWED_ENTRIES: [&str; 4] = ["lost+found", "meta", "label.tmp", "epochs.tmp"];
+/// - the probe file, which a running node may create again while the directory is being emptied
+const ALLOWED_ENTRIES: [&str; 5] = ["lost+found", "meta", "label.tmp", "epochs.tmp", PROBE_FILE];
 
 /// Disk in a directory.
 #[derive(Debug)]
@@ -135,10 +144,11 @@ impl PosixDisk {
             *used = now;
             return Ok(Arc::clone(file));
         }
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(self.path(segment))?;
+        let path = self.path(segment);
+        let file = match OpenOptions::new().read(true).write(true).open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => File::open(&path)?,
+            opened => opened?,
+        };
         let file = Arc::new(file);
         open.keep(segment, Arc::clone(&file));
         Ok(file)
@@ -208,8 +218,30 @@ impl Disk for PosixDisk {
         Ok(self.file(segment)?.metadata()?.len())
     }
 
+    fn allocated_bytes(&self, segment: u32) -> io::Result<u64> {
+        // stat(2) counts blocks of 512 bytes on every file system.
+        Ok(fs::metadata(self.path(segment))?.blocks() * 512)
+    }
+
     fn read(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         read_at(&*self.file(segment)?, offset, len)
+    }
+
+    fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        read_uncached(&self.path(segment), offset, len)
+    }
+
+    fn evict(&self, segment: u32) {
+        // An open file would also keep the content of a deleted segment readable.
+        self.open_files
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .by_segment
+            .remove(&segment);
+        if let Ok(file) = File::open(self.path(segment)) {
+            // The advice is optional for a file system.
+            let _ = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed);
+        }
     }
 
     fn write(&self, segment: u32, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
@@ -263,6 +295,27 @@ impl Disk for PosixDisk {
         })
     }
 
+    fn is_read_only(&self) -> bool {
+        let stat = rustix::fs::statvfs(&self.dir);
+        stat.is_ok_and(|stat| stat.f_flag.contains(StatVfsMountFlags::RDONLY))
+    }
+
+    fn probe_sync(&self) -> io::Result<()> {
+        let file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(self.dir.join(PROBE_FILE))?;
+        // Some file systems skip a write that changes nothing.
+        let pattern = cairn_runtime::random::u128().to_le_bytes();
+        write_parts(&file, 0, &[&pattern.repeat(BLOCK_LEN / pattern.len())])?;
+        Ok(rustix::fs::fdatasync(&file)?)
+    }
+
+    fn probe_read(&self) -> io::Result<()> {
+        read_uncached(&self.dir.join(PROBE_FILE), 0, BLOCK_LEN).map(drop)
+    }
+
     fn index_dir(&self) -> &Path {
         &self.index_dir
     }
@@ -312,6 +365,32 @@ pub(super) fn read_at(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8
     // The allocator may have reserved more capacity than `len`, and the read filled it.
     bytes.truncate(len);
     Ok(bytes)
+}
+
+/// Like `read_at`, but bypasses the page cache if the file system supports that.
+fn read_uncached(path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    let skip = usize::try_from(offset % BLOCK_LEN as u64).expect("less than a block");
+    let blocks_len = (skip + len).next_multiple_of(BLOCK_LEN);
+    let mut buffer = vec![0; blocks_len + BLOCK_LEN];
+    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK_LEN;
+    let blocks = buffer.get_mut(start..start + blocks_len);
+    let blocks = blocks.expect("the buffer has one block to spare");
+    let read = rustix::io::retry_on_intr(|| {
+        let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+        let file = rustix::fs::open(path, flags, Mode::empty())?;
+        rustix::io::pread(&file, &mut *blocks, offset - skip as u64)
+    });
+    match read {
+        Ok(read) if read >= skip + len => {
+            buffer.truncate(start + skip + len);
+            // Copies the bytes to the front, which costs far less than reading them.
+            buffer.drain(..start + skip);
+            Ok(buffer)
+        }
+        // A normal read shows whether a short read has reached the end of the file or a bad sector.
+        Ok(_) | Err(Errno::INVAL | Errno::OPNOTSUPP) => read_at(&File::open(path)?, offset, len),
+        Err(errno) => Err(errno.into()),
+    }
 }
 
 pub(super) fn punch_hole(file: &File, offset: u64, len: u64) -> io::Result<()> {
@@ -375,6 +454,8 @@ mod tests {
         disk.write(7, 8, &[b"xy"]).unwrap();
         assert_eq!(disk.read(7, 1, 100).unwrap(), b"bcd\0\0\0\0xy");
         assert_eq!(disk.read(7, 100, 1).unwrap(), b"");
+        assert_eq!(disk.read_medium(7, 1, 3).unwrap(), b"bcd");
+        assert_eq!(disk.read_medium(7, 8, 5000).unwrap(), b"xy");
         assert_eq!(disk.segment_len(7).unwrap(), 10);
         assert_eq!(disk.segments().unwrap(), [7]);
         disk.remove_segment(7).unwrap();

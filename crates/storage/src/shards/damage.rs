@@ -1,4 +1,4 @@
-//! Tracks the cells on a disk that reads have found to be damaged.
+//! Tracks the cells on a disk that reads or the scrub have found to be damaged.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,7 +21,7 @@ const MAGIC: &[u8; 8] = b"CDamage1";
 /// Length of one cell in the file, in bytes.
 const ROW_LEN: usize = 16 + 1 + 8 + 4;
 
-/// Maximum number of listed cells. A disk with more damage has to be replaced, whatever the exact number is.
+/// Maximum number of listed cells. Further damage is found again once repair has made room.
 const CELLS_MAX: usize = 10_000;
 
 /// Identity of a stored cell.
@@ -34,8 +34,8 @@ pub(super) struct CellId {
     pub(super) stripe: u32,
 }
 
-/// Damaged cells of a disk. A cell stays in the list until its space is freed, or until a read of the whole
-/// cell succeeds.
+/// Damaged cells of a disk. A cell stays in the list until its shard is written again or its space is freed,
+/// or until a read of the whole cell succeeds.
 ///
 /// The garbage collector saves the list, so that reads never wait for a sync. Numbers are little endian:
 ///
@@ -75,6 +75,24 @@ impl DamagedCells {
         self.cells().len() as u64
     }
 
+    /// Returns whether `count` more cells can be listed.
+    pub(super) fn has_room(&self, count: usize) -> bool {
+        self.cells().len() + count <= CELLS_MAX
+    }
+
+    /// Returns the listed stripes of one write of a shard.
+    pub(super) fn stripes(&self, blob: BlobId, shard: u8, sequence: u64) -> BTreeSet<u32> {
+        let cell = |stripe| CellId {
+            blob,
+            shard,
+            sequence,
+            stripe,
+        };
+        let cells = self.cells();
+        let listed = cells.range(cell(0)..=cell(u32::MAX));
+        listed.map(|cell| cell.stripe).collect()
+    }
+
     /// Adds a cell, unless the list is full. Returns `false` if the cell was listed before.
     pub(super) fn insert(&self, cell: CellId) -> bool {
         self.change(|cells| {
@@ -111,22 +129,37 @@ impl DamagedCells {
     }
 }
 
+/// Drops the entries of cells that were replaced or no longer exist. Returns the live shards that remain in
+/// the list. Blocks.
+pub(super) fn forget_superseded(core: &Core) -> Vec<(BlobId, u8)> {
+    let mut writes: Vec<CellId> = core.damaged.cells().iter().copied().collect();
+    writes.dedup_by_key(|cell| cell.sequence);
+    let (mut live, mut superseded) = (Vec::new(), BTreeSet::new());
+    for cell in writes {
+        match core.ledger.index().shard(cell.blob, cell.shard) {
+            Ok(Some(row)) if row.sequence == cell.sequence => {
+                live.extend(row.removed_at.is_none().then_some((cell.blob, cell.shard)));
+            }
+            Ok(_) => {
+                superseded.insert(cell.sequence);
+            }
+            Err(error) => {
+                core.handle_index_error(&error);
+            }
+        }
+    }
+    core.damaged.remove_writes(&superseded);
+    live
+}
+
 /// Writes the list if it has changed. After a failure, the next call tries again. Blocks.
 pub(super) fn save(core: &Core) {
     let damaged = &core.damaged;
     let _file = damaged.file.lock().unwrap_or_else(PoisonError::into_inner);
-    if core.check_in_service().is_err() || !damaged.is_changed.swap(false, Ordering::SeqCst) {
+    if core.check_not_read_only().is_err() || !damaged.is_changed.swap(false, Ordering::SeqCst) {
         return;
     }
-    // Drop the entries of cells that no longer exist. Such an entry remains if its cell was freed just before a
-    // crash, or during the read that found the damage.
-    let mut writes: Vec<CellId> = damaged.cells().iter().copied().collect();
-    writes.dedup_by_key(|cell| cell.sequence);
-    let freed = writes.iter().filter(|cell| {
-        let row = core.ledger.index().shard(cell.blob, cell.shard);
-        row.is_ok_and(|row| row.is_none_or(|row| row.sequence != cell.sequence))
-    });
-    damaged.remove_writes(&freed.map(|cell| cell.sequence).collect());
+    forget_superseded(core);
     let content = encode(&damaged.cells());
     if let Err(error) = core.disk.replace_file(FILE_NAME, &content) {
         tracing::debug!(disk = %core.label.disk, %error, "failed to save the list of damaged cells");

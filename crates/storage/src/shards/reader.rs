@@ -1,5 +1,6 @@
 //! Reading and verifying cells.
 
+use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -73,7 +74,57 @@ pub struct LocatedShard {
     row: Arc<ShardRow>,
 }
 
+/// Kind of read that may find damage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Finder {
+    /// A request, which the page cache may serve.
+    Read,
+    /// The scrub, which reads the medium.
+    Scrub,
+}
+
+impl Finder {
+    /// All values with their names in metrics.
+    pub(super) const NAMES: [(Self, &str); 2] = [(Self::Read, "read"), (Self::Scrub, "scrub")];
+}
+
+/// Kind of damage to a cell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// A frame does not match its hash.
+    Data,
+    /// The header or the frame hashes are damaged, or belong to another record.
+    Header,
+    /// The segment does not exist, or ends before the cell does.
+    Missing,
+    /// The disk returns an error.
+    Unreadable,
+}
+
+impl Cause {
+    /// All values with their names in metrics.
+    pub(super) const NAMES: [(Self, &str); 4] = [
+        (Self::Data, "data"),
+        (Self::Header, "header"),
+        (Self::Missing, "missing"),
+        (Self::Unreadable, "unreadable"),
+    ];
+}
+
 impl LocatedShard {
+    pub(super) fn new(blob: BlobId, shard: u8, row: ShardRow) -> Self {
+        let row = Arc::new(row);
+        Self { blob, shard, row }
+    }
+
+    /// Returns the locations of the cells in stripe order, or none if the shard was removed.
+    pub(super) fn live_cells(&self) -> &[CellLocation] {
+        match self.row.removed_at {
+            None => &self.row.cells,
+            Some(_) => &[],
+        }
+    }
+
     fn cell(&self, stripe: u32) -> CellId {
         CellId {
             blob: self.blob,
@@ -101,18 +152,39 @@ pub(super) fn locate(core: &Core, blob: BlobId, shard: u8) -> Result<LocatedShar
     core.check_in_service()?;
     let row = core.ledger.index().shard(blob, shard);
     let row = row.map_err(|error| core.handle_index_error(&error))?;
-    Ok(LocatedShard {
-        blob,
-        shard,
-        row: Arc::new(row.ok_or(ReadError::Missing)?),
-    })
+    let row = row.ok_or(ReadError::Missing)?;
+    Ok(LocatedShard::new(blob, shard, row))
 }
 
 /// Reads and verifies frames of one cell.
+pub(super) fn read(
+    core: &Core,
+    located: &LocatedShard,
+    slice: CellSlice,
+) -> Result<CellFrames, ReadError> {
+    read_as(Finder::Read, core, located, slice)
+}
+
+/// Verifies a whole cell as it is on the medium, and leaves the page cache as it is.
+pub(super) fn verify_on_medium(
+    core: &Core,
+    located: &LocatedShard,
+    stripe: u32,
+) -> Result<(), ReadError> {
+    let slice = CellSlice {
+        stripe,
+        first_frame: 0,
+        frame_count: 0,
+    };
+    read_as(Finder::Scrub, core, located, slice).map(drop)
+}
+
+/// Reads and verifies frames of one cell, and records damage.
 ///
 /// If the bytes do not match their hashes, the shard may have been removed or rewritten since it was looked
 /// up. The shard is therefore looked up again. If it is unchanged, the bytes are damaged.
-pub(super) fn read(
+fn read_as(
+    finder: Finder,
     core: &Core,
     located: &LocatedShard,
     slice: CellSlice,
@@ -124,11 +196,17 @@ pub(super) fn read(
         let location = *located.row.cells.get(index).ok_or(ReadError::OutOfRange)?;
         if location.data_len == 0 {
             // The cell was missing when the index was rebuilt.
-            return Err(classify_mismatch(core, &located, slice.stripe));
+            return Err(classify_mismatch(
+                core,
+                &located,
+                slice.stripe,
+                finder,
+                Cause::Missing,
+            ));
         }
         let range = DataRange::new(slice, location)?;
-        match range.read(core, &located, location) {
-            Ok(Some(frames)) => {
+        let cause = match range.read(finder, core, &located, location) {
+            Ok(Ok(frames)) => {
                 if to_u64(frames.data.len()) == u64::from(frames.cell_len) {
                     // The whole cell was read correctly, so it is not damaged. An earlier error may have been
                     // temporary, for example because of a loose cable.
@@ -136,15 +214,26 @@ pub(super) fn read(
                 }
                 return Ok(frames);
             }
-            Ok(None) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            Ok(Err(cause)) => cause,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Cause::Missing,
             Err(error) => {
                 core.handle_read_error(location.segment, u64::from(location.offset), &error)?;
+                Cause::Unreadable
             }
-        }
+        };
         let current = locate(core, located.blob, located.shard)?;
         if current.row.sequence == located.row.sequence {
-            return Err(classify_mismatch(core, &current, slice.stripe));
+            if finder == Finder::Scrub {
+                // A read of an intact copy in memory would take the cell off the list before its repair.
+                core.disk.evict(location.segment);
+            }
+            return Err(classify_mismatch(
+                core,
+                &current,
+                slice.stripe,
+                finder,
+                cause,
+            ));
         }
         located = current;
     }
@@ -152,20 +241,30 @@ pub(super) fn read(
 }
 
 /// Returns the error for a shard that was not replaced, but whose bytes failed the verification.
-fn classify_mismatch(core: &Core, located: &LocatedShard, stripe: u32) -> ReadError {
+fn classify_mismatch(
+    core: &Core,
+    located: &LocatedShard,
+    stripe: u32,
+    finder: Finder,
+    cause: Cause,
+) -> ReadError {
     if let Some(removed_at) = located.row.removed_at
         && removed_at.saturating_add(core.grace_ms()) <= core.now()
     {
         // The space of the shard may just have been freed.
         return ReadError::Missing;
     }
-    core.metrics.damaged_reads.inc();
+    if finder == Finder::Read {
+        core.metrics.damaged_reads.inc();
+    }
     if core.damaged.insert(located.cell(stripe)) {
+        core.metrics.count_damage(finder, cause);
         tracing::warn!(
             disk = %core.label.disk,
             blob = %located.blob,
             shard = located.shard,
             stripe,
+            ?cause,
             "cell is damaged"
         );
     }
@@ -204,14 +303,24 @@ impl DataRange {
         }
     }
 
-    /// Reads and verifies the frames. Returns `None` if the location holds a different record, or if the
-    /// bytes are damaged.
+    /// Reads and verifies the frames. The inner result is an error if the location holds a different record,
+    /// or if the bytes are damaged.
     fn read(
         &self,
+        finder: Finder,
         core: &Core,
         located: &LocatedShard,
         location: CellLocation,
-    ) -> std::io::Result<Option<CellFrames>> {
+    ) -> io::Result<Result<CellFrames, Cause>> {
+        let fetch = |offset, len| match finder {
+            Finder::Read => core
+                .disk
+                .read(location.segment, offset, len)
+                .inspect(|bytes| {
+                    core.metrics.read_bytes.inc_by(to_u64(bytes.len()));
+                }),
+            Finder::Scrub => core.disk.read_medium(location.segment, offset, len),
+        };
         let stripe = self.slice.stripe;
         let expected = ExpectedCell {
             located,
@@ -222,21 +331,21 @@ impl DataRange {
         let offset = u64::from(location.offset);
         let is_single_read = self.from <= SINGLE_READ_SKIP_MAX;
         let first_len = data_start + if is_single_read { self.to } else { 0 };
-        let first = Bytes::from(core.disk.read(location.segment, offset, first_len)?);
-        core.metrics.read_bytes.inc_by(to_u64(first.len()));
+        let first = Bytes::from(fetch(offset, first_len)?);
+        if first.len() < first_len {
+            return Ok(Err(Cause::Missing));
+        }
         let Some(table) = expected.table(core, &first) else {
-            return Ok(None);
+            return Ok(Err(Cause::Header));
         };
         let data = if is_single_read {
             subslice(&first, data_start + self.from, data_start + self.to)
         } else {
             let at = offset + to_u64(data_start + self.from);
-            let data = core.disk.read(location.segment, at, self.to - self.from)?;
-            core.metrics.read_bytes.inc_by(to_u64(data.len()));
-            Bytes::from(data)
+            Bytes::from(fetch(at, self.to - self.from)?)
         };
         if data.len() != self.to - self.from {
-            return Ok(None);
+            return Ok(Err(Cause::Missing));
         }
         let first_hash = self.from / FRAME_LEN * 16;
         let hashes = subslice(
@@ -247,9 +356,9 @@ impl DataRange {
         let (blob, shard) = (located.blob, located.shard);
         let first_frame = self.slice.first_frame;
         if verify_frames(blob, stripe, shard, first_frame, &data, &hashes).is_err() {
-            return Ok(None);
+            return Ok(Err(Cause::Data));
         }
-        Ok(Some(CellFrames {
+        Ok(Ok(CellFrames {
             stripe,
             first_frame,
             data,

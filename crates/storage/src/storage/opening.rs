@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use cairn_runtime::{Metrics, SharedClock, error_chain};
+use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 
-use super::{DiskInfo, DiskSlot, DiskSlots, OpenError, SlotState};
+use super::{DiskInfo, DiskSlot, OpenError, SlotState};
 use crate::config::StorageConfig;
 use crate::disk::Disk;
 use crate::disk::memory::MemoryDisk;
@@ -34,19 +35,33 @@ pub(super) struct DiskOpener {
 /// Index of a disk's slot, together with the labelled disk or the error from reading its label.
 type LabelResult = (usize, Result<LabelledDisk, OpenError>);
 
+type DiskSlots = Vec<Arc<DiskSlot>>;
+
 /// Locked disk with a valid label.
-struct LabelledDisk {
+pub(super) struct LabelledDisk {
     disk: Arc<dyn Disk>,
     label: Label,
     capacity_bytes: u64,
 }
 
+impl LabelledDisk {
+    pub(super) fn info(&self, path: &Path) -> DiskInfo {
+        DiskInfo {
+            id: self.label.disk,
+            path: path.to_owned(),
+            capacity_bytes: self.capacity_bytes,
+        }
+    }
+}
+
 impl DiskOpener {
     /// Opens all disks. They are opened in parallel, because most of the time is spent waiting for I/O. Until
     /// all labels have been checked, nothing is written to the disks except new labels and directories.
-    pub(super) fn open_all(self) -> Result<Arc<DiskSlots>, OpenError> {
+    pub(super) fn open_all(&self) -> Result<DiskSlots, OpenError> {
         let paths = &self.config.disks;
-        let slots: DiskSlots = paths.iter().cloned().map(DiskSlot::new).collect();
+        let unread = SlotState::Opening("the disk has not returned its label yet");
+        let new_slot = |path| DiskSlot::new(path, unread.clone());
+        let slots: DiskSlots = paths.iter().cloned().map(new_slot).collect();
         let opener = self.clone();
         let answers = run_on_each(paths, move |_, path| opener.open_labelled(path));
         let mut labelled = Vec::new();
@@ -83,7 +98,7 @@ impl DiskOpener {
             // senders.
             while let Ok(()) = all_done.recv() {}
         }
-        Ok(slots)
+        Ok(slots.to_vec())
     }
 
     /// Opens disks whose labels arrive after the label timeout.
@@ -125,7 +140,8 @@ impl DiskOpener {
         });
     }
 
-    fn open(&self, slot: &DiskSlot, disk: LabelledDisk) {
+    /// Opens the index of a disk whose slot is opening, and brings the disk into service. Blocks.
+    pub(super) fn open(&self, slot: &DiskSlot, disk: LabelledDisk) {
         let label = disk.label;
         let path = slot.path.display();
         let (id, directory) = (label.disk.to_string(), path.to_string());
@@ -158,7 +174,7 @@ impl DiskOpener {
                 tracing::error!(%path, disk = %label.disk, %error, "failed to open a disk, which stays out of service");
                 let labels = [("disk", id.as_str())];
                 self.metrics.gauge("cairn_disk_in_service", &labels).set(0);
-                SlotState::Closed(error.to_string())
+                SlotState::Closed(DiskHealth::Failed, error.to_string())
             }
         };
         if let Err(SlotState::Open(shards)) = slot.advance(state) {
@@ -167,7 +183,7 @@ impl DiskOpener {
         }
     }
 
-    /// Opens and locks the directory, and reads its label or writes a new one.
+    /// Opens a configured directory, which is created if it may become a new disk.
     fn open_labelled(&self, path: &Path) -> Result<LabelledDisk, OpenError> {
         if let Some(memory) = &self.config.memory {
             let capacity_bytes = memory.capacity_bytes();
@@ -177,14 +193,26 @@ impl DiskOpener {
                 capacity_bytes,
             });
         }
+        let may_be_new = self.config.label_new.contains(path);
+        if may_be_new {
+            std::fs::create_dir_all(path).map_err(|error| OpenError::Unusable {
+                path: path.to_owned(),
+                source: error.into(),
+            })?;
+        }
+        self.open_directory(path, may_be_new)
+    }
+
+    /// Opens and locks an existing directory, and reads its label or writes a new one.
+    pub(super) fn open_directory(
+        &self,
+        path: &Path,
+        may_be_new: bool,
+    ) -> Result<LabelledDisk, OpenError> {
         let unusable = |source: DirectoryError| OpenError::Unusable {
             path: path.to_owned(),
             source,
         };
-        let may_be_new = self.config.label_new.contains(path);
-        if may_be_new {
-            std::fs::create_dir_all(path).map_err(|error| unusable(error.into()))?;
-        }
         let disk = PosixDisk::open(path).map_err(|error| match error {
             DirectoryError::Io(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 let path = path.to_owned();
@@ -279,17 +307,14 @@ fn identify(slots: &DiskSlots, index: usize, disk: &LabelledDisk) -> Result<(), 
             original: original.path.clone(),
         });
     }
-    slot.info.get_or_init(|| DiskInfo {
-        id,
-        path: slot.path.clone(),
-        capacity_bytes: disk.capacity_bytes,
-    });
+    slot.assign(disk.info(&slot.path));
     Ok(())
 }
 
 fn keep_out_of_service(slot: &DiskSlot, error: &OpenError) {
     let reason = error_chain(error);
-    if slot.advance(SlotState::Closed(reason.clone())).is_ok() {
+    let closed = SlotState::Closed(DiskHealth::Failed, reason.clone());
+    if slot.advance(closed).is_ok() {
         tracing::error!(path = %slot.path.display(), error = reason, "failed to open a disk, which stays out of service");
     }
 }

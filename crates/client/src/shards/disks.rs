@@ -1,0 +1,294 @@
+//! Latency and scrub progress of disks as their nodes report them, and the call that adds a disk to a node.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_rpc::proto::disks::AddDiskRequest;
+use cairn_rpc::proto::disks::disks_client::DisksClient;
+use cairn_rpc::proto::storage as proto;
+use cairn_types::cluster::{DiskHealth, StorageNode};
+use cairn_types::id::DiskId;
+use cairn_types::time::Timestamp;
+use tonic::{Code, Request};
+
+use super::{DiskSummary, ShardClient};
+
+/// Latency up to which a disk never becomes slow. It is above that of a healthy hard disk, so that hard disks
+/// and SSDs can be mixed.
+const SLOW_MIN: Duration = Duration::from_millis(30);
+
+/// Factor by which a disk's latency must exceed the median of the other disks for the disk to become slow.
+const SLOW_FACTOR: u32 = 5;
+
+/// Like `SLOW_FACTOR`, for a slow disk to stay slow.
+const STILL_SLOW_FACTOR: u32 = 3;
+
+/// Timeout for labelling and opening a disk.
+const ADD_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Time that one operation took in the last few probes of a disk. All disks get the same probe, so the times
+/// are comparable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Latency {
+    /// Time in the fastest probe.
+    pub lowest: Duration,
+    /// Time in the slowest probe.
+    pub highest: Duration,
+}
+
+/// Latency of a disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskLatency {
+    /// Latency of writing and syncing one block.
+    pub sync: Latency,
+    /// Latency of reading one block from the medium.
+    pub read: Latency,
+}
+
+/// Progress of the scrub of one disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ScrubProgress {
+    /// Time within which the disk is scrubbed once; `None` if the disk is not scrubbed.
+    pub period: Option<Duration>,
+    /// Whether a pass has begun and not finished.
+    pub is_running: bool,
+    /// Bytes that the running or the last pass has verified.
+    pub verified_bytes: u64,
+    /// Damaged cells that the running or the last pass has found.
+    pub damaged_cells: u64,
+    /// End of the last complete pass, by the node's clock.
+    pub finished: Option<Timestamp>,
+    /// Value of `Controls::scrub_requested` when the last complete pass began.
+    pub served_request: Option<Timestamp>,
+}
+
+/// Disk that a node has brought into service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AddedDisk {
+    /// Id from the disk's label.
+    pub disk: DiskId,
+    /// Whether the directory was labelled by this request.
+    pub is_new: bool,
+}
+
+/// Reason why a disk was not added.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AddDiskError {
+    /// The node cannot use the directory.
+    #[error("{0}")]
+    Refused(String),
+    /// The node did not reply, and may still add the disk.
+    #[error("{0}")]
+    Unknown(String),
+}
+
+impl Latency {
+    /// Latency below which a slow disk is healthy again, whatever the latency of the other disks.
+    pub const RECOVERED: Duration = Duration::from_millis(20);
+
+    /// Returns whether the latency is far above `usual`. A disk becomes slow only if all its recent probes
+    /// were, and recovers only if none was.
+    fn is_slow(self, usual: Duration, was_slow: bool) -> bool {
+        if was_slow {
+            self.highest >= Self::RECOVERED.max(usual * STILL_SLOW_FACTOR)
+        } else {
+            self.lowest > SLOW_MIN.max(usual * SLOW_FACTOR)
+        }
+    }
+}
+
+/// Returns the disks that are much slower than the others, each with the reason. `was_slow` reports the last
+/// verdict about a disk, which changes only if the latency is clearly on the other side.
+///
+/// A disk is compared with the slowest recent probes of the others. So if all disks slow down together, as on
+/// an overloaded machine, none counts as slow. Cost: sorts the disks twice.
+pub fn slow_disks(
+    disks: &[(DiskId, DiskLatency)],
+    was_slow: impl Fn(DiskId) -> bool,
+) -> BTreeMap<DiskId, String> {
+    let reads: Vec<_> = disks.iter().map(|(id, one)| (*id, one.read)).collect();
+    let syncs: Vec<_> = disks.iter().map(|(id, one)| (*id, one.sync)).collect();
+    let mut slow = BTreeMap::new();
+    for (operation, mut latencies) in [("read", reads), ("sync", syncs)] {
+        latencies.sort_by_key(|(_, latency)| latency.highest);
+        for (rank, (disk, latency)) in latencies.iter().enumerate() {
+            // Position of the upper median among the other disks.
+            let middle = (latencies.len() - 1) / 2;
+            let Some((_, median)) = latencies.get(middle + usize::from(rank <= middle)) else {
+                continue;
+            };
+            if latency.is_slow(median.highest, was_slow(*disk)) {
+                let (own, usual) = (latency.highest.as_millis(), median.highest.as_millis() + 1);
+                let reason = format!(
+                    "a {operation} takes up to {own} ms, but less than {usual} ms on most other disks"
+                );
+                slow.insert(*disk, reason);
+            }
+        }
+    }
+    slow
+}
+
+/// Like [`slow_disks`], for the summaries of all disks of a cluster.
+pub fn slow_among<'a>(
+    summaries: impl IntoIterator<Item = &'a DiskSummary>,
+    was_slow: impl Fn(DiskId) -> bool,
+) -> BTreeMap<DiskId, String> {
+    let summaries = summaries.into_iter();
+    let probed = summaries.filter_map(|summary| Some((summary.disk, summary.latency?)));
+    slow_disks(&probed.collect::<Vec<_>>(), was_slow)
+}
+
+impl ShardClient {
+    /// Makes a node use the directory `path` as a disk. The node registers the disk shortly afterwards.
+    /// `replaces` is a failed or missing disk of that node, which the node then stops reporting.
+    ///
+    /// # Errors
+    /// See [`AddDiskError`].
+    pub async fn add_disk(
+        &self,
+        node: &StorageNode,
+        path: &str,
+        replaces: Option<DiskId>,
+    ) -> Result<AddedDisk, AddDiskError> {
+        let route = self.route(node, 0);
+        let (channel, caller) =
+            route.ok_or_else(|| AddDiskError::Refused("the node has no valid address".into()))?;
+        let mut request = Request::new(AddDiskRequest {
+            path: path.to_owned(),
+            replaces: replaces.map(super::id_bytes).unwrap_or_default(),
+        });
+        request.set_timeout(ADD_TIMEOUT);
+        let mut stub = DisksClient::with_interceptor(channel, caller);
+        let added = stub.add_disk(request).await.and_then(|reply| {
+            let reply = reply.into_inner();
+            Ok(AddedDisk {
+                disk: cairn_rpc::bytes::disk(&reply.disk)?,
+                is_new: reply.is_new,
+            })
+        });
+        added.map_err(|status| match status.code() {
+            Code::FailedPrecondition => AddDiskError::Refused(status.message().to_owned()),
+            _ => AddDiskError::Unknown(status.message().to_owned()),
+        })
+    }
+}
+
+/// Returns the health in a summary. A node of an earlier release reports only whether a disk is in service.
+pub(super) fn health_of(summary: &proto::DiskSummary) -> DiskHealth {
+    match summary.health() {
+        proto::DiskHealth::Unspecified if summary.in_service => DiskHealth::In,
+        proto::DiskHealth::In => DiskHealth::In,
+        proto::DiskHealth::Slow => DiskHealth::Slow,
+        proto::DiskHealth::Full => DiskHealth::Full,
+        proto::DiskHealth::ReadOnly => DiskHealth::ReadOnly,
+        proto::DiskHealth::Unspecified | proto::DiskHealth::Failed => DiskHealth::Failed,
+        proto::DiskHealth::Gone => DiskHealth::Gone,
+    }
+}
+
+impl From<proto::DiskLatency> for DiskLatency {
+    fn from(message: proto::DiskLatency) -> Self {
+        let latency = |lowest: u32, highest: u32| Latency {
+            lowest: Duration::from_micros(lowest.into()),
+            highest: Duration::from_micros(highest.into()),
+        };
+        Self {
+            sync: latency(message.lowest_sync_us, message.highest_sync_us),
+            read: latency(message.lowest_read_us, message.highest_read_us),
+        }
+    }
+}
+
+impl From<DiskLatency> for proto::DiskLatency {
+    fn from(latency: DiskLatency) -> Self {
+        let micros = |time: Duration| u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
+        Self {
+            lowest_sync_us: micros(latency.sync.lowest),
+            highest_sync_us: micros(latency.sync.highest),
+            lowest_read_us: micros(latency.read.lowest),
+            highest_read_us: micros(latency.read.highest),
+        }
+    }
+}
+
+impl From<proto::ScrubProgress> for ScrubProgress {
+    fn from(message: proto::ScrubProgress) -> Self {
+        Self {
+            period: message.period_ms.map(Duration::from_millis),
+            is_running: message.is_running,
+            verified_bytes: message.verified_bytes,
+            damaged_cells: message.damaged_cells,
+            finished: message.finished_ms.map(Timestamp::from_millis),
+            served_request: message.served_request_ms.map(Timestamp::from_millis),
+        }
+    }
+}
+
+impl From<ScrubProgress> for proto::ScrubProgress {
+    fn from(progress: ScrubProgress) -> Self {
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        Self {
+            period_ms: progress.period.map(millis),
+            is_running: progress.is_running,
+            verified_bytes: progress.verified_bytes,
+            damaged_cells: progress.damaged_cells,
+            finished_ms: progress.finished.map(Timestamp::as_millis),
+            served_request_ms: progress.served_request.map(Timestamp::as_millis),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Lowest and highest latency of a sync, in milliseconds.
+    type Millis = (u64, u64);
+
+    #[test]
+    fn only_a_disk_far_from_the_others_is_slow() {
+        const FAST: Millis = (1, 2);
+        let cases: [(&str, &[Millis], bool, &[u128]); 11] = [
+            ("20 IOPS", &[(50, 60), FAST, FAST], false, &[0]),
+            ("two disks", &[FAST, (50, 60)], false, &[1]),
+            (
+                "a minority",
+                &[(50, 60), (90, 90), FAST, FAST, FAST],
+                false,
+                &[0, 1],
+            ),
+            ("no peer", &[(900, 900)], false, &[]),
+            (
+                "a hard disk among SSDs",
+                &[(12, 25), FAST, FAST],
+                false,
+                &[],
+            ),
+            ("one stall", &[(1, 5_000), FAST, FAST], false, &[]),
+            ("overload", &[(400, 900), (90, 300), (200, 500)], false, &[]),
+            (
+                "start of an overload",
+                &[(200, 300), (1, 250), (1, 90)],
+                false,
+                &[],
+            ),
+            ("between the limits", &[(22, 28), FAST, FAST], false, &[]),
+            ("not yet recovered", &[(1, 28), FAST, FAST], true, &[0]),
+            ("recovered", &[(1, 15), FAST, FAST], true, &[]),
+        ];
+        let latency = |(lowest, highest): Millis| Latency {
+            lowest: Duration::from_millis(lowest),
+            highest: Duration::from_millis(highest),
+        };
+        for (name, syncs, was_slow, expected) in cases {
+            let disks = (0..).zip(syncs).map(|(id, sync)| {
+                let (sync, read) = (latency(*sync), latency(FAST));
+                (DiskId::new(id), DiskLatency { sync, read })
+            });
+            let slow = slow_disks(&disks.collect::<Vec<_>>(), |_| was_slow);
+            let slow: Vec<u128> = slow.keys().map(|disk| disk.get()).collect();
+            assert_eq!(slow, expected, "{name}");
+        }
+    }
+}

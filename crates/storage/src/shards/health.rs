@@ -1,0 +1,276 @@
+//! Health of a disk: the handling of its errors, and the check for changes made behind the process's back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use cairn_types::cluster::DiskHealth;
+
+use super::{Core, OutOfService, Shards, WriteError, damage};
+use crate::disk::{is_full, is_resource_exhaustion};
+use crate::label::{self, Label};
+
+/// Interval between two checks of a disk.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Number of check intervals without any response, two minutes, after which a disk counts as failed. They are
+/// counted instead of timed, so that a pause of the whole process does not count.
+const SILENT_INTERVALS_MAX: u32 = 40;
+
+/// Number of unreadable areas within [`BAD_AREA_WINDOW_MS`] after which a disk is taken out of service. A few
+/// bad sectors are tolerated, because their data can be reconstructed from other disks. Many of them mean
+/// that the disk is failing.
+const BAD_AREAS_MAX: usize = 16;
+
+/// Time in milliseconds for which an unreadable area counts towards [`BAD_AREAS_MAX`].
+const BAD_AREA_WINDOW_MS: u64 = 60_000;
+
+/// Read errors within an area of this many bytes count once, because a bad sector may affect several cells.
+const AREA_LEN: u64 = 1 << 20;
+
+/// Free space for shards in bytes below which a disk becomes full. Gateways stop writing to it at this point.
+/// It stays full until twice as much is free.
+const FULL_BELOW_BYTES: u64 = 16 << 20;
+
+/// Text of the error `EROFS`. RocksDB passes on the text, but not the error number.
+const READ_ONLY_TEXT: &str = "Read-only file system";
+
+/// Faults of a disk that have been noticed since it was opened.
+#[derive(Debug, Default)]
+pub(super) struct Faults {
+    /// `Failed` or `Gone`, with the reason why the disk is out of service. Never cleared.
+    outage: OnceLock<(DiskHealth, String)>,
+    /// Reason why the disk serves only reads. Never cleared, because unsynced data may have been lost.
+    read_only: OnceLock<String>,
+    is_full: AtomicBool,
+    /// Number of consecutive check intervals in which the disk has completed no job.
+    silent_intervals: AtomicU32,
+    /// Time of the last read error in each unreadable area, in milliseconds of the monotonic clock. The key
+    /// is the segment and the number of the area in it.
+    bad_areas: Mutex<BTreeMap<(u32, u64), u64>>,
+    /// Segments of the index whose files were missing in the last check, with the number of such checks.
+    missing_segments: Mutex<BTreeMap<u32, u32>>,
+}
+
+impl Shards {
+    /// Returns the health of the disk with its reason. It is never `Slow`, which takes a comparison with
+    /// other disks. Does not block.
+    pub fn health(&self) -> (DiskHealth, String) {
+        let (core, faults) = (&self.core, &self.core.faults);
+        if let Some(outage) = faults.outage.get() {
+            return outage.clone();
+        }
+        if faults.silent_intervals.load(Ordering::Relaxed) >= SILENT_INTERVALS_MAX {
+            let reason = "the disk has not responded for two minutes";
+            return (DiskHealth::Failed, reason.to_owned());
+        }
+        if let Some(reason) = faults.read_only.get() {
+            return (DiskHealth::ReadOnly, reason.clone());
+        }
+        let available_bytes = core.last_space().available_bytes;
+        let free_bytes = available_bytes.saturating_sub(core.reserve_bytes());
+        let was_full = faults.is_full.load(Ordering::Relaxed);
+        let needed_bytes = FULL_BELOW_BYTES * if was_full { 2 } else { 1 };
+        let is_full = free_bytes < needed_bytes || core.ledger.is_stalled();
+        faults.is_full.store(is_full, Ordering::Relaxed);
+        if is_full {
+            let reason = "the disk has no room for new shards";
+            return (DiskHealth::Full, reason.to_owned());
+        }
+        (DiskHealth::In, String::new())
+    }
+
+    /// Returns the reason why the disk is out of service, or `None` if it is in service.
+    pub fn out_of_service(&self) -> Option<&str> {
+        let outage = self.core.faults.outage.get();
+        outage.map(|(_, reason)| reason.as_str())
+    }
+
+    /// Checks that the label is unchanged, that the file system is writable and that the segment files exist,
+    /// and measures the latency if that is due. Lists the cells of vanished segments as damaged. Returns only
+    /// when the disk has responded.
+    ///
+    /// # Errors
+    /// The disk is out of service.
+    pub(crate) async fn check(&self) -> Result<(), OutOfService> {
+        let core = Arc::clone(&self.core);
+        let mut checking = std::pin::pin!(self.threads.run(move || core.check()));
+        let silent_intervals = &self.core.faults.silent_intervals;
+        let checked = loop {
+            let finished_before = self.threads.finished_jobs();
+            match tokio::time::timeout(CHECK_INTERVAL, &mut checking).await {
+                Ok(checked) => break checked,
+                Err(_) if self.threads.finished_jobs() > finished_before => {
+                    silent_intervals.store(0, Ordering::Relaxed);
+                }
+                Err(_) => {
+                    silent_intervals.fetch_add(1, Ordering::Relaxed);
+                }
+            }
+        };
+        silent_intervals.store(0, Ordering::Relaxed);
+        let vanished = checked??;
+        if !vanished.is_empty() {
+            self.scrub_segments(vanished).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Core {
+    pub(crate) fn check_in_service(&self) -> Result<(), OutOfService> {
+        match self.faults.outage.get() {
+            None => Ok(()),
+            Some((_, reason)) => Err(OutOfService(reason.clone())),
+        }
+    }
+
+    /// Like `check_in_service`, but also fails if the disk serves only reads.
+    pub(crate) fn check_not_read_only(&self) -> Result<(), OutOfService> {
+        self.check_in_service()?;
+        match self.faults.read_only.get() {
+            None => Ok(()),
+            Some(reason) => Err(OutOfService(reason.clone())),
+        }
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.faults.read_only.get().is_some()
+    }
+
+    /// Takes the disk out of service until it is opened again. Only the first reason is kept. If the error is
+    /// that the file system is read-only, the disk still serves reads.
+    pub(crate) fn take_out_of_service(&self, step: &str, error: &dyn Display) -> OutOfService {
+        let reason = format!("{step}: {error}");
+        if reason.contains(READ_ONLY_TEXT) {
+            return self.serve_only_reads(reason);
+        }
+        self.end_service(DiskHealth::Failed, reason)
+    }
+
+    /// Takes the disk out of service because its directory or label no longer exists.
+    pub(crate) fn mark_gone(&self) -> OutOfService {
+        let reason = "the directory or its label has vanished; is the disk mounted?";
+        self.end_service(DiskHealth::Gone, reason.to_owned())
+    }
+
+    /// Handles an I/O error by taking the disk out of service. The disk stays in service if the cause is only
+    /// a shortage of file descriptors or memory.
+    pub(crate) fn handle_io_error(&self, step: &str, error: &io::Error) -> OutOfService {
+        if is_resource_exhaustion(error) {
+            tracing::warn!(disk = %self.label.disk, step, %error, "failed to access a disk: out of file descriptors or memory");
+            return OutOfService(format!("{step}: {error}"));
+        }
+        self.take_out_of_service(step, error)
+    }
+
+    /// Like `handle_io_error`, but a full disk stays in service.
+    pub(crate) fn handle_write_error(&self, step: &str, error: &io::Error) -> WriteError {
+        if is_full(error) {
+            WriteError::Full
+        } else {
+            self.handle_io_error(step, error).into()
+        }
+    }
+
+    /// Handles a failed read: records that this area of the disk is unreadable. Too many such areas within a
+    /// short time take the disk out of service. An error is not recorded if the process or machine only ran
+    /// out of file descriptors or memory.
+    pub(crate) fn handle_read_error(
+        &self,
+        segment: u32,
+        offset: u64,
+        error: &io::Error,
+    ) -> Result<(), OutOfService> {
+        if is_resource_exhaustion(error) {
+            return Err(self.handle_io_error("read segment", error));
+        }
+        tracing::warn!(disk = %self.label.disk, segment, offset, %error, "failed to read from a disk");
+        let now = self.monotonic();
+        let bad_areas = {
+            let areas = self.faults.bad_areas.lock();
+            let mut areas = areas.unwrap_or_else(PoisonError::into_inner);
+            areas.retain(|_, failed_at| now < failed_at.saturating_add(BAD_AREA_WINDOW_MS));
+            areas.insert((segment, offset / AREA_LEN), now);
+            areas.len()
+        };
+        if bad_areas < BAD_AREAS_MAX {
+            return Ok(());
+        }
+        Err(self.take_out_of_service("read segment", error))
+    }
+
+    fn end_service(&self, health: DiskHealth, reason: String) -> OutOfService {
+        let (_, reason) = self.faults.outage.get_or_init(|| {
+            tracing::error!(disk = %self.label.disk, reason, "disk failed and is out of service");
+            self.metrics.in_service.set(0);
+            (health, reason)
+        });
+        OutOfService(reason.clone())
+    }
+
+    fn serve_only_reads(&self, reason: String) -> OutOfService {
+        let reason = self.faults.read_only.get_or_init(|| {
+            tracing::error!(disk = %self.label.disk, reason, "disk is read-only and serves only reads");
+            reason
+        });
+        OutOfService(reason.clone())
+    }
+
+    /// Returns the sealed segments that have vanished since the last check. Blocks.
+    fn check(&self) -> Result<BTreeSet<u32>, OutOfService> {
+        self.check_in_service()?;
+        let content = self.disk.read_file(label::FILE_NAME);
+        match content.map_err(|error| self.handle_io_error("read the label", &error))? {
+            None => return Err(self.mark_gone()),
+            Some(content) if Label::decode(&content) == Ok(self.label) => {}
+            Some(_) => {
+                let reason = "the label is damaged, or belongs to another disk";
+                return Err(self.end_service(DiskHealth::Failed, reason.to_owned()));
+            }
+        }
+        if self.disk.is_read_only() {
+            self.serve_only_reads("the file system is read-only".to_owned());
+        }
+        let vanished = self.find_vanished_segments()?;
+        damage::forget_superseded(self);
+        self.probe_if_due();
+        Ok(vanished)
+    }
+
+    /// Compares the files with the index. A segment counts when it is missing for the second time, because
+    /// the collector deletes a file before its row.
+    fn find_vanished_segments(&self) -> Result<BTreeSet<u32>, OutOfService> {
+        let rows = self.ledger.index().segments();
+        let rows = rows.map_err(|error| self.handle_index_error(&error))?;
+        let files = self.disk.segments();
+        let files = files.map_err(|error| self.handle_io_error("list segments", &error))?;
+        let missing = self.faults.missing_segments.lock();
+        let mut missing = missing.unwrap_or_else(PoisonError::into_inner);
+        let earlier = std::mem::take(&mut *missing);
+        let mut vanished = BTreeSet::new();
+        for (segment, row) in rows {
+            if files.binary_search(&segment).is_ok() {
+                continue;
+            }
+            let checks = earlier
+                .get(&segment)
+                .map_or(1, |checks| checks.saturating_add(1));
+            missing.insert(segment, checks);
+            if checks != 2 {
+                continue;
+            }
+            if !row.sealed {
+                // A writer would go on acknowledging shards in a file that no longer has a name.
+                let reason = format!("segment {segment}, which was being written, has vanished");
+                return Err(self.end_service(DiskHealth::Failed, reason));
+            }
+            tracing::warn!(disk = %self.label.disk, segment, "segment has vanished");
+            vanished.insert(segment);
+        }
+        Ok(vanished)
+    }
+}

@@ -1,0 +1,106 @@
+//! Lists of the shards of a disk.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use cairn_erasure::frame::HASH_LEN;
+use cairn_types::id::{BlobId, PlacementGroupId};
+
+use super::{Core, OutOfService, Shards, damage};
+use crate::index::rows::ShardRow;
+
+/// Entry in a list of shards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShardSummary {
+    /// Blob that the shard belongs to.
+    pub blob: BlobId,
+    /// Index of the shard in its blob.
+    pub shard: u8,
+    /// Number of cells.
+    pub stripe_count: u32,
+    /// Total length of the cells in bytes.
+    pub stored_bytes: u64,
+    /// Root hash of the shard: the hash of all its frame hashes.
+    pub root: [u8; HASH_LEN],
+    /// Whether the shard was removed, but is still readable because its space has not been freed yet.
+    pub removed: bool,
+    /// Stripes whose cells are known to be damaged or missing, in ascending order.
+    pub damaged_stripes: Vec<u32>,
+}
+
+impl Shards {
+    /// Lists at most `limit` shards after `after`, ordered by blob. With `group`, lists only the shards of
+    /// this placement group.
+    ///
+    /// # Errors
+    /// The disk is out of service.
+    pub async fn list(
+        &self,
+        after: Option<(BlobId, u8)>,
+        group: Option<PlacementGroupId>,
+        limit: usize,
+    ) -> Result<Vec<ShardSummary>, OutOfService> {
+        let core = Arc::clone(&self.core);
+        self.threads
+            .run(move || core.list(after, group, limit))
+            .await?
+    }
+
+    /// Lists the live shards in which reads or the scrub have found a damaged cell, ordered by blob.
+    ///
+    /// # Errors
+    /// The disk is out of service.
+    pub async fn damaged_shards(&self) -> Result<Vec<(BlobId, u8)>, OutOfService> {
+        self.core.check_in_service()?;
+        if self.core.damaged.count() == 0 {
+            return Ok(Vec::new());
+        }
+        let core = Arc::clone(&self.core);
+        let listing = self.threads.run(move || damage::forget_superseded(&core));
+        Ok(listing.await?)
+    }
+}
+
+impl Core {
+    pub(super) fn list(
+        &self,
+        after: Option<(BlobId, u8)>,
+        group: Option<PlacementGroupId>,
+        limit: usize,
+    ) -> Result<Vec<ShardSummary>, OutOfService> {
+        self.check_in_service()?;
+        let first = group.map_or(0, |group| u128::from(group.get()) << 96);
+        let first = (BlobId::from_bits(first), 0);
+        let start = after.map_or(first, |after| after.max(first));
+        let mut summaries = Vec::new();
+        let visit = self
+            .ledger
+            .index()
+            .visit_shards(start.0, start.1, |blob, shard, row| {
+                if group.is_some_and(|group| blob.placement_group() != group) {
+                    return false;
+                }
+                if Some((blob, shard)) != after {
+                    summaries.push(self.summary(blob, shard, &row));
+                }
+                summaries.len() < limit
+            });
+        visit.map_err(|error| self.take_out_of_service("list shards", &error))?;
+        Ok(summaries)
+    }
+
+    fn summary(&self, blob: BlobId, shard: u8, row: &ShardRow) -> ShardSummary {
+        let mut damaged: BTreeSet<u32> = self.damaged.stripes(blob, shard, row.sequence);
+        let missing = (0..).zip(&row.cells).filter(|(_, cell)| cell.data_len == 0);
+        damaged.extend(missing.map(|(stripe, _): (u32, _)| stripe));
+        ShardSummary {
+            blob,
+            shard,
+            stripe_count: u32::try_from(row.cells.len()).unwrap_or(u32::MAX),
+            stored_bytes: row.stored_bytes(),
+            root: row.root,
+            removed: row.removed_at.is_some(),
+            damaged_stripes: damaged.into_iter().collect(),
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Timing of the passes of a scrub, and the file that keeps it over restarts. Does no I/O.
+//!
+//! A pass begins every nine tenths of the period and is spread evenly over eight tenths. So each cell has its
+//! turn a little more often than once per period, and there is time to catch up.
+
+use std::time::Duration;
+
+use bytes::{Buf, BufMut};
+use cairn_types::id::BlobId;
+use cairn_types::time::Timestamp;
+
+use super::{STEP_LEN, ScrubSettings, millis};
+
+const MAGIC: &[u8; 8] = b"CScrub01";
+
+/// Length in bytes of the fields in the file.
+const FIELDS_LEN: usize = 1 + 16 + 1 + 4 + 6 * 8;
+
+/// Cell in the order of the index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct CellPosition {
+    pub(super) blob: BlobId,
+    pub(super) shard: u8,
+    pub(super) stripe: u32,
+}
+
+impl CellPosition {
+    pub(super) const FIRST: Self = Self {
+        blob: BlobId::from_bits(0),
+        shard: 0,
+        stripe: 0,
+    };
+}
+
+/// Running or last pass. Times are in milliseconds since 1970.
+///
+/// In the file, numbers are little endian, and 0 stands for an absent time:
+///
+/// ```text
+/// CScrub01 | is running (u8), blob (u128), shard (u8), stripe (u32) | the other fields in order (u64) | CRC-32C
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct PassRecord {
+    /// Next cell to verify; `None` between passes.
+    pub(super) position: Option<CellPosition>,
+    started_ms: Option<u64>,
+    /// Latest request when the pass began.
+    request_ms: Option<u64>,
+    pub(super) verified_bytes: u64,
+    pub(super) damaged_cells: u64,
+    /// End of the last complete pass.
+    pub(super) finished_ms: Option<u64>,
+    /// Latest request when the last complete pass began.
+    pub(super) served_request_ms: Option<u64>,
+}
+
+impl PassRecord {
+    /// Begins a pass if the last one began long enough ago. A new request begins one in any case.
+    pub(super) fn begin_if_due(&mut self, settings: ScrubSettings, now: u64) {
+        // A clock that was set back must not postpone the scrub.
+        self.started_ms = self.started_ms.map(|started| started.min(now));
+        let request_ms = settings.requested.map(Timestamp::as_millis);
+        let request_ms = request_ms.or(self.request_ms);
+        let cycle_ms = millis(settings.period) / 10 * 9;
+        let is_due = self.position.is_none()
+            && !settings.period.is_zero()
+            && self
+                .elapsed_ms(now)
+                .is_none_or(|elapsed| elapsed >= cycle_ms);
+        if is_due || request_ms != self.request_ms {
+            *self = Self {
+                position: Some(CellPosition::FIRST),
+                started_ms: Some(now),
+                request_ms,
+                verified_bytes: 0,
+                damaged_cells: 0,
+                ..*self
+            };
+        }
+    }
+
+    /// Returns whether an operator waits for the running pass.
+    pub(super) fn is_requested(&self) -> bool {
+        self.request_ms != self.served_request_ms
+    }
+
+    /// Returns whether an even pace over `total_bytes` calls for another step.
+    pub(super) fn is_behind(&self, period: Duration, now: u64, total_bytes: u64) -> bool {
+        let span_ms = u128::from(millis(period) / 10 * 8);
+        let elapsed_ms = u128::from(self.elapsed_ms(now).unwrap_or(0));
+        let next_bytes = u128::from(self.verified_bytes.saturating_add(STEP_LEN));
+        let is_late = next_bytes * span_ms <= u128::from(total_bytes) * elapsed_ms;
+        !period.is_zero() && (is_late || elapsed_ms >= span_ms)
+    }
+
+    /// Returns whether the running pass has taken longer than the period.
+    pub(super) fn is_overdue(&self, period: Duration, now: u64) -> bool {
+        self.position.is_some() && !period.is_zero() && self.elapsed_ms(now) > Some(millis(period))
+    }
+
+    /// Records a step. The pass ends if `next` is `None`.
+    pub(super) fn advance(&mut self, next: Option<CellPosition>, len: u64, damaged: u64, now: u64) {
+        self.position = next;
+        self.verified_bytes += len;
+        self.damaged_cells += damaged;
+        if next.is_none() {
+            self.finished_ms = Some(now);
+            self.served_request_ms = self.request_ms;
+        }
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let position = self.position.unwrap_or(CellPosition::FIRST);
+        let mut bytes = MAGIC.to_vec();
+        bytes.put_u8(self.position.is_some().into());
+        bytes.put_u128_le(position.blob.get());
+        bytes.put_u8(position.shard);
+        bytes.put_u32_le(position.stripe);
+        bytes.put_u64_le(self.started_ms.unwrap_or(0));
+        bytes.put_u64_le(self.request_ms.unwrap_or(0));
+        bytes.put_u64_le(self.verified_bytes);
+        bytes.put_u64_le(self.damaged_cells);
+        bytes.put_u64_le(self.finished_ms.unwrap_or(0));
+        bytes.put_u64_le(self.served_request_ms.unwrap_or(0));
+        let crc = crc32c::crc32c(&bytes);
+        bytes.put_u32_le(crc);
+        bytes
+    }
+
+    pub(super) fn decode(content: &[u8]) -> Option<Self> {
+        let (body, crc) = content.split_last_chunk::<4>()?;
+        let mut fields = body.strip_prefix(MAGIC)?;
+        if u32::from_le_bytes(*crc) != crc32c::crc32c(body) || fields.len() != FIELDS_LEN {
+            return None;
+        }
+        let time = |millis: u64| (millis > 0).then_some(millis);
+        let is_running = fields.get_u8() == 1;
+        let position = CellPosition {
+            blob: BlobId::from_bits(fields.get_u128_le()),
+            shard: fields.get_u8(),
+            stripe: fields.get_u32_le(),
+        };
+        Some(Self {
+            position: is_running.then_some(position),
+            started_ms: time(fields.get_u64_le()),
+            request_ms: time(fields.get_u64_le()),
+            verified_bytes: fields.get_u64_le(),
+            damaged_cells: fields.get_u64_le(),
+            finished_ms: time(fields.get_u64_le()),
+            served_request_ms: time(fields.get_u64_le()),
+        })
+    }
+
+    fn elapsed_ms(&self, now: u64) -> Option<u64> {
+        self.started_ms.map(|started| now.saturating_sub(started))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SETTINGS: ScrubSettings = ScrubSettings {
+        period: Duration::from_secs(1),
+        requested: None,
+        share_percent: 30,
+    };
+
+    #[test]
+    fn every_step_is_repeated_within_the_period_at_an_even_pace() {
+        const STEPS: usize = 40;
+        let mut record = PassRecord::default();
+        let mut times = vec![Vec::new(); STEPS];
+        for now in 1..5_000 {
+            record.begin_if_due(SETTINGS, now);
+            let is_behind = record.is_behind(SETTINGS.period, now, STEPS as u64 * STEP_LEN);
+            if let Some(position) = record.position.filter(|_| is_behind) {
+                let step = position.stripe as usize;
+                times[step].push(now);
+                let stripe = position.stripe + 1;
+                let next = (step + 1 < STEPS).then_some(CellPosition { stripe, ..position });
+                record.advance(next, STEP_LEN, 0, now);
+            }
+            assert!(!record.is_overdue(SETTINGS.period, now));
+            record = PassRecord::decode(&record.encode()).unwrap();
+        }
+        for (step, times) in (1..).zip(times) {
+            assert_eq!(times[..3], [1, 901, 1801].map(|start| start + 20 * step));
+        }
+    }
+
+    #[test]
+    fn request_is_served_only_by_a_pass_that_began_after_it() {
+        let request = |millis| ScrubSettings {
+            requested: Some(Timestamp::from_millis(millis)),
+            ..SETTINGS
+        };
+        let mut record = PassRecord::default();
+        record.begin_if_due(request(7), 100);
+        record.advance(record.position, STEP_LEN, 1, 100);
+        record.begin_if_due(request(8), 101);
+        assert!(record.is_requested() && record.verified_bytes == 0);
+        record.advance(None, STEP_LEN, 0, 102);
+        record.begin_if_due(request(8), 103);
+        assert_eq!((record.position, record.served_request_ms), (None, Some(8)));
+        assert!(!record.is_requested());
+    }
+}

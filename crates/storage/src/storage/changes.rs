@@ -1,0 +1,219 @@
+//! Changes to the set of disks while the node runs, and their gRPC service.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_client::shards::AddedDisk;
+use cairn_rpc::bytes::{disk, from_u128};
+use cairn_rpc::proto::disks::disks_server::{Disks, DisksServer};
+use cairn_rpc::proto::disks::{AddDiskRequest, AddDiskResponse};
+use cairn_runtime::error_chain;
+use cairn_types::cluster::DiskHealth;
+use cairn_types::id::DiskId;
+use futures::future::join_all;
+use tonic::{Request, Response, Status};
+
+use super::{DiskSlot, OpenError, SlotState, Storage};
+use crate::disk_list::{self, DiskList};
+use crate::identity::identify;
+use crate::shards::{OutOfService, remove_disk_gauges};
+
+/// Timeout for a failed disk to close its files, and for a disk to store the list of disks.
+const DISK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Interval at which a closing disk is checked.
+const CLOSING_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Reason why a directory is not added as a disk.
+#[derive(Debug, thiserror::Error)]
+enum AddError {
+    #[error("{0:?}: use an absolute path without line breaks")]
+    Path(PathBuf),
+    #[error("{0}: the directory is inside the disk in {1}; use a directory of its own")]
+    Nested(PathBuf, PathBuf),
+    #[error("{0}: the directory holds disk {1}; replace the medium, or empty the directory")]
+    NotEmpty(PathBuf, DiskId),
+    #[error(
+        "{0}: the disk is still in service; drain and remove it, or take out the medium, before you replace it"
+    )]
+    InService(PathBuf),
+    #[error("{0}: the disk in this directory is being opened or closed, or hangs; try again later")]
+    Busy(PathBuf),
+    #[error("{0}: {1}")]
+    Failed(PathBuf, OutOfService),
+    #[error(transparent)]
+    Open(#[from] OpenError),
+}
+
+/// Implementation of the gRPC service `Disks`.
+#[derive(Debug, Clone)]
+pub struct DisksService {
+    storage: Storage,
+}
+
+#[tonic::async_trait]
+impl Disks for DisksService {
+    async fn add_disk(
+        &self,
+        request: Request<AddDiskRequest>,
+    ) -> Result<Response<AddDiskResponse>, Status> {
+        let AddDiskRequest { path, replaces } = request.into_inner();
+        let replaces = (!replaces.is_empty())
+            .then(|| disk(&replaces))
+            .transpose()?;
+        let added = self.storage.add(Path::new(&path), replaces).await;
+        let added = added.map_err(|error| Status::failed_precondition(error_chain(&error)))?;
+        Ok(Response::new(AddDiskResponse {
+            disk: from_u128(added.disk.get()),
+            is_new: added.is_new,
+        }))
+    }
+}
+
+impl Storage {
+    /// Creates the gRPC service that adds disks to this node.
+    pub fn disks_service(&self) -> DisksServer<DisksService> {
+        let storage = self.clone();
+        DisksServer::new(DisksService { storage })
+    }
+
+    /// Closes a disk that was removed from the cluster, and records that later starts must not use it.
+    pub async fn retire(&self, disk: DiskId) {
+        let mut list = self.disks.list.lock().await;
+        let Some(slot) = self.slot(disk) else {
+            return;
+        };
+        list.extend([(disk, slot.path.as_path())]);
+        self.store_list(&list).await;
+        self.vacate(&slot);
+        tracing::info!(path = %slot.path.display(), %disk, "closed a disk that was removed from the cluster");
+    }
+
+    /// Brings the directory into service, instead of the disk `replaces` if one is given.
+    async fn add(&self, path: &Path, replaces: Option<DiskId>) -> Result<AddedDisk, AddError> {
+        if !path.is_absolute() || path.to_string_lossy().contains(['\n', '\r']) {
+            return Err(AddError::Path(path.to_owned()));
+        }
+        let mut list = self.disks.list.lock().await;
+        let is_lost =
+            |slot: &DiskSlot| matches!(slot.health().0, DiskHealth::Failed | DiskHealth::Gone);
+        let old = replaces.and_then(|disk| Some((disk, self.slot(disk)?)));
+        if let Some((_, slot)) = old.as_ref().filter(|(_, slot)| !is_lost(slot)) {
+            return Err(AddError::InService(slot.path.clone()));
+        }
+        let slot = self.find_slot_at(path);
+        let usable = slot.as_ref().filter(|slot| !is_lost(slot));
+        let added = if let Some(disk) = usable.and_then(|slot| slot.id()) {
+            let is_new = false;
+            AddedDisk { disk, is_new }
+        } else {
+            if let Some(slot) = slot {
+                slot.release_if_failed();
+                wait_until_closed(&slot).await?;
+            }
+            let (storage, directory) = (self.clone(), path.to_owned());
+            let open = move || storage.open_directory(&directory, replaces.is_some());
+            let opened = tokio::task::spawn_blocking(open).await;
+            opened.map_err(|_| AddError::Busy(path.to_owned()))??
+        };
+        if let Some((disk, slot)) = old {
+            list.extend([(disk, slot.path.as_path())]);
+            if slot.id() == Some(disk) {
+                self.vacate(&slot);
+            }
+        }
+        list.extend([(added.disk, path)]);
+        self.store_list(&list).await;
+        Ok(added)
+    }
+
+    /// Labels the directory unless it holds a disk of this node, and opens the disk. Blocks.
+    fn open_directory(&self, path: &Path, must_be_empty: bool) -> Result<AddedDisk, AddError> {
+        let real_path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let mut parents = real_path.ancestors().skip(1);
+        if let Some(parent) = parents.find(|parent| matches!(identify(parent), Ok(Some(_)))) {
+            return Err(AddError::Nested(path.to_owned(), parent.to_owned()));
+        }
+        let existing = identify(path)?.map(|(_, _, disk)| disk);
+        if let Some(disk) = existing.filter(|_| must_be_empty) {
+            return Err(AddError::NotEmpty(path.to_owned(), disk));
+        }
+        let opener = &self.disks.opener;
+        let labelled = opener.open_directory(path, true)?;
+        let info = labelled.info(path);
+        let disk = info.id;
+        if let Some(other) = self.slot(disk).filter(|other| other.path != path) {
+            other.release_if_failed();
+            if other.has_open_files() || other.is_opening() {
+                let (path, original) = (path.to_owned(), other.path.clone());
+                return Err(OpenError::Copy { path, original }.into());
+            }
+            // The disk is now mounted at another directory.
+            self.vacate(&other);
+        }
+        let slot = self
+            .find_slot_at(path)
+            .unwrap_or_else(|| self.add_slot(path));
+        self.vacate(&slot);
+        slot.release(SlotState::Opening("the disk is being opened"));
+        slot.assign(info);
+        opener.open(&slot, labelled);
+        slot.shards()
+            .map_err(|error| AddError::Failed(path.to_owned(), error))?;
+        let is_new = existing.is_none();
+        Ok(AddedDisk { disk, is_new })
+    }
+
+    /// Returns the slot of a directory, even if it is vacant.
+    fn find_slot_at(&self, path: &Path) -> Option<Arc<DiskSlot>> {
+        let slots = self.disks.lock_slots();
+        slots.iter().find(|slot| slot.path == path).cloned()
+    }
+
+    fn add_slot(&self, path: &Path) -> Arc<DiskSlot> {
+        let mut slots = self.disks.lock_slots();
+        let slot = DiskSlot::new(path.to_owned(), SlotState::Vacant);
+        slots.push(Arc::clone(&slot));
+        self.start_collecting(&slot);
+        self.start_watching(&slot);
+        slot
+    }
+
+    fn vacate(&self, slot: &DiskSlot) {
+        let opener = &self.disks.opener;
+        if let Some(disk) = slot.id() {
+            remove_disk_gauges(&opener.metrics, disk, &opener.config.node_name, &slot.path);
+        }
+        slot.release(SlotState::Vacant);
+    }
+
+    /// Writes the list to every disk in service. Any one copy is enough for the next start.
+    async fn store_list(&self, list: &DiskList) {
+        let slots = self.slots();
+        let disks = slots.iter().filter_map(|slot| slot.shards().ok());
+        let writes = disks.map(|shards| async move {
+            let writing = shards.replace_file(disk_list::FILE_NAME, list.encode());
+            matches!(
+                tokio::time::timeout(DISK_TIMEOUT, writing).await,
+                Ok(Ok(()))
+            )
+        });
+        if !join_all(writes).await.contains(&true) {
+            tracing::warn!(
+                "failed to store the list of disks: update storage.directories before the next start"
+            );
+        }
+    }
+}
+
+/// Waits until the slot's earlier disk has closed its files, which must not mix with those of the next.
+async fn wait_until_closed(slot: &DiskSlot) -> Result<(), AddError> {
+    let closed = async {
+        while slot.has_open_files() || slot.is_opening() {
+            tokio::time::sleep(CLOSING_INTERVAL).await;
+        }
+    };
+    let in_time = tokio::time::timeout(DISK_TIMEOUT, closed).await;
+    in_time.map_err(|_| AddError::Busy(slot.path.clone()))
+}

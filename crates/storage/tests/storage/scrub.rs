@@ -1,0 +1,83 @@
+//! Tests of the scrub of a single disk on real files.
+
+use std::fs;
+use std::time::Duration;
+
+use cairn_storage::shards::ScrubSettings;
+use cairn_types::time::Timestamp;
+
+use crate::shard::{TestShard, blob};
+use crate::store::Store;
+
+const REQUESTED: ScrubSettings = ScrubSettings {
+    period: Duration::ZERO,
+    requested: Some(Timestamp::from_millis(7)),
+    share_percent: 100,
+};
+
+const MIB: usize = 1 << 20;
+
+async fn finish_pass(store: &Store) {
+    for _ in 0..100 {
+        store.shards.scrub(REQUESTED).await.unwrap();
+    }
+    assert_eq!(
+        store.shards.scrub_progress().served_request,
+        REQUESTED.requested
+    );
+}
+
+#[tokio::test]
+async fn pass_continues_after_a_restart_and_finds_a_short_segment() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open_dir(dir.path());
+    for number in 0..4 {
+        store
+            .write(&TestShard::new(blob(number), 0, &[MIB; 3]))
+            .await
+            .unwrap();
+    }
+    let live_bytes = store.shards.status().await.unwrap().totals.live_bytes;
+    for _ in 0..2 {
+        store.shards.scrub(REQUESTED).await.unwrap();
+    }
+    let before = store.shards.scrub_progress();
+    assert_eq!(before.verified_bytes, live_bytes / 6);
+    store.close();
+
+    let store = Store::open_dir(dir.path());
+    assert_eq!(store.shards.scrub_progress(), before);
+    // The first segment has seven cells. This cuts off a part of the fifth, and the two after it.
+    let segment = dir.path().join("segments/00000001.seg");
+    let segment = fs::OpenOptions::new().write(true).open(segment).unwrap();
+    segment.set_len(9 << 19).unwrap();
+    finish_pass(&store).await;
+
+    let progress = store.shards.scrub_progress();
+    assert_eq!(
+        (progress.verified_bytes, progress.damaged_cells),
+        (live_bytes, 3)
+    );
+    let listed = store
+        .list()
+        .await
+        .into_iter()
+        .map(|shard| shard.damaged_stripes);
+    assert_eq!(
+        listed.collect::<Vec<_>>(),
+        [vec![], vec![1, 2], vec![0], vec![]]
+    );
+    assert!(
+        store
+            .metrics
+            .render()
+            .contains("finder=\"scrub\",cause=\"missing\"} 3")
+    );
+
+    store
+        .write(&TestShard::new(blob(1), 0, &[MIB; 3]))
+        .await
+        .unwrap();
+    assert_eq!(store.shards.damaged_shards().await.unwrap(), [(blob(2), 0)]);
+    store.close();
+}
