@@ -13,7 +13,8 @@ pub(crate) struct Placement {
     pub(crate) profile: Profile,
     /// Maximum length of a cell in bytes.
     pub(crate) cell_len: u32,
-    /// For each shard, whether its disk is known to be unavailable. Nothing is sent to such a disk.
+    /// For each shard, whether its disk is known to be unavailable, or slow and not needed for a write quorum.
+    /// Nothing is sent to such a disk.
     pub(crate) unavailable: Vec<bool>,
 }
 
@@ -51,7 +52,9 @@ pub(crate) enum NoPlacement {
 /// Last known state of disks.
 pub(crate) trait DiskStates {
     fn is_writable(&self, disk: DiskId) -> bool;
+    fn is_slow(&self, disk: DiskId) -> bool;
     fn available_bytes(&self, disk: DiskId) -> Option<u64>;
+    fn live_bytes(&self, disk: DiskId) -> u64;
 }
 
 impl DiskStates for cairn_client::ShardClient {
@@ -62,12 +65,32 @@ impl DiskStates for cairn_client::ShardClient {
     fn available_bytes(&self, disk: DiskId) -> Option<u64> {
         self.available_bytes(disk)
     }
+
+    fn is_slow(&self, disk: DiskId) -> bool {
+        self.is_slow(disk)
+    }
+
+    fn live_bytes(&self, disk: DiskId) -> u64 {
+        self.live_bytes(disk)
+    }
+}
+
+/// Fitness of a group for a new blob. A greater value is better, and earlier fields take precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    has_quorum: bool,
+    /// Number of live members that are not slow.
+    prompt: usize,
+    /// Number of members that can be written to.
+    live: usize,
+    /// Number of members that are not draining. A draining member still takes its shard.
+    staying: usize,
 }
 
 /// Chooses a placement group for a new blob. Among the write pool's groups that are not crowded, the
-/// candidates are those with the most live members. Of two random candidates, the one with more free space is
-/// chosen. That spreads the load, evens out how full disks are, and keeps gateways from all making the same
-/// choice. `draw` returns a random index below its argument.
+/// candidates are those of the best `Rank`. Of two random candidates, the one whose disks are less full is
+/// chosen. That spreads the load, fills disks in proportion to their sizes and weights, and keeps gateways from
+/// all making the same choice. `draw` returns a random index below its argument.
 ///
 /// If no group has a write quorum of live members, the result is an existing fallback group over live disks,
 /// or the disks for a new one. If too few nodes are live for that, crowded groups become candidates too.
@@ -100,18 +123,18 @@ fn choose_among<'a>(
     draw: &mut impl FnMut(usize) -> usize,
 ) -> Result<Choice, NoPlacement> {
     let groups: Vec<_> = groups
-        .map(|group| (group, live_count(group, disks)))
+        .map(|group| (group, rank(group, layout, pool, disks)))
         .collect();
-    let most = groups.iter().map(|(_, live)| *live).max();
-    let most = most.ok_or(NoPlacement::Empty(pool.id))?;
-    if most < pool.profile.write_quorum()
+    let best_rank = groups.iter().map(|(_, rank)| *rank).max();
+    let best_rank = best_rank.ok_or(NoPlacement::Empty(pool.id))?;
+    if !best_rank.has_quorum
         && let Some(choice) = choose_fallback(layout, pool, disks, draw)?
     {
         return Ok(choice);
     }
     let best: Vec<_> = groups
         .iter()
-        .filter(|(_, live)| *live == most)
+        .filter(|(_, rank)| *rank == best_rank)
         .map(|(group, _)| *group)
         .collect();
     let mut drawn = [draw(best.len()), draw(best.len())]
@@ -119,10 +142,10 @@ fn choose_among<'a>(
         .filter_map(|at| best.get(at).copied());
     let first = drawn.next().ok_or(NoPlacement::Empty(pool.id))?;
     let group = match drawn.next() {
-        Some(second) if free_bytes(second, disks) > free_bytes(first, disks) => second,
+        Some(second) if fullness(second, layout, disks) < fullness(first, layout, disks) => second,
         _ => first,
     };
-    Ok(Choice::Placement(placement(group, pool, disks, most)))
+    Ok(Choice::Placement(placement(group, layout, pool, disks)))
 }
 
 /// Chooses a fallback group. Its profile is 2+2 if at least four nodes are live, and 1+1 otherwise. A
@@ -136,18 +159,13 @@ fn choose_fallback(
     let all = &layout.topology().disks;
     let nodes: BTreeSet<NodeId> = all.iter().map(|disk| disk.node).collect();
     let is_single = nodes.len() <= 1;
-    let live = all.iter().filter(|disk| disks.is_writable(disk.id));
-    let live: Vec<DiskId> = if is_single {
-        live.map(|disk| disk.id).collect()
-    } else {
-        let mut emptiest: BTreeMap<NodeId, (u64, DiskId)> = BTreeMap::new();
-        for disk in live {
-            let free = disks.available_bytes(disk.id).unwrap_or(u64::MAX);
-            let best = emptiest.entry(disk.node).or_insert((free, disk.id));
-            *best = (*best).max((free, disk.id));
-        }
-        emptiest.into_values().map(|(_, disk)| disk).collect()
-    };
+    let mut live = fallback_disks(layout, disks, is_single, |disk| {
+        !layout.condition(disk).is_draining()
+    });
+    if live.len() < 2 {
+        // A draining disk is better than a refused write.
+        live = fallback_disks(layout, disks, is_single, |_| true);
+    }
     let (k, m) = match live.len() {
         0 | 1 if is_single => return Ok(None),
         0 | 1 => {
@@ -176,15 +194,35 @@ fn choose_fallback(
         .filter(|(_, group)| is_usable(group))
         .collect();
     Ok(Some(match usable.get(draw(usable.len())) {
-        Some((fallback, group)) => {
-            Choice::Placement(placement(group, fallback, disks, profile.width()))
-        }
+        Some((fallback, group)) => Choice::Placement(placement(group, layout, fallback, disks)),
         None => Choice::Fallback(FallbackDisks {
             profile,
             cell_len: pool.cell_len,
             disks: live,
         }),
     }))
+}
+
+/// Returns the live disks that `is_wanted` accepts: all of them on a single node, otherwise the one with the
+/// most free space on each node.
+fn fallback_disks(
+    layout: &Layout,
+    disks: &impl DiskStates,
+    is_single: bool,
+    is_wanted: impl Fn(DiskId) -> bool,
+) -> Vec<DiskId> {
+    let all = layout.topology().disks.iter();
+    let live = all.filter(|disk| disks.is_writable(disk.id) && is_wanted(disk.id));
+    if is_single {
+        return live.map(|disk| disk.id).collect();
+    }
+    let mut emptiest: BTreeMap<NodeId, (u64, DiskId)> = BTreeMap::new();
+    for disk in live {
+        let free = disks.available_bytes(disk.id).unwrap_or(u64::MAX);
+        let best = emptiest.entry(disk.node).or_insert((free, disk.id));
+        *best = (*best).max((free, disk.id));
+    }
+    emptiest.into_values().map(|(_, disk)| disk).collect()
 }
 
 fn groups_of<'a>(layout: &'a Layout, pool: &'a Pool) -> impl Iterator<Item = &'a PlacementGroup> {
@@ -194,53 +232,77 @@ fn groups_of<'a>(layout: &'a Layout, pool: &'a Pool) -> impl Iterator<Item = &'a
 
 fn placement(
     group: &PlacementGroup,
+    layout: &Layout,
     pool: &Pool,
     disks: &impl DiskStates,
-    live: usize,
 ) -> Placement {
-    // If too few members are live for a write quorum, the write tries every disk, in case the known states
-    // are outdated.
-    let is_trusted = live >= pool.profile.write_quorum();
+    let rank = rank(group, layout, pool, disks);
+    let needs_slow_disks = rank.prompt < pool.profile.write_quorum();
+    let is_left_out =
+        |disk: DiskId| !disks.is_writable(disk) || (disks.is_slow(disk) && !needs_slow_disks);
     Placement {
         group: group.clone(),
         profile: pool.profile,
         cell_len: pool.cell_len,
+        // If too few members are live for a write quorum, the write tries every disk, in case the known
+        // states are outdated.
         unavailable: group
             .members
             .iter()
-            .map(|disk| is_trusted && !disks.is_writable(*disk))
+            .map(|disk| rank.has_quorum && is_left_out(*disk))
             .collect(),
     }
 }
 
-fn live_count(group: &PlacementGroup, disks: &impl DiskStates) -> usize {
-    let members = group.members.iter();
-    members.filter(|disk| disks.is_writable(**disk)).count()
+fn rank(group: &PlacementGroup, layout: &Layout, pool: &Pool, disks: &impl DiskStates) -> Rank {
+    let (mut prompt, mut live, mut staying) = (0, 0, 0);
+    for disk in &group.members {
+        if disks.is_writable(*disk) {
+            live += 1;
+            prompt += usize::from(!disks.is_slow(*disk));
+        }
+        staying += usize::from(!layout.condition(*disk).is_draining());
+    }
+    Rank {
+        has_quorum: live >= pool.profile.write_quorum(),
+        prompt,
+        live,
+        staying,
+    }
 }
 
-/// Returns the free space of the fullest live member. A disk that has not reported its free space counts as
-/// empty.
-fn free_bytes(group: &PlacementGroup, disks: &impl DiskStates) -> u64 {
-    let members = group.members.iter();
-    members
-        .filter(|disk| disks.is_writable(**disk))
-        .map(|disk| disks.available_bytes(*disk).unwrap_or(u64::MAX))
-        .min()
-        .unwrap_or(0)
+/// Returns how full each live member is, the fullest first: the share of its space that live shards take,
+/// divided by its weight. A disk that has not reported its space counts as empty.
+fn fullness(group: &PlacementGroup, layout: &Layout, disks: &impl DiskStates) -> Vec<u128> {
+    let live = group
+        .members
+        .iter()
+        .filter(|disk| disks.is_writable(**disk));
+    let shares = live.map(|disk| {
+        let live_bytes = u128::from(disks.live_bytes(*disk));
+        let room_bytes = live_bytes + u128::from(disks.available_bytes(*disk).unwrap_or(0));
+        let weight = u128::from(layout.condition(*disk).weight_percent);
+        (live_bytes << 60) / (room_bytes * weight).max(1)
+    });
+    let mut shares: Vec<u128> = shares.collect();
+    shares.sort_unstable_by(|one, other| other.cmp(one));
+    shares
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::HashMap;
 
-    use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
+    use cairn_types::cluster::{Disk, DiskCondition, Location, StorageNode, Topology};
     use cairn_types::id::{ClusterId, Epoch, PlacementGroupId};
 
     use super::*;
 
     struct KnownStates {
         unavailable: Vec<u128>,
-        free_bytes: HashMap<u128, u64>,
+        slow: Vec<u128>,
+        /// Live and available bytes by disk.
+        space: HashMap<u128, (u64, u64)>,
     }
 
     impl DiskStates for KnownStates {
@@ -249,7 +311,15 @@ mod tests {
         }
 
         fn available_bytes(&self, disk: DiskId) -> Option<u64> {
-            self.free_bytes.get(&disk.get()).copied()
+            self.space.get(&disk.get()).map(|space| space.1)
+        }
+
+        fn is_slow(&self, disk: DiskId) -> bool {
+            self.slow.contains(&disk.get())
+        }
+
+        fn live_bytes(&self, disk: DiskId) -> u64 {
+            self.space.get(&disk.get()).map_or(0, |space| space.0)
         }
     }
 
@@ -300,6 +370,7 @@ mod tests {
             placement_groups: (1..).zip(groups).map(group).collect(),
             meta_nodes: Vec::new(),
             write_pool: pools.first().map_or(PoolId::new(0), |(id, _, _)| *id),
+            maintenance: cairn_types::cluster::Maintenance::default(),
         })
     }
 
@@ -315,7 +386,8 @@ mod tests {
     fn unavailable(disks: impl IntoIterator<Item = u128>) -> KnownStates {
         KnownStates {
             unavailable: disks.into_iter().collect(),
-            free_bytes: HashMap::new(),
+            slow: Vec::new(),
+            space: HashMap::new(),
         }
     }
 
@@ -415,39 +487,79 @@ mod tests {
 
     #[test]
     fn group_with_the_most_live_members_is_preferred() {
-        let known = KnownStates {
-            unavailable: vec![1],
-            free_bytes: HashMap::new(),
-        };
+        let known = unavailable([1]);
         let groups = [[1, 2, 3, 4], [5, 6, 7, 8], [3, 1, 2, 4]];
         assert_eq!(chosen(&groups, &known, [0, 0]), (2, vec![false; 4]));
     }
 
     #[test]
     fn unavailable_disks_of_the_best_group_are_not_written_to() {
-        let known = KnownStates {
-            unavailable: vec![1, 5, 6],
-            free_bytes: HashMap::new(),
-        };
+        let known = unavailable([1, 5, 6]);
         let groups = [[5, 6, 7, 8], [1, 2, 3, 4]];
         let flags = vec![true, false, false, false];
         assert_eq!(chosen(&groups, &known, [0, 0]), (2, flags));
     }
 
     #[test]
-    fn of_two_random_groups_the_one_with_more_free_space_is_chosen() {
-        let free_bytes = [(1, 100), (2, 50), (3, 100), (4, 100)];
-        let known = KnownStates {
-            unavailable: Vec::new(),
-            free_bytes: free_bytes
-                .into_iter()
-                .chain((5..9).map(|disk| (disk, 60)))
-                .collect(),
-        };
+    fn slow_disk_is_avoided_and_written_to_only_for_a_quorum() {
+        let mut known = unavailable([]);
+        known.slow = vec![1];
         let groups = [[1, 2, 3, 4], [5, 6, 7, 8]];
-        assert_eq!(chosen(&groups, &known, [0, 1]).0, 2);
-        assert_eq!(chosen(&groups, &known, [1, 0]).0, 2);
-        assert_eq!(chosen(&groups, &known, [0, 0]).0, 1);
+        assert_eq!(chosen(&groups, &known, [0, 0]), (2, vec![false; 4]));
+        let left_out = |known: &KnownStates| chosen(&groups[..1], known, [0, 0]).1;
+        assert_eq!(left_out(&known), [true, false, false, false]);
+        known.unavailable = vec![2];
+        assert_eq!(left_out(&known), [false, true, false, false]);
+    }
+
+    /// Returns a layout in which `change` has been applied to the condition of disk 1.
+    fn with_condition(groups: &[[u128; 4]], change: fn(&mut DiskCondition)) -> Layout {
+        let mut topology = layout(groups).topology().clone();
+        let mut condition = DiskCondition::initial(DiskId::new(1));
+        change(&mut condition);
+        topology.maintenance.conditions.push(condition);
+        Layout::new(topology)
+    }
+
+    #[test]
+    fn draining_disk_is_avoided_but_takes_its_shard() {
+        let groups = [[1, 2, 3, 4], [5, 6, 7, 8]];
+        for (count, expected) in [(2, 2), (1, 1)] {
+            let layout = with_condition(&groups[..count], |condition| {
+                condition.draining_since = Some(condition.since);
+            });
+            let Ok(Choice::Placement(placement)) = choose(&layout, &unavailable([]), |_| 0) else {
+                panic!("no placement");
+            };
+            assert_eq!(placement.group.id.get(), expected);
+            assert_eq!(placement.unavailable, [false; 4]);
+        }
+    }
+
+    #[test]
+    fn disks_fill_in_proportion_to_their_sizes_and_weights() {
+        let groups = [[1, 2, 3, 4], [5, 6, 7, 8]];
+        let plain = layout(&groups);
+        let halved = with_condition(&groups, |condition| condition.weight_percent = 50);
+        for (layout, second_size) in [(plain, 20_000), (halved, 10_000)] {
+            let mut known = unavailable([]);
+            let size = |disk| if disk <= 4 { 10_000 } else { second_size };
+            known
+                .space
+                .extend((1..=8).map(|disk| (disk, (0, size(disk)))));
+            for _ in 0..3_000 {
+                let choice = choose(&layout, &known, cairn_runtime::random::below);
+                let Ok(Choice::Placement(placement)) = choice else {
+                    panic!("no placement");
+                };
+                for disk in placement.group.members {
+                    let space = known.space.get_mut(&disk.get()).unwrap();
+                    *space = (space.0 + 1, space.1 - 1);
+                }
+            }
+            let first = known.space[&1].0;
+            assert!((950..1_080).contains(&first), "{first} of 3000");
+        }
     }
 
     #[test]
