@@ -12,8 +12,9 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::{PoisonError, RwLock};
 
-use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
+use cairn_types::id::BlobId;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode,
     Direction, Env, ErrorKind, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
@@ -34,6 +35,12 @@ pub enum IndexError {
     /// A row does not have a valid format.
     #[error("shard index: a row is damaged")]
     Damaged,
+    /// An earlier write failed for lack of space, and the index has not been opened again since.
+    #[error("shard index: waiting for free space")]
+    Stalled,
+    /// The index was closed after a failed write, and could not be opened again with all its rows.
+    #[error("shard index: cannot be opened again after a failed write")]
+    Lost,
 }
 
 impl IndexError {
@@ -41,6 +48,7 @@ impl IndexError {
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Damaged => true,
+            Self::Stalled | Self::Lost => false,
             Self::Rocks(error) => {
                 error.kind() == ErrorKind::Corruption
                     || is_io_error(error, "No such file or directory")
@@ -51,7 +59,8 @@ impl IndexError {
     /// Returns whether the disk had no space for the write.
     pub fn is_full(&self) -> bool {
         match self {
-            Self::Damaged => false,
+            Self::Damaged | Self::Lost => false,
+            Self::Stalled => true,
             Self::Rocks(error) => {
                 is_io_error(error, "No space left on device")
                     || is_io_error(error, "Disk quota exceeded")
@@ -69,17 +78,27 @@ fn is_io_error(error: &rocksdb::Error, text: &str) -> bool {
 /// Index of one disk. All calls block; most reads are served from memory.
 #[derive(Debug)]
 pub struct Index {
-    db: DB,
+    /// Locked for writing only by `reopen`; `None` if that has failed.
+    db: RwLock<Option<DB>>,
     /// Whether the files are on a disk. RocksDB rejects a sync of files in memory.
     is_durable: bool,
 }
 
-/// Key and value of a row.
-type Row = (Box<[u8]>, Box<[u8]>);
-
 /// Changes that are applied atomically.
 #[derive(Default)]
 pub struct Batch(WriteBatch);
+
+impl Clone for Batch {
+    fn clone(&self) -> Self {
+        Self(WriteBatch::from_data(self.0.data()))
+    }
+}
+
+impl std::fmt::Debug for Batch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "batch of {} changes", self.len())
+    }
+}
 
 impl Index {
     /// Opens the index in `dir`, or creates an empty one.
@@ -88,7 +107,7 @@ impl Index {
     /// The index is damaged or open in another process, or the disk failed.
     pub fn open(dir: &Path) -> Result<Self, IndexError> {
         Ok(Self {
-            db: DB::open(&options()?, dir)?,
+            db: RwLock::new(Some(DB::open(&options()?, dir)?)),
             is_durable: true,
         })
     }
@@ -101,9 +120,38 @@ impl Index {
         let mut options = options()?;
         options.set_env(&Env::mem_env()?);
         Ok(Self {
-            db: DB::open(&options, dir)?,
+            db: RwLock::new(Some(DB::open(&options, dir)?)),
             is_durable: false,
         })
+    }
+
+    /// Closes the index and opens it again, because RocksDB rejects all writes after a failed one. Other calls
+    /// wait meanwhile.
+    ///
+    /// # Errors
+    /// If the error `is_full`, the index stays readable, and the call can be repeated.
+    pub fn reopen(&self) -> Result<(), IndexError> {
+        if !self.is_durable {
+            return Ok(());
+        }
+        let options = options()?;
+        let mut slot = self.db.write().unwrap_or_else(PoisonError::into_inner);
+        let old = slot.take().ok_or(IndexError::Lost)?;
+        let (dir, changes) = (old.path().to_owned(), old.latest_sequence_number());
+        drop(old);
+        let (db, result) = match DB::open(&options, &dir) {
+            Ok(db) => (db, Ok(())),
+            Err(error) => {
+                let readable = DB::open_for_read_only(&options, &dir, false);
+                (readable.map_err(|_| IndexError::Lost)?, Err(error.into()))
+            }
+        };
+        // The state in memory depends on every change that was written. Only recovery can handle older rows.
+        if db.latest_sequence_number() < changes {
+            return Err(IndexError::Lost);
+        }
+        *slot = Some(db);
+        result
     }
 
     /// Returns whether the initial build of the index was completed. If not, the index must be rebuilt.
@@ -111,7 +159,7 @@ impl Index {
     /// # Errors
     /// The index cannot be read.
     pub fn is_complete(&self) -> Result<bool, IndexError> {
-        Ok(self.db.get_pinned(key::COMPLETE)?.is_some())
+        self.with_db(|db| Ok(db.get_pinned(key::COMPLETE)?.is_some()))
     }
 
     /// Returns the row of a shard, if the disk has it.
@@ -119,12 +167,12 @@ impl Index {
     /// # Errors
     /// The index cannot be read.
     pub fn shard(&self, blob: BlobId, shard: u8) -> Result<Option<ShardRow>, IndexError> {
-        match self.db.get_pinned(key::shard(blob, shard))? {
+        self.with_db(|db| match db.get_pinned(key::shard(blob, shard))? {
             None => Ok(None),
             Some(value) => ShardRow::decode(&value)
                 .map(Some)
                 .ok_or(IndexError::Damaged),
-        }
+        })
     }
 
     /// Returns the shards of a blob on this disk, usually none or one.
@@ -143,6 +191,7 @@ impl Index {
     }
 
     /// Visits all shards in ascending order, starting at `shard` of `blob`, until `visit` returns false.
+    /// `visit` must not call the index.
     ///
     /// # Errors
     /// The index cannot be read.
@@ -153,15 +202,10 @@ impl Index {
         mut visit: impl FnMut(BlobId, u8, ShardRow) -> bool,
     ) -> Result<(), IndexError> {
         let start = key::shard(blob, shard);
-        for item in self.iterate(key::SHARD, &start) {
-            let (key, value) = item?;
-            let (blob, shard) = key::parse_shard(&key).ok_or(IndexError::Damaged)?;
-            let row = ShardRow::decode(&value).ok_or(IndexError::Damaged)?;
-            if !visit(blob, shard, row) {
-                break;
-            }
-        }
-        Ok(())
+        self.visit_rows(key::SHARD, &start, |key, value| {
+            let (blob, shard) = key::parse_shard(key)?;
+            Some(visit(blob, shard, ShardRow::decode(value)?))
+        })
     }
 
     /// Returns up to `limit` garbage rows, oldest first. Only cells that became garbage at or before the time
@@ -171,14 +215,14 @@ impl Index {
     /// The index cannot be read.
     pub fn garbage(&self, until: u64, limit: usize) -> Result<Vec<GarbageRow>, IndexError> {
         let mut rows = Vec::new();
-        for item in self.iterate(key::GARBAGE, &[key::GARBAGE]) {
-            let (_, value) = item?;
-            let row = GarbageRow::decode(&value).ok_or(IndexError::Damaged)?;
-            if row.since > until || rows.len() == limit {
-                break;
+        self.visit_rows(key::GARBAGE, &[key::GARBAGE], |_, value| {
+            let row = GarbageRow::decode(value)?;
+            let is_wanted = row.since <= until && rows.len() < limit;
+            if is_wanted {
+                rows.push(row);
             }
-            rows.push(row);
-        }
+            Some(is_wanted)
+        })?;
         Ok(rows)
     }
 
@@ -188,33 +232,11 @@ impl Index {
     /// The index cannot be read.
     pub fn segments(&self) -> Result<BTreeMap<u32, SegmentRow>, IndexError> {
         let mut segments = BTreeMap::new();
-        for item in self.iterate(key::SEGMENT, &[key::SEGMENT]) {
-            let (key, value) = item?;
-            let number = key::parse_number(&key).ok_or(IndexError::Damaged)?;
-            segments.insert(
-                number,
-                SegmentRow::decode(&value).ok_or(IndexError::Damaged)?,
-            );
-        }
+        self.visit_rows(key::SEGMENT, &[key::SEGMENT], |key, value| {
+            segments.insert(key::parse_number(key)?, SegmentRow::decode(value)?);
+            Some(true)
+        })?;
         Ok(segments)
-    }
-
-    /// Returns, for each placement group, the highest epoch that a write to it has used.
-    ///
-    /// # Errors
-    /// The index cannot be read.
-    pub fn epochs(&self) -> Result<BTreeMap<PlacementGroupId, Epoch>, IndexError> {
-        let mut epochs = BTreeMap::new();
-        for item in self.iterate(key::EPOCH, &[key::EPOCH]) {
-            let (key, value) = item?;
-            let group = key::parse_number(&key).ok_or(IndexError::Damaged)?;
-            let epoch = value.as_ref().try_into().map_err(|_| IndexError::Damaged)?;
-            epochs.insert(
-                PlacementGroupId::new(group),
-                Epoch::new(u64::from_le_bytes(epoch)),
-            );
-        }
-        Ok(epochs)
     }
 
     /// Returns the sequence number and the segment number that were assigned last.
@@ -222,10 +244,10 @@ impl Index {
     /// # Errors
     /// The index cannot be read.
     pub fn counters(&self) -> Result<CounterRow, IndexError> {
-        match self.db.get_pinned(key::COUNTERS)? {
+        self.with_db(|db| match db.get_pinned(key::COUNTERS)? {
             None => Ok(CounterRow::default()),
             Some(value) => CounterRow::decode(&value).ok_or(IndexError::Damaged),
-        }
+        })
     }
 
     /// Applies the changes.
@@ -233,7 +255,7 @@ impl Index {
     /// # Errors
     /// The index cannot be written; the changes may or may not have been applied.
     pub fn write(&self, batch: Batch) -> Result<(), IndexError> {
-        Ok(self.db.write(batch.0)?)
+        self.with_db(|db| Ok(db.write(batch.0)?))
     }
 
     /// Makes all changes so far durable.
@@ -241,7 +263,7 @@ impl Index {
     /// # Errors
     /// The index cannot be written.
     pub fn sync(&self) -> Result<(), IndexError> {
-        Ok(self.db.flush_wal(self.is_durable)?)
+        self.with_db(|db| Ok(db.flush_wal(self.is_durable)?))
     }
 
     /// Writes rows from memory to table files, so that the index opens quickly next time.
@@ -250,20 +272,34 @@ impl Index {
     /// The index cannot be written.
     pub fn flush(&self) -> Result<(), IndexError> {
         self.sync()?;
-        Ok(self.db.flush()?)
+        self.with_db(|db| Ok(db.flush()?))
     }
 
-    /// Iterates over the rows of one kind from `start` on.
-    fn iterate(
+    fn with_db<T>(&self, call: impl FnOnce(&DB) -> Result<T, IndexError>) -> Result<T, IndexError> {
+        let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
+        call(db.as_ref().ok_or(IndexError::Lost)?)
+    }
+
+    /// Visits key and value of the rows of one kind from `start` on. `visit` returns whether to continue, or
+    /// `None` if the row is damaged.
+    fn visit_rows(
         &self,
         kind: u8,
         start: &[u8],
-    ) -> impl Iterator<Item = Result<Row, rocksdb::Error>> + '_ {
+        mut visit: impl FnMut(&[u8], &[u8]) -> Option<bool>,
+    ) -> Result<(), IndexError> {
         let mut read = ReadOptions::default();
         read.set_verify_checksums(true);
         read.set_iterate_upper_bound(vec![kind + 1]);
-        self.db
-            .iterator_opt(IteratorMode::From(start, Direction::Forward), read)
+        self.with_db(|db| {
+            for item in db.iterator_opt(IteratorMode::From(start, Direction::Forward), read) {
+                let (key, value) = item?;
+                if !visit(&key, &value).ok_or(IndexError::Damaged)? {
+                    break;
+                }
+            }
+            Ok(())
+        })
     }
 }
 
@@ -296,12 +332,6 @@ impl Batch {
     /// Deletes the row of a segment whose file was deleted.
     pub fn delete_segment(&mut self, segment: u32) {
         self.0.delete(key::segment(segment));
-    }
-
-    /// Sets the highest epoch that a write to this placement group has used.
-    pub fn put_epoch(&mut self, group: PlacementGroupId, epoch: Epoch) {
-        self.0
-            .put(key::epoch(group.get()), epoch.get().to_le_bytes());
     }
 
     /// Stores the sequence number and the segment number that were assigned last.
@@ -362,6 +392,8 @@ fn options() -> Result<Options, IndexError> {
 
 #[cfg(test)]
 mod tests {
+    use cairn_types::id::Epoch;
+
     use super::rows::CellLocation;
     use super::*;
 
@@ -390,7 +422,6 @@ mod tests {
         }
         batch.put_shard(BlobId::from_bits(4), 0, &row(2));
         batch.mark_complete();
-        batch.put_epoch(PlacementGroupId::new(3), Epoch::new(9));
         index.write(batch).unwrap();
         drop(index);
         let index = Index::open(dir.path()).unwrap();
@@ -399,10 +430,6 @@ mod tests {
         assert_eq!(index.shard(blob, 2).unwrap(), Some(row(1)));
         assert_eq!(index.shard(blob, 1).unwrap(), None);
         assert_eq!(index.shards_of(blob).unwrap(), [(0, row(2)), (2, row(1))]);
-        assert_eq!(
-            index.epochs().unwrap().get(&PlacementGroupId::new(3)),
-            Some(&Epoch::new(9))
-        );
         let mut seen = 0;
         index
             .visit_shards(BlobId::from_bits(0), 0, |_, _, _| {

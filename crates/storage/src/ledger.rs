@@ -10,28 +10,34 @@
 //!
 //! 1. The record of a cell is written, and its location is noted (`add_cell`).
 //! 2. `prepare` checks for conflicts before the last cell is written. Once that cell is written, the attempt
-//!    is complete, and a rebuilt index would contain it as a shard. `prepare` ensures that all complete
-//!    attempts since the last removal of the shard have the same root hash.
+//!    is complete, and a rebuilt index would contain it as a shard, unless an attempt with a higher sequence
+//!    number is complete too. `prepare` ensures that only a replacement changes the content of a live shard.
 //! 3. The segment is synced.
 //! 4. The rows are written (`commit`), and only then is the write acknowledged.
 //!
 //! A removal takes a sequence number, writes tombstones, syncs, and changes the rows. It also cancels
 //! unfinished attempts to write the same blobs.
+//!
+//! The fence of a placement group is checked only when an attempt begins, and only `set_epoch` raises it.
+//!
+//! If the index runs out of space, the ledger is stalled until `resume`: it keeps the batch that failed, and
+//! rejects all further changes, because they would be computed from rows that lack that batch.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use cairn_erasure::HASH_LEN;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
 use crate::epochs::EpochTable;
 use crate::index::rows::{CellLocation, CounterRow, GarbageRow, ShardRow};
-use crate::index::{Index, IndexError};
+use crate::index::{Batch, Index, IndexError};
 
 mod change;
 mod usage;
 
-pub use usage::{SpaceTotals, SpaceUsage};
+pub use usage::{SealedSegment, SpaceTotals, SpaceUsage};
 
 use change::Change;
 
@@ -43,13 +49,16 @@ pub enum WriteConflict {
     StaleEpoch {
         /// Epoch that the writer sent.
         writer: Epoch,
-        /// Newest epoch that the disk has seen.
+        /// Epoch at which the disk was fenced.
         known: Epoch,
     },
     /// The shard already exists with different content, or another attempt is writing different content to
     /// it.
     #[error("the shard exists or is being written with different content")]
     DifferentContent,
+    /// The cells of a replacement do not have the announced root hash.
+    #[error("the cells do not have the expected root hash")]
+    WrongRoot,
     /// The blob was removed during the write.
     #[error("the blob was removed during the write")]
     BlobRemoved,
@@ -58,13 +67,40 @@ pub enum WriteConflict {
     UnknownAttempt,
 }
 
+/// Reason for a write attempt. It decides what may happen to an existing shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Write of a client. An existing live shard must have the same content.
+    Store,
+    /// Repair. Any existing shard is superseded.
+    Replace {
+        /// Root hash that the new cells must have.
+        root: [u8; HASH_LEN],
+    },
+    /// Compaction. The existing shard must be live and have the same content. Fences do not apply.
+    Move {
+        /// Sequence number that the existing shard must have.
+        original: u64,
+    },
+}
+
 /// Index of a disk, together with the in-memory state that must stay consistent with it. The module
 /// documentation describes the order of the steps in a write.
 #[derive(Debug)]
 pub struct Ledger {
     index: Index,
-    changes: Mutex<()>,
+    changes: Mutex<Backlog>,
     state: Mutex<LedgerState>,
+    is_stalled: AtomicBool,
+}
+
+/// Changes that wait until a stalled ledger resumes.
+#[derive(Debug, Default)]
+struct Backlog {
+    /// Batch whose write has failed. The state in memory already contains its changes.
+    unwritten: Option<Batch>,
+    /// Abandoned write attempts with their sequence numbers.
+    abandoned: Vec<(u64, Attempt)>,
 }
 
 /// State in memory that changes together with the index.
@@ -74,12 +110,12 @@ pub struct LedgerState {
     pub usage: SpaceUsage,
     /// Epochs that were set by `AdvanceEpoch`.
     pub advanced_epochs: EpochTable,
-    /// Highest epoch that writes to each placement group have used.
-    pub written_epochs: BTreeMap<PlacementGroupId, Epoch>,
     /// Sequence number and segment number that were assigned last.
     pub counters: CounterRow,
     /// Write attempts that are not committed yet, by sequence number.
     attempts: BTreeMap<u64, Attempt>,
+    /// Blobs of the removals that have begun. An entry expires when its removal is committed or has failed.
+    removals: Vec<Weak<[BlobId]>>,
     /// Expiry time of each blob's pin, in milliseconds of the monotonic clock. The space of a pinned blob is
     /// not freed.
     pins: HashMap<BlobId, u64>,
@@ -90,6 +126,7 @@ struct Attempt {
     blob: BlobId,
     shard: u8,
     epoch: Epoch,
+    purpose: Purpose,
     cells: Vec<CellLocation>,
     /// Root hash of the new shard. It is set once `prepare` has checked that there is no conflict.
     prepared_root: Option<[u8; HASH_LEN]>,
@@ -101,7 +138,7 @@ struct Attempt {
 #[derive(Debug, Clone)]
 pub struct BlobRemoval {
     /// Removed blobs.
-    pub blobs: Vec<BlobId>,
+    pub blobs: Arc<[BlobId]>,
     /// Sequence number that orders this removal among all write attempts and removals on the disk.
     pub sequence: u64,
     /// Time of the removal in milliseconds since 1970.
@@ -110,37 +147,28 @@ pub struct BlobRemoval {
     pub segment: u32,
 }
 
+impl Attempt {
+    fn is_move(&self) -> bool {
+        matches!(self.purpose, Purpose::Move { .. })
+    }
+}
+
 impl LedgerState {
     /// Creates the in-memory state of a disk. It starts with no write attempts and no pins.
-    pub fn new(
-        usage: SpaceUsage,
-        advanced_epochs: EpochTable,
-        written_epochs: BTreeMap<PlacementGroupId, Epoch>,
-        counters: CounterRow,
-    ) -> Self {
+    pub fn new(usage: SpaceUsage, advanced_epochs: EpochTable, counters: CounterRow) -> Self {
         Self {
             usage,
             advanced_epochs,
-            written_epochs,
             counters,
             attempts: BTreeMap::new(),
+            removals: Vec::new(),
             pins: HashMap::new(),
         }
     }
 
-    fn epoch(&self, group: PlacementGroupId) -> Epoch {
-        let written = self.written_epochs.get(&group).copied();
-        let written = written.unwrap_or(Epoch::new(0));
-        written.max(self.advanced_epochs.get(group))
-    }
-
-    fn check_epoch(&self, blob: BlobId, writer: Epoch) -> Result<(), WriteConflict> {
-        let known = self.epoch(blob.placement_group());
-        if writer < known {
-            Err(WriteConflict::StaleEpoch { writer, known })
-        } else {
-            Ok(())
-        }
+    fn is_being_removed(&self, blob: BlobId) -> bool {
+        let mut removals = self.removals.iter().filter_map(Weak::upgrade);
+        removals.any(|blobs| blobs.contains(&blob))
     }
 
     fn shard_of(&self, sequence: u64) -> Option<(BlobId, u8)> {
@@ -161,12 +189,28 @@ impl LedgerState {
         if attempt.removed {
             return Err(WriteConflict::BlobRemoved);
         }
-        self.check_epoch(attempt.blob, attempt.epoch)?;
         let is_rival = |other: &Attempt| {
             let is_same = other.blob == attempt.blob && other.shard == attempt.shard;
             is_same && !other.removed && other.prepared_root.is_some_and(|other| other != root)
         };
-        let differs = existing.is_some_and(|row| row.removed_at.is_none() && row.root != root);
+        let live = existing.filter(|row| row.removed_at.is_none());
+        let differs = match attempt.purpose {
+            Purpose::Store => live.is_some_and(|row| row.root != root),
+            Purpose::Replace { root: expected } if expected != root => {
+                return Err(WriteConflict::WrongRoot);
+            }
+            // A shard with a higher sequence number would win in recovery.
+            Purpose::Replace { .. } => {
+                live.is_some_and(|row| row.root != root && row.sequence > sequence)
+            }
+            // The copy must not outlive a tombstone that has a lower sequence number and is not committed yet.
+            Purpose::Move { .. } if live.is_none() || self.is_being_removed(attempt.blob) => {
+                return Err(WriteConflict::BlobRemoved);
+            }
+            Purpose::Move { original } => {
+                live.is_some_and(|row| row.root != root || row.sequence != original)
+            }
+        };
         if differs || self.attempts.values().any(is_rival) {
             return Err(WriteConflict::DifferentContent);
         }
@@ -195,8 +239,9 @@ impl Ledger {
     pub fn new(index: Index, state: LedgerState) -> Self {
         Self {
             index,
-            changes: Mutex::new(()),
+            changes: Mutex::default(),
             state: Mutex::new(state),
+            is_stalled: AtomicBool::new(false),
         }
     }
 
@@ -209,9 +254,21 @@ impl Ledger {
     ///
     /// # Errors
     /// `StaleEpoch`.
-    pub fn begin(&self, blob: BlobId, shard: u8, epoch: Epoch) -> Result<u64, WriteConflict> {
+    pub fn begin(
+        &self,
+        blob: BlobId,
+        shard: u8,
+        epoch: Epoch,
+        purpose: Purpose,
+    ) -> Result<u64, WriteConflict> {
         let mut state = self.lock_state();
-        state.check_epoch(blob, epoch)?;
+        let known = state.advanced_epochs.get(blob.placement_group());
+        if epoch < known && !matches!(purpose, Purpose::Move { .. }) {
+            return Err(WriteConflict::StaleEpoch {
+                writer: epoch,
+                known,
+            });
+        }
         state.counters.sequence += 1;
         let sequence = state.counters.sequence;
         state.attempts.insert(
@@ -220,12 +277,32 @@ impl Ledger {
                 blob,
                 shard,
                 epoch,
+                purpose,
                 cells: Vec::new(),
                 prepared_root: None,
                 removed: false,
             },
         );
         Ok(sequence)
+    }
+
+    /// Returns whether a write attempt belongs to compaction.
+    pub fn is_move(&self, sequence: u64) -> bool {
+        let state = self.lock_state();
+        state.attempts.get(&sequence).is_some_and(Attempt::is_move)
+    }
+
+    /// Returns the number of write attempts to this group that began with an older epoch and can still become
+    /// shards. All other such attempts are in the index or have failed. Blocks.
+    pub fn open_writes_before(&self, group: PlacementGroupId, epoch: Epoch) -> u32 {
+        // A commit removes its attempts from the state before it writes their rows.
+        let _changes = self.lock_changes();
+        let state = self.lock_state();
+        let open = state.attempts.values().filter(|attempt| {
+            let is_older = attempt.blob.placement_group() == group && attempt.epoch < epoch;
+            is_older && !attempt.removed && !attempt.is_move()
+        });
+        u32::try_from(open.count()).unwrap_or(u32::MAX)
     }
 
     /// Records that a cell of a write attempt was written at `location`. The cell does not have to be synced
@@ -249,7 +326,7 @@ impl Ledger {
         sequence: u64,
         root: [u8; HASH_LEN],
     ) -> Result<Result<(), WriteConflict>, IndexError> {
-        let _changes = self.lock_changes();
+        let _changes = self.begin_change()?;
         let Some((blob, shard)) = self.lock_state().shard_of(sequence) else {
             return Ok(Err(WriteConflict::UnknownAttempt));
         };
@@ -263,7 +340,7 @@ impl Ledger {
     /// # Errors
     /// The index cannot be written.
     pub fn abandon(&self, sequence: u64) -> Result<(), IndexError> {
-        let _changes = self.lock_changes();
+        let mut backlog = self.lock_changes();
         let mut change = Change::default();
         {
             let mut state = self.lock_state();
@@ -273,10 +350,14 @@ impl Ledger {
             if attempt.cells.is_empty() {
                 return Ok(());
             }
+            if self.is_stalled() {
+                backlog.abandoned.push((sequence, attempt));
+                return Ok(());
+            }
             change.discard_attempt(&mut state, sequence, attempt);
             change.finish(&state);
         }
-        change.write(&self.index)
+        self.write(&mut backlog, change.into_batch())
     }
 
     /// Updates the index after a segment was synced: commits the write attempts as shards and applies the
@@ -292,9 +373,8 @@ impl Ledger {
         attempts: &[u64],
         removals: &[BlobRemoval],
         synced: (u32, u64),
-        now: u64,
     ) -> Result<Vec<Result<(), WriteConflict>>, IndexError> {
-        let _changes = self.lock_changes();
+        let mut backlog = self.begin_change()?;
         let mut change = Change::default();
         let shards: Vec<(BlobId, u8)> = {
             let state = self.lock_state();
@@ -304,7 +384,7 @@ impl Ledger {
         for (blob, shard) in shards {
             change.load(&self.index, blob, shard)?;
         }
-        for blob in removals.iter().flat_map(|removal| &removal.blobs) {
+        for blob in removals.iter().flat_map(|removal| removal.blobs.iter()) {
             change.load_all(&self.index, *blob)?;
         }
         let answers = {
@@ -315,22 +395,23 @@ impl Ledger {
             }
             let answers = attempts
                 .iter()
-                .map(|sequence| change.commit_attempt(&mut state, *sequence, now))
+                .map(|sequence| change.commit_attempt(&mut state, *sequence))
                 .collect();
             change.finish(&state);
             answers
         };
-        change.write(&self.index)?;
+        self.write(&mut backlog, change.into_batch())?;
         Ok(answers)
     }
 
     /// Starts removing blobs. Returns the sequence number of the removal, and those blobs that have a live
-    /// shard or a write in progress. Writes of these blobs that are in progress will fail.
+    /// shard or a write in progress. Writes of these blobs that are in progress will fail. The caller keeps
+    /// the returned blobs until the removal is committed, so that compaction does not move them.
     ///
     /// # Errors
     /// The index cannot be read.
-    pub fn begin_removal(&self, blobs: &[BlobId]) -> Result<(u64, Vec<BlobId>), IndexError> {
-        let _changes = self.lock_changes();
+    pub fn begin_removal(&self, blobs: &[BlobId]) -> Result<(u64, Arc<[BlobId]>), IndexError> {
+        let _changes = self.begin_change()?;
         let (sequence, attempted) = self.lock_state().begin_removal(blobs);
         let mut found = Vec::new();
         for blob in blobs {
@@ -339,6 +420,10 @@ impl Ledger {
                 found.push(*blob);
             }
         }
+        let found: Arc<[BlobId]> = found.into();
+        let removals = &mut self.lock_state().removals;
+        removals.retain(|removal| removal.strong_count() > 0);
+        removals.push(Arc::downgrade(&found));
         Ok((sequence, found))
     }
 
@@ -347,7 +432,7 @@ impl Ledger {
     /// # Errors
     /// The index cannot be written.
     pub fn forget(&self, rows: &[GarbageRow]) -> Result<(), IndexError> {
-        let _changes = self.lock_changes();
+        let mut backlog = self.begin_change()?;
         let mut change = Change::default();
         for row in rows {
             change.load(&self.index, row.blob, row.shard)?;
@@ -359,7 +444,7 @@ impl Ledger {
             }
             change.finish(&state);
         }
-        change.write(&self.index)
+        self.write(&mut backlog, change.into_batch())
     }
 
     /// Assigns the number of a new segment.
@@ -381,15 +466,19 @@ impl Ledger {
     /// # Errors
     /// The index cannot be written.
     pub fn seal_segment(&self, segment: u32, end: u64) -> Result<(), IndexError> {
-        let _changes = self.lock_changes();
+        let mut backlog = self.lock_changes();
         let mut change = Change::default();
         {
             let mut state = self.lock_state();
             change.set_synced(&mut state, segment, end);
             state.usage.seal(segment);
+            if self.is_stalled() {
+                // Without the row, recovery finds the seal in the segment.
+                return Ok(());
+            }
             change.finish(&state);
         }
-        change.write(&self.index)
+        self.write(&mut backlog, change.into_batch())
     }
 
     /// Returns the sealed segments that can be deleted, because none of their cells or tombstones is needed
@@ -398,24 +487,39 @@ impl Ledger {
         self.lock_state().usage.empty_segments()
     }
 
+    /// Returns the sealed segments that have no uncommitted cells, in ascending order.
+    pub fn sealed_segments(&self) -> Vec<SealedSegment> {
+        self.lock_state().usage.sealed_segments()
+    }
+
+    /// Returns a segment if it is sealed and has no uncommitted cells.
+    pub fn sealed_segment(&self, segment: u32) -> Option<SealedSegment> {
+        self.lock_state().usage.sealed_segment(segment)
+    }
+
     /// Deletes the row of a segment whose file was deleted.
     ///
     /// # Errors
     /// The index cannot be written.
     pub fn forget_segment(&self, segment: u32) -> Result<(), IndexError> {
-        let _changes = self.lock_changes();
+        let mut backlog = self.begin_change()?;
         let mut change = Change::default();
         {
             let mut state = self.lock_state();
             change.forget_segment(&mut state, segment);
             change.finish(&state);
         }
-        change.write(&self.index)
+        self.write(&mut backlog, change.into_batch())
     }
 
     /// Bytes of live cells and of garbage.
     pub fn totals(&self) -> SpaceTotals {
         self.lock_state().usage.totals()
+    }
+
+    /// Returns the epoch at which a group was fenced; 0 if it never was.
+    pub fn fence(&self, group: PlacementGroupId) -> Epoch {
+        self.lock_state().advanced_epochs.get(group)
     }
 
     /// Returns a copy of the epoch table with this group raised to `epoch`, so that the caller can write it
@@ -454,7 +558,62 @@ impl Ledger {
             .is_some_and(|until| *until > now)
     }
 
-    fn lock_changes(&self) -> MutexGuard<'_, ()> {
+    /// Returns whether changes are rejected, because the index has run out of space.
+    pub fn is_stalled(&self) -> bool {
+        self.is_stalled.load(Ordering::SeqCst)
+    }
+
+    /// Rejects changes until `resume` succeeds.
+    pub fn stall(&self) {
+        self.is_stalled.store(true, Ordering::SeqCst);
+    }
+
+    /// Ends a stall: opens the index again and writes the changes that have waited.
+    ///
+    /// # Errors
+    /// The index cannot be written. If the error `is_full`, the call can be repeated.
+    pub fn resume(&self) -> Result<(), IndexError> {
+        let mut backlog = self.lock_changes();
+        if !self.is_stalled() {
+            return Ok(());
+        }
+        self.index.reopen()?;
+        if let Some(batch) = backlog.unwritten.take() {
+            self.write(&mut backlog, batch)?;
+        }
+        let mut change = Change::default();
+        {
+            let mut state = self.lock_state();
+            for (sequence, attempt) in backlog.abandoned.drain(..) {
+                change.discard_attempt(&mut state, sequence, attempt);
+            }
+            change.finish(&state);
+        }
+        self.write(&mut backlog, change.into_batch())?;
+        self.is_stalled.store(false, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Writes a batch. If there is no space for it, keeps the batch and stalls.
+    fn write(&self, backlog: &mut Backlog, batch: Batch) -> Result<(), IndexError> {
+        self.index.write(batch.clone()).inspect_err(|error| {
+            if error.is_full() {
+                backlog.unwritten = Some(batch);
+                self.stall();
+            }
+        })
+    }
+
+    /// Takes the lock for a change, unless the ledger is stalled.
+    fn begin_change(&self) -> Result<MutexGuard<'_, Backlog>, IndexError> {
+        let backlog = self.lock_changes();
+        if self.is_stalled() {
+            return Err(IndexError::Stalled);
+        }
+        Ok(backlog)
+    }
+
+    fn lock_changes(&self) -> MutexGuard<'_, Backlog> {
         self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -467,20 +626,46 @@ impl Ledger {
 mod tests {
     use super::*;
 
-    #[test]
-    fn cancelled_segment_is_forgotten() {
-        let dir = tempfile::tempdir().unwrap();
+    fn empty_ledger(dir: &std::path::Path) -> Ledger {
         let state = LedgerState::new(
             SpaceUsage::default(),
             EpochTable::default(),
-            BTreeMap::new(),
             CounterRow::default(),
         );
-        let ledger = Ledger::new(Index::open(dir.path()).unwrap(), state);
+        Ledger::new(Index::open(dir).unwrap(), state)
+    }
+
+    #[test]
+    fn cancelled_segment_is_forgotten() {
+        let dir = tempfile::tempdir().unwrap();
+        let ledger = empty_ledger(dir.path());
         let first = ledger.new_segment();
         assert!(ledger.lock_state().usage.segment_row(first).is_some());
         ledger.cancel_segment(first);
         assert_eq!(ledger.lock_state().usage.segment_row(first), None);
         assert_ne!(ledger.new_segment(), first);
+    }
+
+    #[test]
+    fn move_cannot_overtake_a_removal_that_is_not_committed_yet() {
+        let dir = tempfile::tempdir().unwrap();
+        let ledger = empty_ledger(dir.path());
+        let (blob, root) = (BlobId::from_bits(1), [7; HASH_LEN]);
+        let begin = |purpose| ledger.begin(blob, 0, Epoch::new(1), purpose).unwrap();
+        let prepare = |sequence| ledger.prepare(sequence, root).unwrap();
+        let original = begin(Purpose::Store);
+        prepare(original).unwrap();
+        ledger.commit(&[original], &[], (1, 0)).unwrap();
+        let purpose = Purpose::Move { original };
+
+        let earlier = begin(purpose);
+        let removal = ledger.begin_removal(&[blob]).unwrap();
+        for sequence in [earlier, begin(purpose)] {
+            assert_eq!(prepare(sequence), Err(WriteConflict::BlobRemoved));
+        }
+
+        // The removal has failed.
+        drop(removal);
+        assert_eq!(prepare(begin(purpose)), Ok(()));
     }
 }

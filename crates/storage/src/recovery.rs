@@ -6,8 +6,7 @@
 //!
 //! - A write attempt is complete if all its cells exist. It then becomes a shard, unless its blob has a
 //!   tombstone with a higher sequence number.
-//! - If a shard has several complete attempts, the newest one is used. All complete attempts since the last
-//!   removal have the same root hash.
+//! - If a shard has several complete attempts, the one with the highest sequence number is used.
 //! - An incomplete attempt was never acknowledged, and its cells are garbage.
 //! - Bytes after the last record of a segment were never acknowledged and are cut off.
 //!
@@ -20,15 +19,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 
 use cairn_erasure::ShardRoot;
-use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
+use cairn_types::id::{BlobId, Epoch};
 
 use crate::disk::Disk;
 use crate::epochs::{self, EpochTable, EpochTableError};
 use crate::index::rows::{CellLocation, CounterRow, GarbageRow, SegmentRow, ShardRow};
 use crate::index::{Batch, Index, IndexError};
 use crate::ledger::{Ledger, LedgerState, SpaceUsage};
-use crate::record::{Header, RECORD_LEN_MAX, RecordKind, Seed};
-use crate::scan::{ScanRange, ScannedRecord, is_sealed, scan};
+use crate::record::{HEADER_LEN, Header, RECORD_LEN_MAX, RecordKind, Seed};
+use crate::scan::{ScanRange, ScanSummary, ScannedRecord, is_sealed, scan};
 
 /// Maximum length in bytes of the unsynced end of a segment. Everything before this end is durable.
 const UNSYNCED_LEN_MAX: u64 = 64 << 20;
@@ -79,8 +78,7 @@ pub struct RecoveryReport {
 /// Opens the index of a disk and brings it up to date. Blocks.
 ///
 /// A missing, incomplete or damaged index is rebuilt; other errors are returned.
-/// `segment_len_bytes` and `writers` determine which segments will be appended to. `now` is recorded as the
-/// time at which replaced shards became garbage.
+/// `segment_len_bytes` and `writers` determine which segments will be appended to.
 ///
 /// Cost: one pass over the index, and a scan of the unindexed end of each segment.
 ///
@@ -91,14 +89,13 @@ pub fn recover(
     seed: Seed,
     segment_len_bytes: u64,
     writers: usize,
-    now: u64,
 ) -> Result<RecoveredDisk, RecoveryError> {
     let advanced = match disk.read_file(epochs::FILE_NAME)? {
         None => EpochTable::default(),
         Some(content) => EpochTable::decode(&content)?,
     };
     let catch_up = |index: Index, indexed: IndexedState| {
-        let mut recovery = Recovery::new(disk, seed, index, indexed, now)?;
+        let mut recovery = Recovery::new(disk, seed, index, indexed)?;
         recovery.scan_all()?;
         recovery.resolve()?;
         recovery.finish(advanced.clone(), segment_len_bytes, writers)
@@ -122,12 +119,11 @@ pub fn recover(
 }
 
 /// Everything that was read from the index except the shard rows. It is empty if the index is being rebuilt.
-/// The scan of the segments then raises the epochs and counters to the values that it finds.
+/// The scan of the segments then raises the counters to the values that it finds.
 #[derive(Default)]
 struct IndexedState {
     complete: bool,
     segments: BTreeMap<u32, SegmentRow>,
-    written_epochs: BTreeMap<PlacementGroupId, Epoch>,
     counters: CounterRow,
     garbage: Vec<GarbageRow>,
 }
@@ -145,7 +141,6 @@ fn open_complete(disk: &dyn Disk) -> Result<Option<(Index, IndexedState)>, Index
     let indexed = IndexedState {
         complete: true,
         segments: index.segments()?,
-        written_epochs: index.epochs()?,
         counters: index.counters()?,
         garbage: index.garbage(u64::MAX, usize::MAX)?,
     };
@@ -168,7 +163,6 @@ struct Recovery<'a> {
     seed: Seed,
     index: Index,
     indexed: IndexedState,
-    now: u64,
     segments: BTreeMap<u32, SegmentTail>,
     attempts: HashMap<(BlobId, u8, u64), Attempt>,
     /// Sequence number, time and segment of each blob's newest tombstone.
@@ -238,7 +232,6 @@ impl<'a> Recovery<'a> {
         seed: Seed,
         index: Index,
         indexed: IndexedState,
-        now: u64,
     ) -> Result<Self, RecoveryError> {
         let mut segments = BTreeMap::new();
         for segment in disk.segments()? {
@@ -265,7 +258,6 @@ impl<'a> Recovery<'a> {
             seed,
             index,
             indexed,
-            now,
             segments,
             attempts: HashMap::new(),
             tombstones: HashMap::new(),
@@ -306,6 +298,7 @@ impl<'a> Recovery<'a> {
             let summary = scan(disk, seed, range, |record| {
                 completed.extend(self.add_record(range, record));
             })?;
+            self.erase_torn_cells(number, &summary)?;
             self.report.skipped_bytes += summary.skipped_bytes + (len - summary.end);
             if let Some(tail) = self.segments.get_mut(&number) {
                 tail.end = summary.end;
@@ -314,6 +307,21 @@ impl<'a> Recovery<'a> {
             for key in completed {
                 self.add_shard(key)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Overwrites the headers of torn cells. A later rebuild trusts the headers in the synced part of a segment,
+    /// and would prefer a torn copy of a shard to its intact original.
+    fn erase_torn_cells(&self, segment: u32, summary: &ScanSummary) -> io::Result<()> {
+        let dead = Header::dead(segment, HEADER_LEN as u64).encode(self.seed, &[]);
+        // Cells after the end are cut off.
+        let count = summary.torn_cells.partition_point(|at| *at < summary.end);
+        for at in summary.torn_cells.iter().take(count) {
+            self.disk.write(segment, *at, &[&dead])?;
+        }
+        if count > 0 {
+            self.disk.sync(segment)?;
         }
         Ok(())
     }
@@ -345,15 +353,6 @@ impl<'a> Recovery<'a> {
                 None
             }
             RecordKind::Cell | RecordKind::LastCell => {
-                let epoch = Epoch::new(record.header.epoch);
-                let seen = self
-                    .indexed
-                    .written_epochs
-                    .entry(blob.placement_group())
-                    .or_insert(epoch);
-                if epoch > *seen {
-                    *seen = epoch;
-                }
                 let location = CellLocation {
                     segment,
                     offset: u32::try_from(record.offset).expect("segments are at most 1 GiB"),
@@ -391,11 +390,11 @@ impl<'a> Recovery<'a> {
         }
         let row = attempt.into_row(sequence);
         if existing_sequence.is_some_and(|existing| existing > sequence) {
-            self.mark_garbage(blob, shard, &row, self.now, None);
+            self.mark_garbage(blob, shard, &row, 0, None);
             return Ok(());
         }
         if let Some(old) = existing.filter(|old| old.removed_at.is_none()) {
-            self.mark_garbage(blob, shard, &old, self.now, None);
+            self.mark_garbage(blob, shard, &old, 0, None);
         }
         self.batch.put_shard(blob, shard, &row);
         self.pending.insert((blob, shard), row);
@@ -525,15 +524,11 @@ impl<'a> Recovery<'a> {
         for number in gone.filter(|number| !self.segments.contains_key(number)) {
             self.batch.delete_segment(*number);
         }
-        for (group, epoch) in &self.indexed.written_epochs {
-            self.batch.put_epoch(*group, *epoch);
-        }
         self.batch.put_counters(self.indexed.counters);
         self.batch.mark_complete();
         self.index.write(self.batch)?;
         count_rows(&mut usage, &self.index)?;
-        let indexed = self.indexed;
-        let state = LedgerState::new(usage, advanced, indexed.written_epochs, indexed.counters);
+        let state = LedgerState::new(usage, advanced, self.indexed.counters);
         Ok(RecoveredDisk {
             ledger: Ledger::new(self.index, state),
             open,

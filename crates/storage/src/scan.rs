@@ -33,7 +33,7 @@ pub struct ScanRange {
 }
 
 /// Result of a scan.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScanSummary {
     /// End of the last valid record. Anything after it was never acknowledged.
     pub end: u64,
@@ -41,6 +41,8 @@ pub struct ScanSummary {
     pub sealed: bool,
     /// Number of bytes between valid records. They come from damage, or from writes that a crash cut short.
     pub skipped_bytes: u64,
+    /// Offsets of the skipped cells that have a valid header, but data that does not match it.
+    pub torn_cells: Vec<u64>,
 }
 
 /// Valid record that the scan found.
@@ -70,6 +72,20 @@ pub fn scan(
     disk: &dyn Disk,
     seed: Seed,
     range: ScanRange,
+    visit: impl FnMut(ScannedRecord<'_>),
+) -> io::Result<ScanSummary> {
+    scan_before(disk, seed, range, u64::MAX, visit)
+}
+
+/// Like [`scan`], but visits only the records that start before the offset `limit`.
+///
+/// # Errors
+/// The disk failed.
+pub fn scan_before(
+    disk: &dyn Disk,
+    seed: Seed,
+    range: ScanRange,
+    limit: u64,
     mut visit: impl FnMut(ScannedRecord<'_>),
 ) -> io::Result<ScanSummary> {
     let len = disk.segment_len(range.segment)?;
@@ -78,15 +94,17 @@ pub fn scan(
         segment: range.segment,
         start: 0,
         bytes: Vec::new(),
+        torn_cells: Vec::new(),
     };
     let mut summary = ScanSummary {
         end: range.from,
         sealed: false,
         skipped_bytes: 0,
+        torn_cells: Vec::new(),
     };
     let mut at = range.from;
     let mut unreadable = 0;
-    while at + ALIGN <= len {
+    while at + ALIGN <= len && at < limit {
         let (header, table) = match window.record_at(seed, range, len, at) {
             Ok(Some(found)) => found,
             Ok(None) => {
@@ -114,6 +132,7 @@ pub fn scan(
         at += header.record_len();
         summary.end = at;
     }
+    summary.torn_cells = window.torn_cells;
     Ok(summary)
 }
 
@@ -137,6 +156,7 @@ struct Window<'a> {
     segment: u32,
     start: u64,
     bytes: Vec<u8>,
+    torn_cells: Vec<u64>,
 }
 
 impl Window<'_> {
@@ -161,6 +181,7 @@ impl Window<'_> {
             return Ok(None);
         }
         if header.kind.is_cell() && at >= range.verify_from && !self.verify(&header, &table, at)? {
+            self.torn_cells.push(at);
             return Ok(None);
         }
         Ok(Some((header, table)))

@@ -10,6 +10,9 @@ use cairn_storage::disk::{Disk, SegmentFile, Space};
 /// Unit in which a disk writes: a power cut can tear longer writes at these boundaries.
 const SECTOR_LEN: usize = 512;
 
+/// Content of a block that takes no space.
+static HOLE: [u8; 4096] = [0; 4096];
+
 /// In-memory disk with injectable faults.
 ///
 /// The disk distinguishes synced from unsynced bytes. [`SimulatedDisk::power_cut`] returns the disk as the
@@ -287,6 +290,15 @@ impl Disk for SimulatedDisk {
         self.medium.read_state(|state| {
             let len = state.segment(segment)?.current.len();
             Ok(u64::try_from(len).unwrap_or(u64::MAX))
+        })
+    }
+
+    /// Counts blocks of zeros as holes.
+    fn allocated_bytes(&self, segment: u32) -> io::Result<u64> {
+        self.medium.read_state(|state| {
+            let blocks = state.segment(segment)?.current.chunks(HOLE.len());
+            let used = blocks.filter(|block| !HOLE.starts_with(block)).count();
+            Ok(u64::try_from(used * HOLE.len()).unwrap_or(u64::MAX))
         })
     }
 

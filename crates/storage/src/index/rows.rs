@@ -56,7 +56,7 @@ impl ShardRow {
 /// Index row for cells that are no longer needed and whose space is waiting to be freed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GarbageRow {
-    /// Time when the cells became garbage, in milliseconds since 1970; 0 if they were never part of a shard.
+    /// Time when the cells became garbage, in milliseconds since 1970; 0 if they need no read grace.
     pub since: u64,
     /// Sequence number of the write attempt that stored the cells.
     pub sequence: u64,
@@ -90,6 +90,8 @@ pub struct CounterRow {
 }
 
 /// Keys of the rows. They are sorted by kind, and within a kind by blob, by age or by number.
+///
+/// The kind `p` is reserved: earlier releases wrote such rows, which are ignored.
 pub mod key {
     use super::{BlobId, BufMut};
 
@@ -99,8 +101,6 @@ pub mod key {
     pub const GARBAGE: u8 = b'd';
     /// First byte of the keys of segments.
     pub const SEGMENT: u8 = b'g';
-    /// First byte of the keys of placement groups.
-    pub const EPOCH: u8 = b'p';
     /// Key of the counters.
     pub const COUNTERS: &[u8] = b"n";
     /// Key that marks the index as complete.
@@ -133,24 +133,15 @@ pub mod key {
 
     /// Returns the key of a segment's row: `g` and the segment number.
     pub fn segment(segment: u32) -> Vec<u8> {
-        numbered(SEGMENT, segment)
+        let mut key = vec![SEGMENT];
+        key.put_u32(segment);
+        key
     }
 
-    /// Returns the key of a placement group's epoch: `p` and the group number.
-    pub fn epoch(placement_group: u32) -> Vec<u8> {
-        numbered(EPOCH, placement_group)
-    }
-
-    /// Decodes the number in the key of a segment or placement group.
+    /// Decodes the number in the key of a segment.
     pub fn parse_number(key: &[u8]) -> Option<u32> {
         let [_, number @ ..] = <[u8; 5]>::try_from(key).ok()?;
         Some(u32::from_be_bytes(number))
-    }
-
-    fn numbered(kind: u8, number: u32) -> Vec<u8> {
-        let mut key = vec![kind];
-        key.put_u32(number);
-        key
     }
 }
 

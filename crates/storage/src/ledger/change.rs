@@ -3,7 +3,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
+use cairn_types::id::BlobId;
 
 use super::{Attempt, BlobRemoval, LedgerState, WriteConflict};
 use crate::index::rows::{CellLocation, GarbageRow, ShardRow};
@@ -50,7 +50,7 @@ impl Change {
     /// Marks the shards of the removed blobs as removed. Shards that were written after the removal began are
     /// kept.
     pub(super) fn remove(&mut self, state: &mut LedgerState, removal: &BlobRemoval) {
-        for blob in &removal.blobs {
+        for blob in removal.blobs.iter() {
             let live: Vec<(u8, ShardRow)> = self
                 .shards
                 .range((*blob, u8::MIN)..=(*blob, u8::MAX))
@@ -80,35 +80,35 @@ impl Change {
         &mut self,
         state: &mut LedgerState,
         sequence: u64,
-        now: u64,
     ) -> Result<(), WriteConflict> {
         let attempt = state
             .attempts
             .remove(&sequence)
             .ok_or(WriteConflict::UnknownAttempt)?;
-        let allowed = match (attempt.removed, attempt.prepared_root) {
-            (true, _) => Err(WriteConflict::BlobRemoved),
-            (false, None) => Err(WriteConflict::UnknownAttempt),
-            (false, Some(root)) => state
-                .check_epoch(attempt.blob, attempt.epoch)
-                .map(|()| root),
-        };
-        let root = match allowed {
-            Ok(root) => root,
-            Err(conflict) => {
-                self.discard_attempt(state, sequence, attempt);
-                return Err(conflict);
-            }
+        let (false, Some(root)) = (attempt.removed, attempt.prepared_root) else {
+            let conflict = if attempt.removed {
+                WriteConflict::BlobRemoved
+            } else {
+                WriteConflict::UnknownAttempt
+            };
+            self.discard_attempt(state, sequence, attempt);
+            return Err(conflict);
         };
         let (blob, shard) = (attempt.blob, attempt.shard);
-        let old = self.shards.remove(&(blob, shard)).flatten();
+        let old = self.shards.get(&(blob, shard)).cloned().flatten();
         if let Some(old) = old.filter(|old| old.removed_at.is_none()) {
-            // A repair or a retry has written the same content again. Keep the new cells, because they are
-            // known to be intact.
+            if old.sequence > sequence {
+                // An attempt that began later has finished first; `prepare` has ensured that its content is
+                // the same. Keep that one, as recovery would.
+                self.discard_attempt(state, sequence, attempt);
+                return Ok(());
+            }
+            // The old cells get no read grace: a reader that misses them looks the shard up again. So they are
+            // also freed before the new cells, whose tombstone must outlive them.
             self.mark_garbage(
                 state,
                 &GarbageRow {
-                    since: now,
+                    since: 0,
                     sequence: old.sequence,
                     blob,
                     shard,
@@ -119,7 +119,6 @@ impl Change {
         }
         self.end_attempt(state, sequence, &attempt.cells);
         state.usage.add_live(&attempt.cells);
-        self.note_epoch(state, blob.placement_group(), attempt.epoch);
         let row = ShardRow {
             removed_at: None,
             epoch: attempt.epoch,
@@ -189,9 +188,9 @@ impl Change {
         self.batch.put_counters(state.counters);
     }
 
-    /// Writes the batch.
-    pub(super) fn write(self, index: &Index) -> Result<(), IndexError> {
-        index.write(self.batch)
+    /// Returns the batch that `finish` has completed.
+    pub(super) fn into_batch(self) -> Batch {
+        self.batch
     }
 
     fn put(&mut self, blob: BlobId, shard: u8, row: Option<ShardRow>) {
@@ -202,17 +201,6 @@ impl Change {
     fn mark_garbage(&mut self, state: &mut LedgerState, row: &GarbageRow) {
         state.usage.move_to_garbage(row);
         self.batch.put_garbage(row);
-    }
-
-    fn note_epoch(&mut self, state: &mut LedgerState, group: PlacementGroupId, epoch: Epoch) {
-        if state
-            .written_epochs
-            .get(&group)
-            .is_none_or(|seen| *seen < epoch)
-        {
-            state.written_epochs.insert(group, epoch);
-            self.batch.put_epoch(group, epoch);
-        }
     }
 
     /// Stops tracking the cells of a write attempt as uncommitted, so that the indexed offset of their

@@ -13,6 +13,17 @@ pub struct SpaceTotals {
     pub garbage_bytes: u64,
 }
 
+/// Content of a segment that is closed for writing, and has no cells of uncommitted write attempts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SealedSegment {
+    /// Number of the segment.
+    pub segment: u32,
+    /// Bytes of live cells and of garbage.
+    pub stored_bytes: u64,
+    /// Whether a tombstone in the segment is still needed. Once this is false, it stays false.
+    pub has_tombstones: bool,
+}
+
 /// Space usage of all segments of a disk.
 #[derive(Debug, Default)]
 pub struct SpaceUsage {
@@ -31,6 +42,16 @@ struct SegmentUsage {
     /// Offset of the first cell that each uncommitted write attempt has in this segment, keyed by the
     /// attempt's sequence number.
     pending: BTreeMap<u64, u32>,
+}
+
+impl SegmentUsage {
+    fn as_sealed(&self, segment: u32) -> Option<SealedSegment> {
+        (self.sealed && self.pending.is_empty()).then_some(SealedSegment {
+            segment,
+            stored_bytes: self.live_bytes + self.garbage_bytes,
+            has_tombstones: self.tombstones > 0,
+        })
+    }
 }
 
 impl SpaceUsage {
@@ -117,17 +138,21 @@ impl SpaceUsage {
     /// Returns the sealed segments that can be deleted, because none of their cells or tombstones is needed
     /// any more.
     pub fn empty_segments(&self) -> Vec<u32> {
-        self.segments
-            .iter()
-            .filter(|(_, segment)| {
-                segment.sealed
-                    && segment.live_bytes == 0
-                    && segment.garbage_bytes == 0
-                    && segment.tombstones == 0
-                    && segment.pending.is_empty()
-            })
-            .map(|(segment, _)| *segment)
-            .collect()
+        let sealed = self.sealed_segments().into_iter();
+        let empty = sealed.filter(|sealed| sealed.stored_bytes == 0 && !sealed.has_tombstones);
+        empty.map(|sealed| sealed.segment).collect()
+    }
+
+    /// Returns the sealed segments that have no uncommitted cells, in ascending order.
+    pub fn sealed_segments(&self) -> Vec<SealedSegment> {
+        let segments = self.segments.iter();
+        let sealed = segments.filter_map(|(segment, usage)| usage.as_sealed(*segment));
+        sealed.collect()
+    }
+
+    /// Returns a segment if it is sealed and has no uncommitted cells.
+    pub fn sealed_segment(&self, segment: u32) -> Option<SealedSegment> {
+        self.segments.get(&segment)?.as_sealed(segment)
     }
 
     /// Returns the index row of a segment. The segment is indexed up to its synced end, or up to its first

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::ops::Range;
 
-use super::{Core, OutOfService, damage};
+use super::{Core, OutOfService, damage, exhaustion};
 use crate::disk::is_full;
 use crate::index::rows::{CellLocation, GarbageRow};
 use crate::record::{HEADER_LEN, Header, RecordKind, Seed, TABLE_LEN_MAX};
@@ -21,18 +22,35 @@ const BLOCK_LEN: u64 = 4096;
 
 /// Adjacent records whose space is freed together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct RecordRun {
-    segment: u32,
-    start: u64,
-    end: u64,
+pub(super) struct RecordRun {
+    pub(super) segment: u32,
+    pub(super) start: u64,
+    pub(super) end: u64,
+}
+
+impl RecordRun {
+    /// Adds a run to `runs`, and merges it with the last one if they touch. Runs must be added in order.
+    pub(super) fn append(runs: &mut Vec<Self>, run: Self) {
+        match runs.last_mut() {
+            Some(last) if last.segment == run.segment && last.end >= run.start => {
+                last.end = last.end.max(run.end);
+            }
+            _ => runs.push(run),
+        }
+    }
+
+    /// Returns the whole blocks between the first header and the end of the run. The range may be empty.
+    pub(super) fn hole(&self) -> Range<u64> {
+        (self.start + 64).next_multiple_of(BLOCK_LEN)..self.end / BLOCK_LEN * BLOCK_LEN
+    }
 }
 
 /// Runs one round of garbage collection and returns the number of write attempts whose cells were freed.
 ///
 /// The steps happen in this order:
 ///
-/// 1. The cells are marked as dead, and their space is freed.
-/// 2. The changed segments are synced.
+/// 1. The cells are marked as dead, and the changed segments are synced.
+/// 2. The space of the cells is freed.
 /// 3. The rows of the cells are deleted. From then on, the cells need no tombstone.
 /// 4. Segments without remaining content are deleted.
 ///
@@ -45,10 +63,13 @@ pub(super) fn collect(core: &Core) -> Result<usize, OutOfService> {
         .map_err(|error| core.take_out_of_service("measure disk space", &error))?;
     core.update_gauges(space);
     damage::save(core);
+    exhaustion::resume(core)?;
     if core.check_writable().is_err() {
         return Ok(0);
     }
-    let rows = collect_rows(core, collectable_rows(core)?)?;
+    let mut rows = collectable_rows(core, ROUND_LEN)?;
+    rows.truncate(round_len(&rows));
+    let rows = forget(core, &free_rows(core, rows)?)?;
     let empty = core.ledger.empty_segments();
     if !empty.is_empty() {
         // Sync the index before deleting the segments. Otherwise a crash could restore an older index in
@@ -75,8 +96,11 @@ pub(super) fn collect(core: &Core) -> Result<usize, OutOfService> {
     Ok(rows)
 }
 
-/// Frees the cells of these rows and returns the number of rows that were processed.
-fn collect_rows(core: &Core, rows: Vec<GarbageRow>) -> Result<usize, OutOfService> {
+/// Frees the cells of these rows, unless their blobs are pinned. Returns the rows that were processed.
+pub(super) fn free_rows(
+    core: &Core,
+    rows: Vec<GarbageRow>,
+) -> Result<Vec<GarbageRow>, OutOfService> {
     let cells = existing_cells(core, &rows)?;
     // Reading the headers took time: skip blobs that were pinned meanwhile.
     let now = core.monotonic();
@@ -85,21 +109,27 @@ fn collect_rows(core: &Core, rows: Vec<GarbageRow>) -> Result<usize, OutOfServic
         .zip(cells)
         .filter(|(row, _)| !core.ledger.is_pinned(row.blob, now))
         .unzip();
-    if rows.is_empty() {
-        return Ok(0);
-    }
     let runs = merge_adjacent(core, cells.concat())?;
     match free_space(core, &runs) {
-        Ok(()) => {}
+        Ok(()) => Ok(rows),
+        // A concurrent round has processed the same rows and deleted a segment.
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) if is_full(&error) => {
             // Some file systems need free space to punch holes. The next round tries again.
             tracing::warn!(disk = %core.label.disk, %error, "failed to free space on a full disk");
-            return Ok(0);
+            Ok(Vec::new())
         }
-        Err(error) => return Err(core.handle_io_error("free space", &error)),
+        Err(error) => Err(core.handle_io_error("free space", &error)),
+    }
+}
+
+/// Deletes the rows of freed cells, and returns their number.
+fn forget(core: &Core, rows: &[GarbageRow]) -> Result<usize, OutOfService> {
+    if rows.is_empty() {
+        return Ok(0);
     }
     core.ledger
-        .forget(&rows)
+        .forget(rows)
         .map_err(|error| core.handle_index_error(&error))?;
     let sequences = rows.iter().map(|row| row.sequence).collect();
     core.damaged.remove_writes(&sequences);
@@ -107,17 +137,19 @@ fn collect_rows(core: &Core, rows: Vec<GarbageRow>) -> Result<usize, OutOfServic
 }
 
 /// Returns the garbage rows that can be freed now: their grace period has ended, and their blobs are not
-/// pinned.
-fn collectable_rows(core: &Core) -> Result<Vec<GarbageRow>, OutOfService> {
+/// pinned. More than `limit` rows are read only if all of these are pinned.
+pub(super) fn collectable_rows(
+    core: &Core,
+    mut limit: usize,
+) -> Result<Vec<GarbageRow>, OutOfService> {
     let until = if core.is_repin_grace_over() {
         core.now().saturating_sub(core.grace_ms())
     } else {
-        // Readers may not have renewed their pins since the restart. So free only cells that never belonged
-        // to a shard; their rows have the time 0.
+        // Readers may not have renewed their pins since the restart. So free only cells that no reader
+        // needs; their rows have the time 0.
         0
     };
     let now = core.monotonic();
-    let mut limit = ROUND_LEN;
     loop {
         let mut rows = core
             .ledger
@@ -127,7 +159,6 @@ fn collectable_rows(core: &Core) -> Result<Vec<GarbageRow>, OutOfService> {
         let is_last = rows.len() < limit;
         rows.retain(|row| !core.ledger.is_pinned(row.blob, now));
         if is_last || !rows.is_empty() {
-            rows.truncate(round_len(&rows));
             return Ok(rows);
         }
         // All of these blobs are pinned: fetch more rows.
@@ -179,44 +210,48 @@ fn existing_cells(core: &Core, rows: &[GarbageRow]) -> Result<Vec<Vec<RecordRun>
 /// Merges adjacent cells into runs.
 fn merge_adjacent(core: &Core, mut cells: Vec<RecordRun>) -> Result<Vec<RecordRun>, OutOfService> {
     cells.sort_by_key(|run| (run.segment, run.start));
-    let mut joined: Vec<RecordRun> = Vec::new();
-    for run in cells {
-        match joined.last_mut() {
-            Some(last) if last.segment == run.segment && last.end == run.start => {
-                last.end = run.end;
-            }
-            _ => joined.push(run),
-        }
+    let mut adjacent = Vec::new();
+    for cell in cells {
+        RecordRun::append(&mut adjacent, cell);
     }
-    for run in &mut joined {
+    let mut joined = Vec::new();
+    for mut run in adjacent {
         // Include dead records that follow, so that the blocks they share with the run are freed too.
         while let Some(header) = header_at(core, run.segment, run.end)?
             && header.kind == RecordKind::Dead
         {
             run.end += header.record_len();
         }
+        RecordRun::append(&mut joined, run);
     }
     Ok(joined)
 }
 
-fn free_space(core: &Core, runs: &[RecordRun]) -> std::io::Result<()> {
-    let mut touched = BTreeSet::new();
-    for run in runs {
-        let head = Header::dead(run.segment, run.end - run.start).encode(core.seed, &[]);
-        core.disk.write(run.segment, run.start, &[&head])?;
-        let hole_start = (run.start + 64).next_multiple_of(BLOCK_LEN);
-        let hole_end = run.end / BLOCK_LEN * BLOCK_LEN;
-        if hole_start < hole_end {
-            core.disk
-                .punch(run.segment, hole_start, hole_end - hole_start)?;
-        }
-        touched.insert(run.segment);
-    }
-    for segment in touched {
+/// Turns each run into one dead record, and frees its blocks. The runs must be ordered by segment.
+pub(super) fn free_space(core: &Core, runs: &[RecordRun]) -> std::io::Result<()> {
+    let sync = |segment| {
         core.metrics.syncs.inc();
-        core.disk.sync(segment)?;
+        core.disk.sync(segment)
+    };
+    // The headers are durable before any hole is. A hole could otherwise destroy the header of an older dead
+    // record, and so reveal the cells at its end to a scan.
+    for of_segment in runs.chunk_by(|one, other| one.segment == other.segment) {
+        for run in of_segment {
+            let head = Header::dead(run.segment, run.end - run.start).encode(core.seed, &[]);
+            core.disk.write(run.segment, run.start, &[&head])?;
+        }
+        of_segment.first().map_or(Ok(()), |run| sync(run.segment))?;
     }
-    Ok(())
+    let mut punched = None;
+    for run in runs.iter().filter(|run| !run.hole().is_empty()) {
+        let hole = run.hole();
+        core.disk
+            .punch(run.segment, hole.start, hole.end - hole.start)?;
+        punched = Some(run.segment);
+    }
+    // A journaling file system reuses the blocks only after its next commit, which any sync starts. If a crash
+    // undoes a hole, compaction finds the blocks.
+    punched.map_or(Ok(()), sync)
 }
 
 /// Returns whether the location still holds exactly this cell. After a crash it may hold another record.
@@ -240,6 +275,7 @@ fn contains_cell(
 fn header_at(core: &Core, segment: u32, offset: u64) -> Result<Option<Header>, OutOfService> {
     match core.disk.read(segment, offset, HEADER_LEN + TABLE_LEN_MAX) {
         Ok(bytes) => Ok(verify_header(core.seed, segment, &bytes)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => {
             core.handle_read_error(segment, offset, &error)?;
             Ok(None)

@@ -17,7 +17,7 @@ use super::{Core, WriteError};
 use crate::disk::{SegmentFile, is_full};
 use crate::index::rows::CellLocation;
 use crate::ledger::BlobRemoval;
-use crate::record::{HEADER_LEN, Header, RecordKind};
+use crate::record::{HEADER_LEN, Header, RECORD_LEN_MAX, RecordKind};
 
 /// Maximum total length in bytes of the commands queued for one writer; when the queue is full, callers wait.
 const QUEUE_LEN: usize = 8 << 20;
@@ -46,6 +46,10 @@ const SEAL_LEN: u64 = 64;
 
 /// Bytes that are left free for the index, which must record removals even on a full disk.
 const INDEX_RESERVE_LEN: u64 = 1 << 20;
+
+/// Bytes of the reserve that compaction may use, so that it also works on a full disk. This is half of the
+/// smallest reserve.
+const COMPACTION_RESERVE_LEN: u64 = 8 << 20;
 
 static PADDING: [u8; 64] = [0; 64];
 
@@ -372,7 +376,7 @@ impl WriterThread {
         }
         self.core.check_writable()?;
         let prepared = self.core.ledger.prepare(sequence, root);
-        prepared.map_err(|error| self.core.handle_index_error(&error))??;
+        prepared.map_err(|error| self.core.index_write_error(&error))??;
         self.write_cell(sequence, RecordKind::LastCell, last)
     }
 
@@ -400,7 +404,7 @@ impl WriterThread {
     fn write_tombstones(&mut self, blobs: &[BlobId]) -> Result<BlobRemoval, WriteError> {
         self.core.check_writable()?;
         let started = self.core.ledger.begin_removal(blobs);
-        let (sequence, blobs) = started.map_err(|error| self.core.handle_index_error(&error))?;
+        let (sequence, blobs) = started.map_err(|error| self.core.index_write_error(&error))?;
         let mut removal = BlobRemoval {
             blobs,
             sequence,
@@ -438,7 +442,7 @@ impl WriterThread {
     ) -> Result<CellLocation, WriteError> {
         self.core.check_writable()?;
         let len = header.record_len();
-        let usable_bytes = self.check_space(header.kind)?;
+        let usable_bytes = self.check_space(&header)?;
         let (segment, offset) = self.reserve_space(len, header.kind, usable_bytes)?;
         let header = Header { segment, ..header };
         let head = header.encode(self.core.seed, table);
@@ -511,23 +515,25 @@ impl WriterThread {
         step.min(usable_bytes).min(left).max(len)
     }
 
-    /// Returns the number of free bytes that a record of this kind may use. Cells must leave the whole
-    /// reserve free. Other records may use the reserve, except for a small part that the index needs to
-    /// record them.
-    fn check_space(&self, kind: RecordKind) -> Result<u64, WriteError> {
+    /// Returns the number of free bytes that a record may use. New cells must leave the whole reserve free,
+    /// and moved cells a part of it. Other records may use the reserve, except for a small part that the index
+    /// needs to record them.
+    fn check_space(&self, header: &Header) -> Result<u64, WriteError> {
         let space = self
             .core
             .measure()
             .map_err(|error| self.core.take_out_of_service("measure disk space", &error))?;
-        let reserve = if kind.is_cell() {
-            self.core.reserve_bytes()
+        let (reserve, limit) = if !header.kind.is_cell() {
+            (INDEX_RESERVE_LEN, ALLOCATION_LEN_MIN)
+        } else if self.core.ledger.is_move(header.sequence) {
+            let reserve = self.core.reserve_bytes();
+            (reserve - COMPACTION_RESERVE_LEN, RECORD_LEN_MAX)
         } else {
-            INDEX_RESERVE_LEN
+            (self.core.reserve_bytes(), u64::MAX)
         };
-        space
-            .available_bytes
-            .checked_sub(reserve)
-            .ok_or(WriteError::Full)
+        // The limit keeps preallocation from using up the reserve.
+        let usable = space.available_bytes.checked_sub(reserve);
+        Ok(usable.ok_or(WriteError::Full)?.min(limit))
     }
 
     /// Closes the open segment: commits everything in it, writes a seal, and frees the rest of its space.
@@ -553,7 +559,7 @@ impl WriterThread {
         }
         core.ledger
             .seal_segment(open.segment, open.end)
-            .map_err(|error| core.handle_index_error(&error).into())
+            .map_err(|error| core.index_write_error(&error))
     }
 
     /// Commits all finished writes and removals: syncs the segment, then updates the index, and only then
@@ -587,7 +593,8 @@ impl WriterThread {
         sequences: &[u64],
         removals: &[BlobRemoval],
     ) -> Result<Vec<Result<(), WriteError>>, WriteError> {
-        self.core.check_writable()?;
+        // Sync even if the index has no space: a seal may follow.
+        self.core.check_in_service()?;
         let Some(open) = &self.open else {
             return Ok(Vec::new());
         };
@@ -601,9 +608,8 @@ impl WriterThread {
             self.unsynced_bytes = 0;
         }
         let synced = (open.segment, open.end);
-        let now = self.core.now();
-        let results = self.core.ledger.commit(sequences, removals, synced, now);
-        let answers = results.map_err(|error| self.core.handle_index_error(&error))?;
+        let results = self.core.ledger.commit(sequences, removals, synced);
+        let answers = results.map_err(|error| self.core.index_write_error(&error))?;
         Ok(answers
             .into_iter()
             .map(|answer| answer.map_err(WriteError::from))
@@ -611,7 +617,7 @@ impl WriterThread {
     }
 
     fn abandon(&self, sequence: u64) {
-        if self.core.check_writable().is_ok()
+        if self.core.check_in_service().is_ok()
             && let Err(error) = self.core.ledger.abandon(sequence)
         {
             self.core.handle_index_error(&error);

@@ -413,14 +413,12 @@ async fn advanced_epoch_rejects_stale_writers_after_reopening() {
         .write_at_epoch(&TestShard::new(blob(1), 0, &[10]), 3)
         .await
         .unwrap();
-    let stale = store
-        .write_at_epoch(&TestShard::new(blob(2), 0, &[10]), 2)
-        .await;
-    assert!(matches!(
-        stale,
-        Err(WriteError::Conflict(WriteConflict::StaleEpoch { .. }))
-    ));
-    // This write starts with a valid epoch, which then becomes stale.
+    // A write does not raise the epoch.
+    store
+        .write_at_epoch(&TestShard::new(blob(4), 0, &[10]), 2)
+        .await
+        .unwrap();
+    // This write starts with a valid epoch, and a later fence does not abort it.
     let late = TestShard::new(blob(3), 0, &[10]);
     let mut writer = store.shards.begin(blob(3), 0, Epoch::new(3)).unwrap();
     writer
@@ -437,10 +435,7 @@ async fn advanced_epoch_rejects_stale_writers_after_reopening() {
         .advance_epoch(group, Epoch::new(5))
         .await
         .unwrap();
-    assert!(matches!(
-        writer.finish().await,
-        Err(WriteError::Conflict(WriteConflict::StaleEpoch { .. }))
-    ));
+    assert_eq!(writer.finish().await, Ok(late.root()));
     store.close();
     fs::remove_dir_all(dir.path().join("index")).unwrap();
     let store = Store::open_dir(dir.path());
