@@ -7,11 +7,14 @@
 //!    than the horizon.
 //! 2. Older blobs that are unreferenced are condemned for good.
 //! 3. The shards of condemned blobs are removed.
+//!
+//! Age is judged by the clock of the blob's group. Nothing happens while the collector is switched off, as it
+//! is after a restore of the metadata: blobs that were committed after the backup look like orphans.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_client::{MutateError, QueryError, ShardError};
+use cairn_client::{Blobs, MutateError, QueryError, ShardError};
 use cairn_types::id::{BlobId, DiskId, GroupId};
 use cairn_types::time::Timestamp;
 
@@ -33,6 +36,9 @@ pub enum CollectError {
     /// The group did not confirm that it condemned the blobs.
     #[error("condemn blobs")]
     Condemn(#[from] MutateError),
+    /// The collector was switched off during the round.
+    #[error("the collector is off")]
+    Off,
 }
 
 /// Removes orphans every `interval`, forever. A blob younger than `age` does not count as an orphan.
@@ -40,59 +46,74 @@ pub(crate) async fn run(workers: &Workers, interval: Duration, age: Duration) {
     let mut remover = ShardRemover::new(workers.clock.clone());
     loop {
         tokio::time::sleep(interval).await;
-        let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-        let now = workers.clock.now().as_millis();
-        let horizon = Timestamp::from_millis(now.saturating_sub(age_ms));
-        collect_all(workers, &mut remover, horizon).await;
+        remover.catch_up(workers).await;
+        if let Err(error) = collect_all(workers, &mut remover, age).await {
+            tracing::debug!(%error, "failed to collect orphans");
+        }
     }
 }
 
 /// Removes the orphans on all disks that reply, for the groups that this process is responsible for.
-async fn collect_all(workers: &Workers, remover: &mut ShardRemover, horizon: Timestamp) {
+async fn collect_all(
+    workers: &Workers,
+    remover: &mut ShardRemover,
+    age: Duration,
+) -> Result<(), CollectError> {
     let groups = workers.responsibilities();
     if groups.is_empty() {
-        return;
+        return Ok(());
     }
-    for group in &groups {
+    check_switch(workers).await?;
+    let mut horizons = BTreeMap::new();
+    for group in groups {
+        let Ok(horizon) = time_before(&workers.blobs, group, age).await else {
+            continue;
+        };
         // If this fails, condemning blobs is still safe. But the group keeps a row for each condemned blob
         // until the horizon has been raised.
-        if let Err(error) = workers.blobs.raise_horizon(*group, horizon).await {
+        if let Err(error) = workers.blobs.raise_horizon(group, horizon).await {
             tracing::debug!(%error, %group, "failed to raise the collection horizon");
         }
+        horizons.insert(group, horizon);
     }
     for disk in &workers.topology.current().topology().disks {
-        if let Err(error) = collect_disk(workers, remover, &groups, disk.id, horizon).await {
-            tracing::debug!(%error, disk = %disk.id, "failed to collect the orphans of a disk");
+        match collect_disk(workers, remover, &horizons, disk.id).await {
+            Ok(()) => {}
+            Err(CollectError::Off) => return Err(CollectError::Off),
+            Err(error) => {
+                tracing::debug!(%error, disk = %disk.id, "failed to collect the orphans of a disk")
+            }
         }
     }
+    Ok(())
 }
 
 async fn collect_disk(
     workers: &Workers,
     remover: &mut ShardRemover,
-    groups: &BTreeSet<GroupId>,
+    horizons: &BTreeMap<GroupId, Timestamp>,
     disk: DiskId,
-    horizon: Timestamp,
 ) -> Result<(), CollectError> {
     let mut candidates: BTreeMap<GroupId, Vec<BlobId>> = BTreeMap::new();
     let mut list = workers.shards.list_blobs(disk, None, None).await?;
     while let Some(page) = list.next().await? {
         for shard in page {
-            let is_young = shard.blob.time_ms() >= horizon.as_millis();
             let group = shard.blob.group();
-            if shard.is_removed || is_young || !groups.contains(&group) {
+            let horizon = horizons.get(&group);
+            let is_old = horizon.is_some_and(|horizon| shard.blob.time_ms() < horizon.as_millis());
+            if shard.is_removed || !is_old {
                 continue;
             }
             let candidates = candidates.entry(group).or_default();
             candidates.push(shard.blob);
             if candidates.len() >= PAGE {
                 let full = std::mem::take(candidates);
-                remove_orphans(workers, remover, group, &full).await?;
+                remove_orphans(workers, remover, disk, group, &full).await?;
             }
         }
     }
     for (group, rest) in candidates {
-        remove_orphans(workers, remover, group, &rest).await?;
+        remove_orphans(workers, remover, disk, group, &rest).await?;
     }
     Ok(())
 }
@@ -103,10 +124,15 @@ async fn collect_disk(
 async fn remove_orphans(
     workers: &Workers,
     remover: &mut ShardRemover,
+    found_on: DiskId,
     group: GroupId,
     candidates: &[BlobId],
 ) -> Result<(), CollectError> {
     let unreferenced = workers.blobs.unreferenced(group, candidates).await?;
+    if unreferenced.is_empty() {
+        return Ok(());
+    }
+    check_switch(workers).await?;
     let condemned = workers.blobs.condemn(group, &unreferenced).await?;
     if condemned.is_empty() {
         return Ok(());
@@ -116,8 +142,37 @@ async fn remove_orphans(
         .metrics
         .counter("cairn_worker_condemned_blobs_total", &[])
         .inc_by(condemned.len() as u64);
-    remover
-        .remove(&workers.shards, &workers.topology, &condemned)
-        .await;
+    // The disk may have left the placement group, or the group may be gone.
+    remover.remove(workers, &condemned, Some(found_on)).await;
     Ok(())
+}
+
+/// Fails if the newest topology has the collector switched off, or cannot be read.
+async fn check_switch(workers: &Workers) -> Result<(), CollectError> {
+    if workers
+        .topology
+        .refresh()
+        .await?
+        .controls()
+        .is_collector_off
+    {
+        return Err(CollectError::Off);
+    }
+    Ok(())
+}
+
+/// Returns the time that lies `age` before the clock of a group.
+pub(crate) async fn time_before(
+    blobs: &Blobs,
+    group: GroupId,
+    age: Duration,
+) -> Result<Timestamp, QueryError> {
+    // Only commands advance the clock of a group, and this one has no other effect. If it fails, the clock is
+    // merely behind, so that everything looks younger.
+    if let Err(error) = blobs.raise_horizon(group, Timestamp::from_millis(0)).await {
+        tracing::debug!(%error, %group, "failed to advance the clock of a group");
+    }
+    let now = blobs.status(group).await?.clock.as_millis();
+    let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+    Ok(Timestamp::from_millis(now.saturating_sub(age_ms)))
 }

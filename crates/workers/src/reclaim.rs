@@ -1,7 +1,7 @@
 //! Removal of freed blobs: first their shards are removed from the disks, then their rows from the metadata.
 //!
-//! The metadata keeps the row of a blob until every disk has tombstoned its shard, or has been absent for ten
-//! minutes. So after a crash, the removal is repeated.
+//! The metadata keeps the row of a blob until every disk has tombstoned its shard, is known to be down, or has
+//! been absent for ten minutes. So after a crash, the removal is repeated.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -58,6 +58,7 @@ pub(crate) async fn run(workers: &Workers, interval: Duration) {
                 Err(error) => tracing::debug!(%error, %group, "failed to reclaim freed blobs"),
             }
         }
+        has_more |= remover.catch_up(workers).await;
         if !has_more {
             tokio::time::sleep(interval).await;
         }
@@ -76,9 +77,7 @@ async fn run_round(
     let freed: Vec<BlobId> = page.iter().map(|freed| freed.blob).collect();
     let mut done = Vec::new();
     if !freed.is_empty() {
-        done = remover
-            .remove(&workers.shards, &workers.topology, &freed)
-            .await;
+        done = remover.remove(workers, &freed, None).await;
         workers.blobs.forget(group, &done).await?;
         workers
             .metrics

@@ -1,24 +1,39 @@
-//! Removal of blobs' shards from all disks of their placement groups.
+//! Removal of blobs' shards from all disks that may hold them: the members of their placement groups, and the
+//! sources of open moves.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{ShardClient, TopologyCache};
+use cairn_client::topology::Layout;
+use cairn_client::{ShardErrorKind, TopologyCache};
 use cairn_runtime::SharedClock;
+use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, DiskId};
 use futures::future::join_all;
+
+use crate::Workers;
 
 /// Initial and maximum backoff before retrying a disk that did not reply. The pause doubles each time.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
-/// Time after which a removal stops waiting for a disk that does not reply. If the disk comes back, its
-/// remaining shards are orphans, and the orphan collector removes them.
+/// Time after which a removal stops waiting for a disk that does not reply, although the topology does not
+/// show it as down.
 const ABSENCE_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// Maximum number of removals that are remembered for disks that were not waited for; 16 bytes each. The
+/// shards of further ones, and of all after a restart, are left to the orphan collector.
+const MISSED_MAX: usize = 1 << 20;
+
+/// Maximum number of missed removals per request.
+const CATCH_UP_LEN: usize = 1000;
 
 /// Removes shards, and remembers which disks do not reply.
 pub(crate) struct ShardRemover {
     clock: SharedClock,
     absences: Absences,
+    /// Blobs that count as removed although this disk has not tombstoned them.
+    missed: BTreeMap<DiskId, Vec<BlobId>>,
 }
 
 /// Disks that did not reply to their last request.
@@ -39,28 +54,79 @@ impl ShardRemover {
         Self {
             clock,
             absences: Absences::default(),
+            missed: BTreeMap::new(),
         }
     }
 
-    /// Tombstones the shards of `blobs`, on all disks in parallel. Returns the blobs whose metadata rows may
-    /// now be deleted (see `is_removed`). The caller has to retry the others.
+    /// Tombstones the shards of `blobs`, on all their disks and on `also_on` in parallel. Returns the blobs
+    /// whose metadata rows may now be deleted (see `is_removed`). The caller has to retry the others.
     pub(crate) async fn remove(
         &mut self,
-        shards: &ShardClient,
-        topology: &TopologyCache,
+        workers: &Workers,
         blobs: &[BlobId],
+        also_on: Option<DiskId>,
     ) -> Vec<BlobId> {
-        let members = members(topology, blobs).await;
+        let Some(layout) = layout_for(&workers.topology, blobs).await else {
+            return Vec::new();
+        };
+        let holders = |blob: &BlobId| {
+            let mut disks = layout.holders(blob.placement_group());
+            disks.extend(also_on.filter(|disk| !disks.contains(disk)));
+            disks.retain(|disk| layout.disk(*disk).is_some());
+            (*blob, disks)
+        };
+        let mut holders: Vec<(BlobId, Vec<DiskId>)> = blobs.iter().map(holders).collect();
         let mut by_disk: BTreeMap<DiskId, Vec<BlobId>> = BTreeMap::new();
-        for (blob, disks) in &members {
+        for (blob, disks) in &holders {
             for disk in disks {
                 by_disk.entry(*disk).or_default().push(*blob);
             }
         }
+        let done = self.send(workers, &layout, by_disk).await;
         let now = self.clock.monotonic();
-        by_disk.retain(|disk, _| self.absences.is_retry_due(*disk, now));
+        let is_excused =
+            |disk: &DiskId| is_down(&layout, *disk) || self.absences.is_long_absent(*disk, now);
+        holders.retain(|(_, disks)| is_removed(disks, &done, is_excused));
+        if self.missed.values().map(Vec::len).sum::<usize>() < MISSED_MAX {
+            for (blob, disks) in &holders {
+                for disk in disks.iter().filter(|disk| !done.contains(disk)) {
+                    self.missed.entry(*disk).or_default().push(*blob);
+                }
+            }
+        }
+        holders.into_iter().map(|(blob, _)| blob).collect()
+    }
+
+    /// Sends one page of missed removals to each disk that is back. Returns whether such a disk has more.
+    pub(crate) async fn catch_up(&mut self, workers: &Workers) -> bool {
+        let layout = workers.topology.current();
+        self.missed
+            .retain(|disk, blobs| layout.disk(*disk).is_some() && !blobs.is_empty());
+        let pages = self.missed.iter().map(|(disk, blobs)| {
+            let page = blobs.iter().rev().take(CATCH_UP_LEN);
+            (*disk, page.copied().collect())
+        });
+        let pages = pages.collect();
+        let mut has_more = false;
+        for disk in self.send(workers, &layout, pages).await {
+            let blobs = self.missed.entry(disk).or_default();
+            blobs.truncate(blobs.len().saturating_sub(CATCH_UP_LEN));
+            has_more |= !blobs.is_empty();
+        }
+        has_more
+    }
+
+    /// Sends removals to the disks that are not down and not in their backoff. Returns those that confirmed.
+    async fn send(
+        &mut self,
+        workers: &Workers,
+        layout: &Layout,
+        mut by_disk: BTreeMap<DiskId, Vec<BlobId>>,
+    ) -> BTreeSet<DiskId> {
+        let now = self.clock.monotonic();
+        by_disk.retain(|disk, _| !is_down(layout, *disk) && self.absences.is_retry_due(*disk, now));
         let removals = by_disk.iter().map(|(disk, blobs)| async move {
-            let removed = shards.remove_blobs(*disk, blobs).await;
+            let removed = workers.shards.remove_blobs(*disk, blobs).await;
             (*disk, removed)
         });
         let removals = join_all(removals).await;
@@ -72,20 +138,19 @@ impl ShardRemover {
                     self.absences.record_reply(disk);
                     done.insert(disk);
                 }
+                // No backoff: the request has freed space, and only further ones can free enough.
+                Err(error) if error.kind == ShardErrorKind::Full => {
+                    self.absences.record_reply(disk)
+                }
                 Err(error) => {
                     tracing::debug!(%error, "failed to remove shards");
                     if self.absences.record_missing_reply(disk, now) {
-                        tracing::warn!(%error, "disk has not removed shards for ten minutes, left them to the orphan collector");
+                        tracing::warn!(%error, "disk has not removed shards for ten minutes, stopped waiting for it");
                     }
                 }
             }
         }
-        let is_long_absent = |disk: &DiskId| self.absences.is_long_absent(*disk, now);
-        members
-            .into_iter()
-            .filter(|(_, disks)| is_removed(disks, &done, is_long_absent))
-            .map(|(blob, _)| blob)
-            .collect()
+        done
     }
 }
 
@@ -122,37 +187,40 @@ impl Absences {
     }
 }
 
-/// Returns, for each blob, the disks that may have its shards. Blobs whose placement group is unknown are
-/// omitted.
-async fn members(topology: &TopologyCache, blobs: &[BlobId]) -> BTreeMap<BlobId, Vec<DiskId>> {
-    let mut members = BTreeMap::new();
-    for blob in blobs {
-        let id = blob.placement_group();
-        let layout = topology.with_placement_group(id).await.ok();
-        let group = layout
-            .as_ref()
-            .and_then(|layout| layout.placement_group(id));
-        let Some(group) = group else {
-            tracing::warn!(%blob, "failed to find the placement group of a blob to be removed");
-            continue;
-        };
-        members.insert(*blob, group.members.clone());
+/// Returns a topology that lacks the placement group of one of `blobs` only if that group was removed.
+async fn layout_for(topology: &TopologyCache, blobs: &[BlobId]) -> Option<Arc<Layout>> {
+    let cached = topology.current();
+    let is_known = |blob: &BlobId| cached.placement_group(blob.placement_group()).is_some();
+    if blobs.iter().all(is_known) {
+        return Some(cached);
     }
-    members
+    let newest = topology.refresh().await;
+    newest
+        .inspect_err(|error| tracing::debug!(%error, "failed to refresh the topology"))
+        .ok()
+}
+
+/// Returns whether the topology shows that a disk cannot write tombstones.
+fn is_down(layout: &Layout, disk: DiskId) -> bool {
+    let health = layout.condition(disk).health;
+    matches!(
+        health,
+        DiskHealth::ReadOnly | DiskHealth::Failed | DiskHealth::Gone
+    )
 }
 
 /// Returns whether the metadata row of a blob may be deleted. Each of the blob's disks (`members`) must have
-/// tombstoned its shard, or have been absent for `ABSENCE_TIMEOUT`. But if no disk replied at all, the row is
-/// kept, because this process has probably lost its connection.
+/// tombstoned its shard, or be excused. But if none of them replied at all, the row is kept, because this
+/// process has probably lost its connection.
 fn is_removed(
     members: &[DiskId],
     done: &BTreeSet<DiskId>,
-    is_long_absent: impl Fn(&DiskId) -> bool,
+    is_excused: impl Fn(&DiskId) -> bool,
 ) -> bool {
-    members.iter().any(|disk| done.contains(disk))
+    (members.is_empty() || members.iter().any(|disk| done.contains(disk)))
         && members
             .iter()
-            .all(|disk| done.contains(disk) || is_long_absent(disk))
+            .all(|disk| done.contains(disk) || is_excused(disk))
 }
 
 #[cfg(test)]
@@ -177,6 +245,8 @@ mod tests {
             let removed = is_removed(&[A, B, C], &done, |disk| long_absent.contains(disk));
             assert_eq!(removed, is_forgotten, "{done:?} {long_absent:?}");
         }
+        // The placement group was removed, or all its disks are retired.
+        assert!(is_removed(&[], &BTreeSet::new(), |_| false));
     }
 
     #[test]

@@ -1,0 +1,168 @@
+//! Abort of multipart uploads that their clients have forgotten. `reclaim` then removes their parts.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_client::{Blobs, Buckets, MetaClient, MutateError, QueryError, TopologyCache, Uploads};
+use cairn_runtime::Metrics;
+use cairn_types::id::GroupId;
+use cairn_types::namespace::Refusal;
+use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
+use cairn_types::namespace::root::BucketEntry;
+use cairn_types::time::Timestamp;
+
+use crate::IsResponsible;
+use crate::collect::time_before;
+
+/// Maximum number of buckets, uploads or parts per query.
+const PAGE: u32 = 1000;
+
+/// Shortest and longest interval of searches. Between them, it is a quarter of the allowed idle time.
+const SEARCH_INTERVALS: (Duration, Duration) =
+    (Duration::from_millis(100), Duration::from_hours(1));
+
+/// Worker that aborts uploads which have received no part for a long time.
+pub struct UploadExpiry {
+    /// Selects the data groups whose uploads this process aborts.
+    pub is_responsible: IsResponsible,
+    /// Client of the metadata.
+    pub meta: MetaClient,
+    /// Source of the operator's controls.
+    pub topology: TopologyCache,
+    /// Registry for the count of aborted uploads.
+    pub metrics: Metrics,
+    /// Time after the last part, or after the creation of an upload without parts, at which it is aborted.
+    pub abort_after: Duration,
+}
+
+/// Reason why the search of a bucket stopped early.
+#[derive(Debug, thiserror::Error)]
+enum ExpiryError {
+    #[error("list uploads: {0}")]
+    Query(#[from] QueryError),
+    #[error("abort an upload: {0}")]
+    Abort(#[from] MutateError),
+}
+
+/// For each data group, the time by its clock before which the last activity of an upload must lie.
+type Deadlines = HashMap<GroupId, Timestamp>;
+
+impl UploadExpiry {
+    /// Searches for forgotten uploads periodically, forever.
+    pub async fn run(self) {
+        let interval = (self.abort_after / 4).clamp(SEARCH_INTERVALS.0, SEARCH_INTERVALS.1);
+        loop {
+            tokio::time::sleep(interval).await;
+            if let Err(error) = self.search().await {
+                tracing::debug!(%error, "failed to search for forgotten uploads");
+            }
+        }
+    }
+
+    async fn search(&self) -> Result<(), QueryError> {
+        let layout = self.topology.refresh().await?;
+        let mut groups = layout.topology().data_groups.iter();
+        // Restored metadata may show an upload as open that was completed later.
+        if layout.controls().is_collector_off || !groups.any(|group| (self.is_responsible)(*group))
+        {
+            return Ok(());
+        }
+        let buckets = Buckets::new(self.meta.clone());
+        let uploads = Uploads::new(buckets.clone());
+        let (mut after, mut deadlines) = (String::new(), Deadlines::new());
+        loop {
+            let page = buckets.list(&after, "", PAGE).await?.value;
+            for bucket in page.entries.into_iter().map(Arc::new) {
+                bucket.name.as_str().clone_into(&mut after);
+                let is_ours = bucket
+                    .ranges
+                    .iter()
+                    .any(|range| (self.is_responsible)(range.group));
+                if is_ours
+                    && let Err(error) = self.search_bucket(&uploads, &bucket, &mut deadlines).await
+                {
+                    tracing::debug!(%error, bucket = after, "failed to abort forgotten uploads");
+                }
+            }
+            if !page.truncated {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn search_bucket(
+        &self,
+        uploads: &Uploads,
+        bucket: &Arc<BucketEntry>,
+        deadlines: &mut Deadlines,
+    ) -> Result<(), ExpiryError> {
+        let mut next = Some((String::new(), None));
+        while let Some((after_key, after_upload)) = next {
+            let query = ListUploads {
+                bucket: bucket.bucket,
+                prefix: String::new(),
+                delimiter: String::new(),
+                after_key,
+                after_upload,
+                limit: PAGE,
+            };
+            let page = uploads.list(bucket, &query).await?.value;
+            for upload in page.uploads {
+                let group = bucket.group_of(upload.key.as_str());
+                let deadline = match deadlines.entry(group) {
+                    Entry::Occupied(known) => *known.get(),
+                    Entry::Vacant(unknown) => {
+                        let blobs = Blobs::new(self.meta.clone());
+                        *unknown.insert(time_before(&blobs, group, self.abort_after).await?)
+                    }
+                };
+                if upload.initiated < deadline {
+                    self.abort_if_idle(uploads, bucket, upload, deadline)
+                        .await?;
+                }
+            }
+            next = page.next;
+        }
+        Ok(())
+    }
+
+    /// Aborts an upload unless one of its parts was committed at or after `deadline`.
+    async fn abort_if_idle(
+        &self,
+        uploads: &Uploads,
+        bucket: &BucketEntry,
+        listed: ListedUpload,
+        deadline: Timestamp,
+    ) -> Result<(), ExpiryError> {
+        let upload = UploadKey {
+            bucket: bucket.bucket,
+            key: listed.key,
+            upload: listed.upload,
+        };
+        let mut next = Some(0);
+        while let Some(after) = next {
+            let page = match uploads.parts(bucket, &upload, after, PAGE).await {
+                Err(QueryError::Refused(Refusal::NoSuchUpload)) => return Ok(()),
+                page => page?.value,
+            };
+            if page.parts.iter().any(|part| part.last_modified >= deadline) {
+                return Ok(());
+            }
+            let last = page.parts.last().map(|part| part.number);
+            next = last.filter(|_| page.truncated);
+        }
+        match uploads.abort(bucket, &upload).await {
+            Err(MutateError::Refused(Refusal::NoSuchUpload)) => return Ok(()),
+            aborted => aborted?,
+        };
+        let (bucket, key) = (bucket.name.as_str(), upload.key.as_str());
+        tracing::info!(bucket, key, "aborted a forgotten upload");
+        let aborted = self
+            .metrics
+            .counter("cairn_worker_aborted_uploads_total", &[]);
+        aborted.inc();
+        Ok(())
+    }
+}
