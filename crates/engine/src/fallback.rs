@@ -37,7 +37,8 @@ pub(crate) enum FindPlacementError {
 /// Finds a placement group for the next blob.
 ///
 /// If the cached topology has no usable group, fetches the newest topology and creates a fallback group if
-/// necessary. While too few nodes are live, waits up to `disk_timeout` for nodes to restart.
+/// necessary. While too few nodes are live, waits up to `disk_timeout` for nodes to restart. Full
+/// disks are not waited for.
 ///
 /// # Errors
 /// See `FindPlacementError`. After an error, nothing of the blob has been written to any disk.
@@ -49,11 +50,23 @@ pub(crate) async fn find_placement(shared: &SharedEngine) -> Result<Placement, F
             &found,
             Err(FindPlacementError::None(NoPlacement::Nodes { .. }))
         );
-        if !is_short_of_nodes || shared.clock.monotonic() + SEARCH_INTERVAL > deadline {
+        let may_recover = is_short_of_nodes && !is_cluster_full(shared);
+        if !may_recover || shared.clock.monotonic() + SEARCH_INTERVAL > deadline {
             return found;
         }
         tokio::time::sleep(SEARCH_INTERVAL).await;
     }
+}
+
+/// Returns whether lack of space is the main reason why disks reject writes: some are full, and no more than
+/// these reject writes for other reasons.
+pub(crate) fn is_cluster_full(shared: &SharedEngine) -> bool {
+    let layout = shared.topology.current();
+    let disks = layout.topology().disks.iter().map(|disk| disk.id);
+    let unwritable = disks.filter(|disk| !shared.shards.is_writable(*disk));
+    let (full, others): (Vec<_>, Vec<_>) =
+        unwritable.partition(|disk| shared.shards.is_full(*disk));
+    !full.is_empty() && full.len() >= others.len()
 }
 
 async fn search_once(shared: &SharedEngine) -> Result<Placement, FindPlacementError> {

@@ -87,6 +87,8 @@ pub enum UnavailableReason {
     SealedSecret,
     /// The disk of a metadata node is full, so no new data is accepted.
     MetadataDiskFull,
+    /// Too few storage disks have room for new data.
+    StorageDiskFull,
     /// Stored metadata that the request needs is damaged, and no intact copy has taken over.
     MetadataDamaged,
 }
@@ -105,6 +107,7 @@ impl UnavailableReason {
             Self::Stopping => "stopping",
             Self::SealedSecret => "sealed-secret",
             Self::MetadataDiskFull => "metadata-disk-full",
+            Self::StorageDiskFull => "storage-disk-full",
             Self::MetadataDamaged => "metadata-damaged",
         }
     }
@@ -403,6 +406,13 @@ where
             StageError::DigestMismatch { .. } => Code::BadDigest.into(),
             StageError::Busy(_) | StageError::TooSlow => Self::slow_down(),
             StageError::Spool(_) => Self::internal(error_chain(&error)),
+            StageError::Full { .. } => {
+                let mut full = Self::unavailable(UnavailableReason::StorageDiskFull, &error);
+                let message =
+                    "The server's disks are full. Objects can be read and deleted, but not added.";
+                full.s3_error = full.s3_error.replace_message(message);
+                full
+            }
             StageError::Unavailable { .. } => {
                 Self::unavailable(UnavailableReason::NoWriteQuorum, &error_chain(&error))
             }

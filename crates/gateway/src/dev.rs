@@ -71,7 +71,11 @@ impl DevOptions {
     pub(crate) fn explain_full_memory(&self, error: &mut ApiError) {
         let is_full = matches!(
             error.reason,
-            Some(UnavailableReason::MetadataDiskFull | UnavailableReason::NoWriteQuorum)
+            Some(
+                UnavailableReason::MetadataDiskFull
+                    | UnavailableReason::StorageDiskFull
+                    | UnavailableReason::NoWriteQuorum
+            )
         );
         if self.is_in_memory && is_full {
             let message = "The server's memory is full. Objects can be read and deleted, but not added. \
