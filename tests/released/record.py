@@ -1,4 +1,4 @@
-"""Creates the folder of a release: fills a server with three disks, kills it, and packs its directories."""
+"""Creates the folder of a release: fills a server with six disks, kills it, and packs its directories."""
 
 import argparse
 import json
@@ -7,9 +7,11 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from botocore.client import BaseClient
 from store import Json, describe_buckets, serve
 
 ROOT = {"access_key": "fixtureroot", "secret_key": "fixture-root-secret"}
+BUCKET = "blobs"
 
 
 def body(size: int) -> bytes:
@@ -17,39 +19,33 @@ def body(size: int) -> bytes:
     return (bytes(range(251)) * (size // 251 + 1))[:size]
 
 
-def user(name: str, secret: str) -> Json:
-    return {"id": name, "access_key": f"FIXTURE{name.upper()}", "secret_key": f"fixture-{secret}-secret"}
-
-
-def provisioning(users: list[Json]) -> Json:
-    buckets = [
-        {"name": "two-objects", "owner": "owner", "quota": {"objects": 2}},
-        {"name": "few-bytes", "owner": "owner", "quota": {"bytes": 40_000}},
-    ]
-    return {"user": users, "bucket": buckets}
+def put_objects(s3: BaseClient, prefix: str) -> None:
+    """Stores one object with one blob, one with two parts, and an open upload."""
+    s3.put_object(Bucket=BUCKET, Key=f"{prefix}/plain", Body=body(100_000))
+    for key, sizes in ((f"{prefix}/parts", [5 << 20, 30_000]), (f"{prefix}/open", [40_000])):
+        target = {"Bucket": BUCKET, "Key": key}
+        target["UploadId"] = s3.create_multipart_upload(**target)["UploadId"]
+        parts = [
+            {"PartNumber": number, "ETag": s3.upload_part(**target, PartNumber=number, Body=body(size))["ETag"]}
+            for number, size in enumerate(sizes, 1)
+        ]
+        if len(parts) > 1:
+            s3.complete_multipart_upload(**target, MultipartUpload={"Parts": parts})
 
 
 def fill(binary: Path, directories: list[Path], master_key: str) -> Json:
     """Stores data with the commands whose rules the next format changes, and returns the manifest."""
-    owner, changed, removed = user("owner", "first"), user("changed", "second"), user("removed", "first")
-    with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
-        Path(file.name).write_text(json.dumps(provisioning([owner, user("changed", "first"), removed])))
-        with serve(binary, directories, ROOT, master_key, "--provision", file.name) as server:
-            s3 = server.client(owner)
-            for key in ("one", "two"):
-                s3.put_object(Bucket="two-objects", Key=key, Body=body(100))
-            s3.put_object(Bucket="few-bytes", Key="all", Body=body(40_000))
-        Path(file.name).write_text(json.dumps(provisioning([owner, changed, {"id": "removed", "absent": True}])))
-        with serve(binary, directories, ROOT, master_key, "--provision", file.name) as server:
-            buckets = describe_buckets(server, ROOT, [owner, changed])
-            server.process.kill()
-    may = [
-        ["owner", "put_object", {"Bucket": "two-objects", "Key": "three", "Body": "3"}, "QuotaExceeded"],
-        ["owner", "put_object", {"Bucket": "few-bytes", "Key": "more", "Body": "1"}, "QuotaExceeded"],
-        ["changed", "list_buckets", {}, "ok"],
-        ["removed", "list_buckets", {}, "InvalidAccessKeyId"],
-    ]
-    return {"root": ROOT, "users": [owner, changed, removed | {"suspended": True}], "may": may, "buckets": buckets}
+    with serve(binary, directories, ROOT, master_key, "--profile", "2+1") as server:
+        server.client(ROOT).create_bucket(Bucket=BUCKET)
+        put_objects(server.client(ROOT), "earlier-pool")
+    for prefix, absent in (("whole", 0), ("degraded", 1), ("fallback", 2)):
+        present = directories[: len(directories) - absent]
+        with serve(binary, present, ROOT, master_key, "--profile", "4+2") as server:
+            put_objects(server.client(ROOT), prefix)
+    with serve(binary, directories, ROOT, master_key) as server:
+        buckets = describe_buckets(server, ROOT, [])
+        server.process.kill()
+    return {"root": ROOT, "users": [], "may": [], "buckets": buckets}
 
 
 def main() -> None:
@@ -58,7 +54,7 @@ def main() -> None:
     parser.add_argument("release", type=Path, help="new folder, named after the commit of the release")
     arguments = parser.parse_args()
     arguments.release.mkdir()
-    master_key, disks = secrets.token_hex(32), ["disk-1", "disk-2", "disk-3"]
+    master_key, disks = secrets.token_hex(32), [f"disk-{number}" for number in range(1, 7)]
     with tempfile.TemporaryDirectory(prefix="released-") as scratch:
         manifest = fill(arguments.binary, [Path(scratch, disk) for disk in disks], master_key)
         archive = arguments.release / "data.tar.xz"
