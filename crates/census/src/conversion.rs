@@ -1,0 +1,301 @@
+//! Conversion of blobs to the write pool: the blobs that are due, and the work records through which
+//! `cairn admin convert` and the worker communicate.
+//!
+//! Each record has one writer, so no update is lost. The admin API stores a [`Conversion`] under a new name
+//! to request it, and deletes that record to cancel it. The worker stores the [`Journal`], and deletes a
+//! request once the journal lists it as finished. Releases may add fields, so every field has a default.
+
+use bytes::Bytes;
+use cairn_client::topology::Layout;
+use cairn_client::{Blobs, MutateError, QueryError, ShardClient, WorkRecords};
+use cairn_types::cluster::PlacementGroup;
+use cairn_types::id::{BlobId, GroupId, PlacementGroupId};
+use cairn_types::namespace::data::BlobEntry;
+use serde::{Deserialize, Serialize};
+
+use crate::reports::Census;
+
+/// Prefix of the names of all records.
+const RECORDS: &str = "convert/";
+
+/// Prefix of the names of requests, which the id follows.
+const REQUESTS: &str = "convert/request/";
+
+const JOURNAL: &str = "convert/journal";
+
+/// Number of finished conversions that the journal keeps.
+const MAX_FINISHED: usize = 100;
+
+/// Maximum number of blobs per query.
+const PAGE_LEN: u32 = 500;
+
+/// Conversion of one bucket or of all, in the format of `cairn admin convert --json`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Conversion {
+    /// Unique id. Conversions run in the order of their ids.
+    pub id: String,
+    /// Name of the bucket; `None` for all buckets.
+    pub bucket: Option<String>,
+    /// Id of the bucket; `None` for all buckets.
+    pub bucket_id: Option<u64>,
+    /// Stage of the work.
+    pub state: ConversionState,
+    /// Blobs that had to be converted when they were counted.
+    pub due: Amount,
+    /// Blobs that were converted, or deleted during their conversion.
+    pub converted: Amount,
+    /// Blobs that stay where they are, because the write pool would protect them less.
+    pub kept: Amount,
+    /// Blobs that could not be converted, usually because they are unreadable.
+    pub failed: Amount,
+    /// Reason for a delay or for the latest failure; may be empty.
+    pub note: String,
+}
+
+/// Stage of a conversion.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ConversionState {
+    /// The work has not begun.
+    #[default]
+    Queued,
+    /// The blobs are being counted.
+    Counting,
+    /// The blobs are being re-encoded.
+    Converting,
+    /// All blobs were visited.
+    Done,
+    /// The operator has cancelled the conversion. Never stored.
+    Cancelled,
+}
+
+/// Number and length of blobs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Amount {
+    /// Number of blobs.
+    pub blobs: u64,
+    /// Object bytes in the blobs, without parity.
+    pub bytes: u64,
+}
+
+/// State of the worker.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Journal {
+    /// Conversion that the worker began last, unless it is finished. It may have been cancelled since.
+    pub current: Option<Conversion>,
+    /// Write pool for which `current` was counted.
+    pub pool: u32,
+    /// Id of the first blob that `current` has not visited in its present stage; empty at the start.
+    pub position: String,
+    /// Latest finished conversions, oldest first.
+    pub finished: Vec<Conversion>,
+}
+
+/// Contents of all records.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Conversions {
+    /// Requests in the order of their ids, as they were stored.
+    pub requests: Vec<Conversion>,
+    /// State of the worker.
+    pub journal: Journal,
+}
+
+impl Amount {
+    /// Counts one more blob.
+    pub fn add(&mut self, entry: &BlobEntry) {
+        self.blobs += 1;
+        self.bytes += entry.extent.plain_len;
+    }
+}
+
+impl Conversion {
+    /// Returns whether the blob belongs to a bucket of this conversion.
+    pub fn covers(&self, entry: &BlobEntry) -> bool {
+        self.bucket_id.is_none_or(|id| id == entry.bucket.get())
+    }
+
+    /// Counts the blobs of the page at `from` as due or kept. Returns the start of the next page.
+    ///
+    /// # Errors
+    /// When a data group does not reply.
+    pub async fn count_page(
+        &mut self,
+        blobs: &Blobs,
+        layout: &Layout,
+        from: BlobId,
+    ) -> Result<Option<BlobId>, QueryError> {
+        let write_pool = layout.topology().write_pool;
+        let is_outside = |group: &PlacementGroup| group.pool != write_pool;
+        let (mut entries, next) = page(blobs, layout, is_outside, from).await?;
+        entries.retain(|entry| self.covers(entry));
+        // All blobs of a page are in the same placement group.
+        let first = entries.first();
+        let group = first.and_then(|one| layout.placement_group(one.extent.blob.placement_group()));
+        let amount = match group {
+            Some(group) if is_convertible(layout, group) => &mut self.due,
+            _ => &mut self.kept,
+        };
+        for entry in &entries {
+            amount.add(entry);
+        }
+        Ok(next)
+    }
+
+    /// Stores the conversion as a request.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn request(&self, records: &WorkRecords) -> Result<(), MutateError> {
+        records.put(&self.request_name(), encode(self)).await
+    }
+
+    /// Deletes the request of the conversion.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn withdraw(&self, records: &WorkRecords) -> Result<(), MutateError> {
+        records.delete(&self.request_name()).await
+    }
+
+    fn request_name(&self) -> String {
+        format!("{REQUESTS}{}", self.id)
+    }
+}
+
+impl Journal {
+    /// Returns whether the conversion with this id is finished.
+    pub fn has_finished(&self, id: &str) -> bool {
+        self.finished.iter().any(|done| done.id == id)
+    }
+
+    /// Stores the journal, without its oldest finished conversions if there are too many.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn store(&mut self, records: &WorkRecords) -> Result<(), MutateError> {
+        let excess = self.finished.len().saturating_sub(MAX_FINISHED);
+        self.finished.drain(..excess);
+        records.put(JOURNAL, encode(self)).await
+    }
+}
+
+impl Conversions {
+    /// Reads all records with one query. Ignores records that are not valid.
+    ///
+    /// # Errors
+    /// When the root group does not reply.
+    pub async fn load(records: &WorkRecords) -> Result<Self, QueryError> {
+        let mut all = Self::default();
+        for record in records.list(RECORDS).await? {
+            if record.name == JOURNAL {
+                all.journal = serde_json::from_slice(&record.value).unwrap_or_default();
+            } else if record.name.starts_with(REQUESTS) {
+                let request = serde_json::from_slice::<Conversion>(&record.value);
+                all.requests.extend(request.ok());
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the requested conversions that are not finished, with their progress, in the order in which
+    /// they run.
+    pub fn unfinished(&self) -> Vec<Conversion> {
+        let open = self.requests.iter();
+        let open = open.filter(|request| !self.journal.has_finished(&request.id));
+        open.map(|request| {
+            let current = self.journal.current.as_ref();
+            let progress = current.filter(|current| current.id == request.id);
+            progress.unwrap_or(request).clone()
+        })
+        .collect()
+    }
+}
+
+/// Returns whether the blobs of a placement group are outside the write pool, and would be protected at least
+/// as well there.
+pub fn is_convertible(layout: &Layout, group: &PlacementGroup) -> bool {
+    let write_pool = layout.topology().write_pool;
+    // New blobs go to the groups that are not crowded, and these are all spread equally well.
+    let mut targets = layout.topology().placement_groups.iter();
+    let target = targets.find(|to| to.pool == write_pool && !layout.is_crowded(to.id));
+    group.pool != write_pool && target.is_some_and(|to| layout.protects_as_well(to.id, group.id))
+}
+
+/// Returns the reason why no blob may be re-encoded now, if there is one.
+pub fn obstacle(layout: &Layout, shards: &ShardClient) -> Option<String> {
+    if layout.controls().is_repair_paused {
+        return Some("repair is paused".to_owned());
+    }
+    let topology = layout.topology();
+    let groups = topology.placement_groups.iter();
+    let groups = groups.filter(|group| group.pool == topology.write_pool);
+    let mut members = groups.flat_map(|group| &group.members);
+    let disk = members.find(|disk| !shards.is_writable(**disk))?;
+    Some(format!("waiting until disk {disk} can be written to"))
+}
+
+/// Returns the advice to convert, if the census has found blobs of an earlier write pool that can be
+/// converted.
+pub fn offer(layout: &Layout, census: &Census) -> Option<String> {
+    let wanted = layout.pool(layout.topology().write_pool)?.profile;
+    let used = census.placement_groups.iter().filter(|one| one.blobs > 0);
+    let mut groups =
+        used.filter_map(|one| layout.placement_group(PlacementGroupId::new(one.group)));
+    let earlier = groups.find_map(|group| {
+        let pool = layout.pool(group.pool)?;
+        let is_due = !pool.is_fallback && pool.profile != wanted && is_convertible(layout, group);
+        is_due.then_some(pool.profile)
+    })?;
+    Some(format!(
+        "new objects are stored as {wanted}, some older ones as {earlier}: `cairn admin convert --all` re-encodes them"
+    ))
+}
+
+/// Returns the page of referenced blobs at or after `from` in the selected placement groups, and the start of
+/// the next page. A page has blobs of one placement group only, and may be empty.
+///
+/// # Errors
+/// When a data group does not reply.
+pub async fn page(
+    blobs: &Blobs,
+    layout: &Layout,
+    is_selected: impl Fn(&PlacementGroup) -> bool,
+    from: BlobId,
+) -> Result<(Vec<BlobEntry>, Option<BlobId>), QueryError> {
+    let Some(from) = first_position(layout, &is_selected, from) else {
+        return Ok((Vec::new(), None));
+    };
+    let (entries, next) = blobs.page(from.group(), from, PAGE_LEN).await?;
+    let next = next.or_else(|| {
+        let last = BlobId::new(from.placement_group(), from.group(), u64::MAX, u32::MAX);
+        let after = BlobId::from_bits(last.get().checked_add(1)?);
+        first_position(layout, &is_selected, after)
+    });
+    Ok((entries, next))
+}
+
+/// Returns the lowest id, from `from` on, that a blob of a data group in a selected placement group can have.
+fn first_position(
+    layout: &Layout,
+    is_selected: impl Fn(&PlacementGroup) -> bool,
+    from: BlobId,
+) -> Option<BlobId> {
+    let topology = layout.topology();
+    let groups = topology.placement_groups.iter();
+    let mut groups =
+        groups.filter(|group| group.id >= from.placement_group() && is_selected(group));
+    groups.find_map(|group| {
+        let is_ahead =
+            |data: &&GroupId| (group.id, **data) >= (from.placement_group(), from.group());
+        let data = topology.data_groups.iter().find(is_ahead)?;
+        Some(from.max(BlobId::new(group.id, *data, 0, 0)))
+    })
+}
+
+fn encode(value: &impl Serialize) -> Bytes {
+    let json = serde_json::to_vec(value);
+    json.expect("a record has only strings for keys").into()
+}

@@ -1,0 +1,111 @@
+//! Re-encoding of committed blobs.
+
+use cairn_engine::{RecodeError, Recoded};
+use cairn_types::cluster::Profile;
+use cairn_types::id::PoolId;
+use cairn_types::namespace::RootMutation;
+use cairn_types::namespace::data::extents;
+use cairn_types::object::{Extent, ObjectVersion};
+
+use crate::cluster::{Cluster, Setup, disk, pattern, until};
+use crate::disks::DiskFault;
+
+const LEN: usize = 700_000;
+
+/// Starts a cluster with the profile 4+2 and one object, and returns the object's extent.
+async fn with_object() -> (Cluster, Extent) {
+    let profile = "4+2";
+    let cluster = Cluster::start(Setup {
+        profile,
+        ..Setup::default()
+    })
+    .await;
+    cluster.put("key", &pattern(LEN)).await.unwrap();
+    let extent = extents(&cluster.record("key").await.content)[0].clone();
+    (cluster, extent)
+}
+
+/// Selects a new write pool with one placement group on the first disks.
+async fn select_pool(cluster: &Cluster, profile: &str) {
+    let (pool, profile) = (PoolId::new(2), Profile::parse(profile).unwrap());
+    let create = RootMutation::CreatePool {
+        id: pool,
+        name: "second".to_owned(),
+        profile,
+        cell_len: 1 << 16,
+        is_fallback: false,
+    };
+    cluster.meta.mutate_root(create).await.unwrap();
+    let topology_epoch = cluster.topology.refresh().await.unwrap().topology().epoch;
+    let members = vec![(0..).map(disk).take(profile.width()).collect()];
+    let groups = RootMutation::CreatePlacementGroups {
+        pool,
+        topology_epoch,
+        members,
+    };
+    for mutation in [groups, RootMutation::SetWritePool { pool }] {
+        cluster.meta.mutate_root(mutation).await.unwrap();
+    }
+    cluster.topology.refresh().await.unwrap();
+}
+
+async fn wait_for_shards(cluster: &Cluster, count: usize) {
+    until("the copy is removed", async || {
+        cluster.disks.live_count() == count
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn recoding_changes_only_the_location_and_needs_only_k_shards() {
+    let (cluster, old) = with_object().await;
+    let before = cluster.record("key").await;
+    cluster.disks.lose(disk(0), old.blob);
+    select_pool(&cluster, "2+2").await;
+    assert_eq!(
+        cluster.engine.recode(&old).await.unwrap(),
+        Recoded::Replaced
+    );
+    let after = cluster.record("key").await;
+    let new = extents(&after.content)[0].clone();
+    assert_eq!(new.profile.to_string(), "2+2");
+    assert_eq!(cluster.disks.holders(new.blob).len(), 4);
+    let content = before.content.clone();
+    assert_eq!(ObjectVersion { content, ..after }, before);
+    assert_eq!(cluster.get("key").await.unwrap(), pattern(LEN));
+}
+
+#[tokio::test]
+async fn overwrite_wins_and_the_copy_is_removed() {
+    let (cluster, old) = with_object().await;
+    cluster.put("key", b"newer").await.unwrap();
+    let shards = cluster.disks.live_count();
+    assert_eq!(
+        cluster.engine.recode(&old).await.unwrap(),
+        Recoded::Superseded
+    );
+    assert_eq!(cluster.get("key").await.unwrap(), b"newer");
+    wait_for_shards(&cluster, shards).await;
+}
+
+#[tokio::test]
+async fn copy_with_a_missing_shard_or_less_parity_is_not_committed() {
+    for (profile, fails_after) in [("2+2", Some(1)), ("2+1", None)] {
+        let (cluster, old) = with_object().await;
+        select_pool(&cluster, profile).await;
+        cluster.disks.set_fault(
+            disk(1),
+            DiskFault {
+                fails_after,
+                ..DiskFault::default()
+            },
+        );
+        let result = cluster.engine.recode(&old).await;
+        assert!(
+            matches!(result, Err(RecodeError::Unprotected)),
+            "{result:?}"
+        );
+        assert_eq!(extents(&cluster.record("key").await.content), [old]);
+        wait_for_shards(&cluster, 6).await;
+    }
+}

@@ -1,0 +1,67 @@
+//! Start of the worker that re-encodes blobs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use cairn_client::Buckets;
+use cairn_engine::{Dependencies, Engine, StragglerLimits};
+use cairn_runtime::{CpuPool, Metrics, Tasks};
+use cairn_workers::{Converter, IsResponsible};
+
+use crate::clients::{Clients, ProcessContext};
+
+/// Memory for the one blob that a metadata node re-encodes at a time.
+const BUDGET_BYTES: u64 = 64 * 1024 * 1024;
+
+/// Time for which re-encoding waits for a late disk. A copy that lacks a shard is of no use.
+const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
+
+impl Clients {
+    /// Starts the converter. It does nothing while this process is not responsible for the root group.
+    pub(crate) fn start_converter(
+        &self,
+        engine: Engine,
+        is_responsible: IsResponsible,
+        context: &ProcessContext,
+        tasks: &Tasks,
+    ) {
+        let converter = Converter {
+            is_responsible,
+            engine,
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            metrics: context.metrics.clone(),
+        };
+        tasks.spawn_essential("convert", converter.run());
+    }
+
+    /// Creates a small engine for the converter of a process that has no gateway.
+    pub(crate) fn conversion_engine(
+        &self,
+        context: &ProcessContext,
+        tasks: &Tasks,
+    ) -> Result<Engine> {
+        let parts = Dependencies {
+            buckets: Buckets::new(self.meta.clone()),
+            shards: self.shards.clone(),
+            topology: self.topology.clone(),
+            cpu: CpuPool::new(1)?,
+            clock: Arc::clone(&context.clock),
+            tasks: tasks.clone(),
+            // The published metrics of an engine describe the requests of clients.
+            metrics: Metrics::new(),
+        };
+        let config = cairn_engine::Config {
+            budget_bytes: BUDGET_BYTES,
+            stragglers: StragglerLimits {
+                min_grace: STRAGGLER_GRACE,
+                grace: STRAGGLER_GRACE,
+                ..StragglerLimits::default()
+            },
+            ..cairn_engine::Config::default()
+        };
+        Ok(Engine::new(parts, config))
+    }
+}

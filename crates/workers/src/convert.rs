@@ -1,0 +1,341 @@
+//! Background task that re-encodes blobs to the write pool: those of fallback pools by itself, and those of
+//! earlier write pools when an operator requests it.
+//!
+//! The leader of the root group does the work, one blob at a time. A converted blob has left its old
+//! placement group, so repeating any part of the work is harmless. The journal only saves the next leader
+//! from visiting the other blobs again.
+
+use std::error::Error;
+use std::time::Duration;
+
+use cairn_census::conversion::{self, Conversion, ConversionState, Conversions, Journal};
+use cairn_client::topology::Layout;
+use cairn_client::{
+    Blobs, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
+};
+use cairn_engine::{Engine, Recoded};
+use cairn_runtime::Metrics;
+use cairn_types::cluster::PlacementGroup;
+use cairn_types::id::{BlobId, GroupId};
+use cairn_types::namespace::data::BlobEntry;
+
+use crate::IsResponsible;
+
+/// Interval of rounds while there is nothing to do, and the first pause after a failure.
+const IDLE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Longest pause after failures. The pause doubles with each failure in a row.
+const MAX_RETRY_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Time after which a round begins no further blob, so that progress is stored and requests are read again.
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause between two passes over the fallback pools.
+const FALLBACK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Pause after a pass over the fallback pools that has found unreadable blobs.
+const FALLBACK_RETRY_INTERVAL: Duration = Duration::from_mins(5);
+
+/// Maximum length of a note in characters, so that the journal fits into its record.
+const MAX_NOTE_LEN: usize = 300;
+
+/// Position before all blobs.
+const START: BlobId = BlobId::from_bits(0);
+
+/// Re-encodes blobs that are outside the write pool.
+pub struct Converter {
+    /// Returns whether this process does the work. Called for the root group only.
+    pub is_responsible: IsResponsible,
+    /// Engine that reads and writes the blobs.
+    pub engine: Engine,
+    /// Client of the metadata.
+    pub meta: MetaClient,
+    /// Source of the pools and of the operator's controls.
+    pub topology: TopologyCache,
+    /// Source of the disks' health.
+    pub shards: ShardClient,
+    /// Registry of the worker's metrics.
+    pub metrics: Metrics,
+}
+
+/// Reason why a round ended without a result.
+#[derive(Debug, thiserror::Error)]
+enum RoundError {
+    #[error("read the metadata")]
+    Query(#[from] QueryError),
+    #[error("store the progress")]
+    Store(#[from] MutateError),
+}
+
+/// Result of a round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RoundResult {
+    /// There is nothing to do now.
+    Idle,
+    /// Some work was done, and more may follow.
+    Worked,
+    /// The work failed for a reason that affects all blobs.
+    Stalled,
+}
+
+/// Pass over the fallback pools. It is not stored: a new leader begins its own.
+#[derive(Default)]
+struct FallbackPass {
+    progress: Conversion,
+    /// First blob that was not visited; `None` between two passes.
+    position: Option<BlobId>,
+    /// Monotonic time before which no new pass begins.
+    not_before: Duration,
+}
+
+impl Converter {
+    /// Runs rounds until the future is dropped.
+    pub async fn run(self) {
+        let mut fallback = FallbackPass::default();
+        let mut retry_interval = IDLE_INTERVAL;
+        let mut has_maintenance = false;
+        loop {
+            let is_responsible = (self.is_responsible)(GroupId::ROOT);
+            if is_responsible && !has_maintenance {
+                has_maintenance = self.meta.has_maintenance().await.unwrap_or(false);
+            }
+            let started = self.now();
+            let result = if is_responsible && has_maintenance {
+                self.run_round(&mut fallback).await
+            } else {
+                Ok(RoundResult::Idle)
+            };
+            match result {
+                Ok(RoundResult::Worked) => {
+                    retry_interval = IDLE_INTERVAL;
+                    self.rest(self.now().saturating_sub(started)).await;
+                }
+                Ok(RoundResult::Stalled) => {
+                    tokio::time::sleep(retry_interval).await;
+                    retry_interval = MAX_RETRY_INTERVAL.min(2 * retry_interval);
+                }
+                Ok(RoundResult::Idle) => tokio::time::sleep(IDLE_INTERVAL).await,
+                Err(error) => {
+                    // Elections cause these errors, and the metadata nodes report their own problems.
+                    tracing::debug!(reason = &error as &dyn Error, "failed to convert blobs");
+                    tokio::time::sleep(IDLE_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Works for about `ROUND_INTERVAL`. Fallback pools come first, because they protect their blobs least.
+    async fn run_round(&self, fallback: &mut FallbackPass) -> Result<RoundResult, RoundError> {
+        let layout = self.topology.current();
+        let mut groups = layout.topology().placement_groups.iter();
+        let has_fallback = groups.any(|group| is_fallback(&layout, group));
+        let is_due = has_fallback && self.now() >= fallback.not_before;
+        if is_due && conversion::obstacle(&layout, &self.shards).is_none() {
+            return self.continue_fallback(&layout, fallback).await;
+        }
+        let records = WorkRecords::new(self.meta.clone());
+        let all = Conversions::load(&records).await?;
+        for request in &all.requests {
+            if all.journal.has_finished(&request.id) {
+                request.withdraw(&records).await?;
+            }
+        }
+        let Some(first) = all.unfinished().into_iter().next() else {
+            return Ok(RoundResult::Idle);
+        };
+        let mut journal = all.journal.clone();
+        let result = self.continue_request(first, &mut journal).await?;
+        if journal != all.journal {
+            journal.store(&records).await?;
+        }
+        Ok(result)
+    }
+
+    async fn continue_fallback(
+        &self,
+        layout: &Layout,
+        pass: &mut FallbackPass,
+    ) -> Result<RoundResult, RoundError> {
+        let is_selected = |group: &PlacementGroup| {
+            is_fallback(layout, group) && conversion::is_convertible(layout, group)
+        };
+        let from = pass.position.unwrap_or(START);
+        let converting = self.convert(layout, is_selected, from, &mut pass.progress);
+        let (result, next) = converting.await?;
+        pass.position = next;
+        if next.is_none() {
+            let done = std::mem::take(&mut pass.progress);
+            if done.converted.blobs > 0 {
+                let (blobs, bytes) = (done.converted.blobs, done.converted.bytes);
+                tracing::info!(
+                    blobs,
+                    bytes,
+                    "moved blobs from fallback pools to the write pool"
+                );
+            }
+            pass.not_before = self.now()
+                + match done.failed.blobs {
+                    0 => FALLBACK_INTERVAL,
+                    _ => FALLBACK_RETRY_INTERVAL,
+                };
+        }
+        Ok(result)
+    }
+
+    /// Advances a requested conversion, and enters its new state in `journal`.
+    async fn continue_request(
+        &self,
+        mut job: Conversion,
+        journal: &mut Journal,
+    ) -> Result<RoundResult, RoundError> {
+        // The operator may have changed the write pool or the controls just before the request.
+        let layout = self.topology.refresh().await?;
+        let write_pool = layout.topology().write_pool.get();
+        if job.state == ConversionState::Queued || journal.pool != write_pool {
+            job = Conversion {
+                id: job.id,
+                bucket: job.bucket,
+                bucket_id: job.bucket_id,
+                state: ConversionState::Counting,
+                ..Conversion::default()
+            };
+            journal.pool = write_pool;
+            journal.position.clear();
+        }
+        let from = BlobId::parse(&journal.position).unwrap_or(START);
+        let (result, next) = if job.state == ConversionState::Counting {
+            let next = self.count(&layout, from, &mut job).await?;
+            (RoundResult::Worked, next)
+        } else {
+            let is_selected = |group: &PlacementGroup| conversion::is_convertible(&layout, group);
+            self.convert(&layout, is_selected, from, &mut job).await?
+        };
+        journal.position = next.map(|blob| blob.to_string()).unwrap_or_default();
+        if next.is_none() {
+            let has_work = job.state == ConversionState::Counting && job.due.blobs > 0;
+            job.state = if has_work {
+                ConversionState::Converting
+            } else {
+                ConversionState::Done
+            };
+        }
+        if job.state == ConversionState::Done {
+            let (blobs, failed) = (job.converted.blobs, job.failed.blobs);
+            tracing::info!(bucket = job.bucket, blobs, failed, "finished a conversion");
+            journal.current = None;
+            journal.finished.push(job);
+        } else {
+            journal.current = Some(job);
+        }
+        Ok(result)
+    }
+
+    /// Counts blobs for about `ROUND_INTERVAL`. Returns the first blob that was not counted.
+    async fn count(
+        &self,
+        layout: &Layout,
+        from: BlobId,
+        job: &mut Conversion,
+    ) -> Result<Option<BlobId>, QueryError> {
+        let (blobs, deadline) = (Blobs::new(self.meta.clone()), self.now() + ROUND_INTERVAL);
+        let mut next = job.count_page(&blobs, layout, from).await?;
+        while let Some(from) = next
+            && self.now() < deadline
+        {
+            next = job.count_page(&blobs, layout, from).await?;
+        }
+        Ok(next)
+    }
+
+    /// Re-encodes the blobs of `job` in the selected placement groups for about `ROUND_INTERVAL`. Also
+    /// returns the first blob that was not visited.
+    async fn convert(
+        &self,
+        layout: &Layout,
+        is_selected: impl Fn(&PlacementGroup) -> bool,
+        from: BlobId,
+        job: &mut Conversion,
+    ) -> Result<(RoundResult, Option<BlobId>), QueryError> {
+        let blobs = Blobs::new(self.meta.clone());
+        let (mut next, mut deadline) = (Some(from), None);
+        // The search for the next blob has its own time, so that the last blob ends the work without a rest.
+        let mut search_deadline = self.now() + ROUND_INTERVAL;
+        while let Some(from) = next
+            && self.now() < search_deadline
+        {
+            let (mut entries, after) = conversion::page(&blobs, layout, &is_selected, from).await?;
+            entries.retain(|entry| job.covers(entry));
+            // The time starts after the first query, so that a round makes progress however slow that is.
+            let end = *deadline.get_or_insert_with(|| self.now() + ROUND_INTERVAL);
+            for entry in &entries {
+                let here = Some(entry.extent.blob);
+                if conversion::obstacle(&self.topology.current(), &self.shards).is_some() {
+                    return Ok((RoundResult::Idle, here));
+                }
+                if self.now() >= end {
+                    return Ok((RoundResult::Worked, here));
+                }
+                if !self.recode(entry, job).await {
+                    return Ok((RoundResult::Stalled, here));
+                }
+                search_deadline = self.now() + ROUND_INTERVAL;
+            }
+            next = after;
+        }
+        Ok((RoundResult::Worked, next))
+    }
+
+    /// Re-encodes one blob and counts the result. Returns `false` if the blob has to be tried again.
+    async fn recode(&self, entry: &BlobEntry, job: &mut Conversion) -> bool {
+        let error = match self.engine.recode(&entry.extent).await {
+            Ok(recoded) => {
+                if recoded == Recoded::Replaced {
+                    let converted = self.metrics.counter("cairn_converted_bytes_total", &[]);
+                    converted.inc_by(entry.extent.plain_len);
+                }
+                job.converted.add(entry);
+                if job.failed.blobs == 0 {
+                    job.note.clear();
+                }
+                return true;
+            }
+            Err(error) => error,
+        };
+        let (blob, reason) = (entry.extent.blob, &error as &dyn Error);
+        let causes = std::iter::successors(Some(reason), |&cause| cause.source());
+        let causes: Vec<String> = causes.map(ToString::to_string).collect();
+        job.note = causes.join(": ").chars().take(MAX_NOTE_LEN).collect();
+        let is_final = error.is_specific_to_blob();
+        if is_final {
+            tracing::warn!(%blob, reason, "failed to re-encode a blob");
+            job.failed.add(entry);
+        } else {
+            tracing::info!(%blob, reason, "postponed the re-encoding of a blob");
+        }
+        is_final
+    }
+
+    /// Pauses until the time `worked` is the repair share of the whole time. Follows changes of the share.
+    async fn rest(&self, worked: Duration) {
+        let started = self.now();
+        loop {
+            let share = self.topology.current().controls().repair_share_percent;
+            let share = u32::from(share.clamp(1, 100));
+            let end = started + worked * (100 - share) / share;
+            let left = end.saturating_sub(self.now());
+            if left.is_zero() {
+                return;
+            }
+            tokio::time::sleep(left.min(IDLE_INTERVAL)).await;
+        }
+    }
+
+    /// Returns the monotonic time.
+    fn now(&self) -> Duration {
+        self.meta.clock().monotonic()
+    }
+}
+
+fn is_fallback(layout: &Layout, group: &PlacementGroup) -> bool {
+    layout.pool(group.pool).is_some_and(|pool| pool.is_fallback)
+}
