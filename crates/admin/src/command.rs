@@ -14,6 +14,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 
 use crate::buckets::{Bucket, QuotaEdit};
@@ -176,6 +177,17 @@ pub enum CommandError {
     InvalidResponse(#[from] serde_json::Error),
 }
 
+impl CommandError {
+    /// Returns whether the same request may succeed later, after a restart or an election.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Unreachable { .. } | Self::NoneReachable { .. } | Self::Unknown { .. } => true,
+            Self::Refused { status, .. } => status.is_server_error(),
+            Self::InvalidResponse(_) => false,
+        }
+    }
+}
+
 /// Checks that the server with this console address is ready.
 ///
 /// # Errors
@@ -187,6 +199,35 @@ pub async fn check_ready(console: SocketAddr) -> Result<(), CommandError> {
 }
 
 impl AdminClient {
+    /// Calls an endpoint that changes nothing, and returns its response. `now` is the time of the signature.
+    ///
+    /// # Errors
+    /// `NoneReachable` or `Unreachable`; `Refused` if the key or the request is not accepted.
+    pub async fn get<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        now: Timestamp,
+    ) -> Result<T, CommandError> {
+        let make = |console| self.signed(console, Method::GET, path, Bytes::new(), now);
+        let response = self.send_to_any(make, RESPONSE_TIMEOUT).await;
+        Ok(serde_json::from_slice(&response.map_err(explain_old)?)?)
+    }
+
+    /// Sends `body` to an endpoint, and returns the response, which may take up to 90 s. `now` is the time of
+    /// the signature.
+    ///
+    /// # Errors
+    /// See `change`.
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        body: &impl Serialize,
+        now: Timestamp,
+    ) -> Result<T, CommandError> {
+        let response = self.send_change((path, json(body)), now).await;
+        Ok(serde_json::from_slice(&response.map_err(explain_old)?)?)
+    }
+
     /// Returns the state of the cluster. `now` is the time of the signature.
     ///
     /// # Errors
@@ -231,7 +272,7 @@ impl AdminClient {
         change: &UserChange,
         now: Timestamp,
     ) -> Result<UserChangeResult, CommandError> {
-        let response = self.post(change.request(), now).await?;
+        let response = self.send_change(change.request(), now).await?;
         Ok(serde_json::from_slice(&response)?)
     }
 
@@ -254,7 +295,7 @@ impl AdminClient {
         edit: &QuotaEdit,
         now: Timestamp,
     ) -> Result<Bucket, CommandError> {
-        let response = self.post((api::EDIT_QUOTA, json(edit)), now).await?;
+        let response = self.send_change((api::EDIT_QUOTA, json(edit)), now).await?;
         Ok(serde_json::from_slice(&response)?)
     }
 
@@ -269,7 +310,9 @@ impl AdminClient {
         now: Timestamp,
     ) -> Result<Option<Rejection>, CommandError> {
         let request = (api::CHECK_PROVISIONING, json(&entries));
-        Ok(serde_json::from_slice(&self.post(request, now).await?)?)
+        Ok(serde_json::from_slice(
+            &self.send_change(request, now).await?,
+        )?)
     }
 
     /// Applies one entry of a provisioning file. `now` is the time of the signature.
@@ -286,7 +329,9 @@ impl AdminClient {
             Declaration::User(spec) => (paths::PROVISION_USER, json(spec)),
             _ => (api::PROVISION, json(entry)),
         };
-        Ok(serde_json::from_slice(&self.post(request, now).await?)?)
+        Ok(serde_json::from_slice(
+            &self.send_change(request, now).await?,
+        )?)
     }
 
     /// Calls a test control of `cairn dev`, and returns its JSON response. `now` is the time of the
@@ -318,7 +363,7 @@ impl AdminClient {
         change: &ClusterChange,
         now: Timestamp,
     ) -> Result<ChangeResult, CommandError> {
-        let response = self.post(change.request(), now).await?;
+        let response = self.send_change(change.request(), now).await?;
         Ok(serde_json::from_slice(&response)?)
     }
 
@@ -336,9 +381,12 @@ impl AdminClient {
             StopRequest::Prepare { timeout } => {
                 let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
                 let body = json(&stop::PrepareStop { timeout_ms });
-                self.post((stop::PREPARE_STOP, body), now).await?
+                self.send_change((stop::PREPARE_STOP, body), now).await?
             }
-            StopRequest::Cancel => self.post((stop::CANCEL_STOP, Bytes::new()), now).await?,
+            StopRequest::Cancel => {
+                self.send_change((stop::CANCEL_STOP, Bytes::new()), now)
+                    .await?
+            }
             StopRequest::Status => {
                 let make =
                     |console| self.signed(console, Method::GET, stop::STOP, Bytes::new(), now);
@@ -348,7 +396,7 @@ impl AdminClient {
         Ok(serde_json::from_slice(&response)?)
     }
 
-    async fn post(
+    async fn send_change(
         &self,
         (path, body): (&'static str, Bytes),
         now: Timestamp,
@@ -506,6 +554,21 @@ impl UserChange {
                 (paths::REMOVE_KEY, json(&paths::KeyReference { access_key }))
             }
         }
+    }
+}
+
+/// Explains the response of a server that lacks an endpoint.
+fn explain_old(error: CommandError) -> CommandError {
+    match error {
+        CommandError::Refused { status, text }
+            if status == StatusCode::METHOD_NOT_ALLOWED || text.starts_with("unknown path") =>
+        {
+            let text =
+                "it runs an earlier release, which lacks this command: finish the upgrade first";
+            let text = text.to_owned();
+            CommandError::Refused { status, text }
+        }
+        error => error,
     }
 }
 

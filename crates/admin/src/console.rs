@@ -2,6 +2,7 @@
 
 pub(crate) mod api;
 mod controls;
+mod routes;
 pub(crate) mod stop;
 pub(crate) mod users;
 

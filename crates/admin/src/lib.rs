@@ -3,16 +3,27 @@
 //! The console listens on its own address. `/-/live`, `/-/ready`, `/-/writable` and `/metrics` need no
 //! authentication; `/admin/v1/…` requires `SigV4` signatures with the root key for the service `cairn-admin`.
 
+pub mod backup;
 pub mod bucket_metrics;
 pub mod buckets;
+pub mod census;
 pub mod cluster_file;
 pub mod collect;
+pub mod collector;
 pub mod command;
 pub mod console;
+pub mod convert;
+pub mod disks;
+pub mod drain;
 pub mod manage;
 pub mod master_key;
+pub mod meta_scrub;
 mod monitor;
 pub mod provision;
+pub mod rebalance;
+pub mod removal;
+pub mod repair;
+pub mod scrub;
 pub mod status;
 pub mod users;
 

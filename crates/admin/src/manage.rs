@@ -6,25 +6,31 @@
 //! Each operation waits until its change is complete, up to a timeout. After the timeout, the cluster may
 //! still complete the change. Repeating an operation is safe.
 
-mod find;
+pub(crate) mod find;
+pub(crate) mod outlook;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::topology::Layout;
-use cairn_client::{MetaClient, MutateError, QueryError, TopologyCache};
-use cairn_types::cluster::{MetaNode, StorageNode};
-use cairn_types::id::{DiskId, GroupId, NodeId};
-use cairn_types::namespace::{Refusal, RootMutation};
+use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
+use cairn_types::cluster::MetaNode;
+use cairn_types::id::{GroupId, NodeId};
+use cairn_types::namespace::{MaintenanceMutation, Refusal, RootMutation};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use crate::collect::metadata::{GroupView, MetadataReport};
 use crate::collect::{all_groups, query_meta_nodes};
+use crate::removal::{NodesToRemove, nodes_to_remove};
 use find::{NodeRecord, find, find_meta};
+pub use outlook::{Move, moves_table};
 
 /// Timeout for a response of the root group.
 const ROOT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Timeout for the description of a storage node.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout for changing the members of all groups.
 const MEMBERS_TIMEOUT: Duration = Duration::from_mins(1);
@@ -38,8 +44,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Changes nodes and leaders of a cluster.
 #[derive(Clone)]
 pub struct ClusterManager {
-    meta: MetaClient,
-    topology: TopologyCache,
+    pub(crate) meta: MetaClient,
+    pub(crate) topology: TopologyCache,
+    pub(crate) shards: ShardClient,
 }
 
 /// Result of a change, in the format of `cairn admin … --json`.
@@ -83,10 +90,20 @@ impl From<MutateError> for ChangeError {
     }
 }
 
+impl From<QueryError> for ChangeError {
+    fn from(error: QueryError) -> Self {
+        Self::Unavailable(error.to_string())
+    }
+}
+
 impl ClusterManager {
     /// Creates a `ClusterManager` that uses these clients.
-    pub fn new(meta: MetaClient, topology: TopologyCache) -> Self {
-        Self { meta, topology }
+    pub fn new(meta: MetaClient, topology: TopologyCache, shards: ShardClient) -> Self {
+        Self {
+            meta,
+            topology,
+            shards,
+        }
     }
 
     /// Makes a registered metadata node a voter. Waits up to a minute until it is a voter in every group.
@@ -132,9 +149,13 @@ impl ClusterManager {
     /// All kinds of `ChangeError`.
     pub async fn remove_node(&self, name: &str) -> Result<ChangeResult, ChangeError> {
         let layout = self.layout().await?;
-        match find(layout.topology(), name)? {
-            NodeRecord::Meta(node) => self.remove_meta(&layout, node).await,
-            NodeRecord::Storage(node) => self.remove_storage(&layout, node).await,
+        match nodes_to_remove(&layout, name)? {
+            NodesToRemove::Meta(node) => self.remove_meta(&layout, node).await,
+            NodesToRemove::Storage(nodes) => {
+                let name = nodes.first().map_or(name, |node| &node.name);
+                let done = self.remove_storage(&layout, name, &nodes).await?;
+                Ok(node_result(name, done))
+            }
         }
     }
 
@@ -160,33 +181,6 @@ impl ClusterManager {
         })?;
         let done =
             format!("{name} is removed from the cluster: you can stop it and delete its directory");
-        Ok(node_result(name, done))
-    }
-
-    async fn remove_storage(
-        &self,
-        layout: &Layout,
-        node: &StorageNode,
-    ) -> Result<ChangeResult, ChangeError> {
-        let name = &node.name;
-        let topology = layout.topology();
-        let is_own = |disk: &DiskId| layout.disk(*disk).is_some_and(|disk| disk.node == node.id);
-        let groups = topology.placement_groups.iter();
-        let used = groups
-            .filter(|group| group.members.iter().any(is_own))
-            .count();
-        if used > 0 {
-            return Err(ChangeError::Refused(format!(
-                "cannot remove {name}: {used} of {} placement groups use its disks, and Cairn cannot move data yet; a node \
-                 that was replaced leaves the status by itself when no data depends on it",
-                topology.placement_groups.len()
-            )));
-        }
-        self.change(RootMutation::RetireStorage { node: node.id })
-            .await?;
-        let done = format!(
-            "{name} is removed from the cluster: stop it, and do not start it again, or it will register again"
-        );
         Ok(node_result(name, done))
     }
 
@@ -251,7 +245,7 @@ impl ClusterManager {
     }
 
     /// Returns the newest topology.
-    async fn layout(&self) -> Result<Arc<Layout>, ChangeError> {
+    pub(crate) async fn layout(&self) -> Result<Arc<Layout>, ChangeError> {
         let refreshed = timeout(ROOT_TIMEOUT, self.topology.refresh()).await;
         let unavailable =
             |reason: String| ChangeError::Unavailable(format!("nothing was changed: {reason}"));
@@ -263,7 +257,29 @@ impl ClusterManager {
         }
     }
 
-    async fn change(&self, mutation: RootMutation) -> Result<(), ChangeError> {
+    /// Fails unless the metadata format for repair and membership is active.
+    pub(crate) async fn require_maintenance(&self) -> Result<(), ChangeError> {
+        match timeout(ROOT_TIMEOUT, self.meta.has_maintenance()).await {
+            Ok(Ok(true)) => Ok(()),
+            Ok(Ok(false)) => Err(ChangeError::Refused(
+                "this command needs metadata format 5, which becomes active when all processes run this release: \
+                 finish the upgrade, and see `cairn admin status`"
+                    .to_owned(),
+            )),
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Err(ChangeError::Unavailable(
+                "the root group has no reachable leader".to_owned(),
+            )),
+        }
+    }
+
+    /// Applies a change of disk states, moves or controls. Fails if the metadata format is too old for it.
+    pub(crate) async fn maintain(&self, mutation: MaintenanceMutation) -> Result<(), ChangeError> {
+        self.require_maintenance().await?;
+        self.change(RootMutation::Maintenance(mutation)).await
+    }
+
+    pub(crate) async fn change(&self, mutation: RootMutation) -> Result<(), ChangeError> {
         match self.meta.mutate_root(mutation).await {
             Ok(_) => Ok(()),
             Err(MutateError::Refused(Refusal::TopologyConflict { reason }))
@@ -285,7 +301,7 @@ impl ClusterManager {
 
     /// Waits until `holds` is true for every group, as reported by the group's leader. After the timeout,
     /// returns the groups for which it is still false.
-    async fn wait_for_all_groups(
+    pub(crate) async fn wait_for_all_groups(
         &self,
         holds: impl Fn(&GroupView<'_>) -> bool,
     ) -> Result<(), String> {
@@ -331,7 +347,10 @@ fn timed_out(what: &str) -> ChangeError {
 
 /// Rejects the removal of a node unless a majority of the remaining voters is reachable. Otherwise, no group
 /// could elect a leader after the removal.
-fn check_majority_without(node: &MetaNode, metadata: &MetadataReport) -> Result<(), ChangeError> {
+pub(crate) fn check_majority_without(
+    node: &MetaNode,
+    metadata: &MetadataReport,
+) -> Result<(), ChangeError> {
     let nodes = metadata.nodes().iter();
     let rest: Vec<_> = nodes
         .filter(|report| {

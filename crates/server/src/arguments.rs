@@ -180,8 +180,24 @@ pub(crate) struct TargetArguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AdminCommand {
-    /// Show the health of nodes, disks, pools and metadata groups. Exits with 2 if there are problems.
-    Status,
+    /// Show whether the cluster is healthy, what is missing, what is being done, and what to do. Exits with 2
+    /// if there are problems.
+    Status {
+        /// Also show every node, disk, master key and metadata group, and every finding.
+        #[arg(long)]
+        all: bool,
+    },
+    /// Show the status until interrupted: redrawn on a terminal, otherwise as a line for each change.
+    Watch(crate::operator::WatchArguments),
+    /// Count the versions by the shards that they have lost. Exits with 2 unless all are whole; with --wait,
+    /// counts again until they are.
+    Census(crate::operator::CensusArguments),
+    /// List the versions that lack shards, and the shards that belong to no version. Changes nothing. Exits
+    /// with 2 if shards are missing.
+    Fsck(crate::operator::FsckArguments),
+    /// Show what the loss of disks, nodes or zones would do. Changes nothing.
+    #[command(subcommand)]
+    WhatIf(crate::operator::WhatIfCommand),
     /// Show the metadata and storage nodes.
     Nodes,
     /// Show the disks.
@@ -194,11 +210,37 @@ pub(crate) enum AdminCommand {
         /// Name or id of the metadata node.
         name: String,
     },
-    /// Remove a node from the cluster permanently: a metadata node, or a storage node that was never used.
-    RemoveNode {
-        /// Name or id of the node.
-        name: String,
+    /// Remove a node from the cluster permanently. With --wait, a storage node is drained first.
+    RemoveNode(crate::operator::RemoveNodeArguments),
+    /// Make a running storage node use an empty directory as a further disk.
+    AddDisk(crate::operator::AddDiskArguments),
+    /// Put an empty disk in place of a failed or missing one, while its node runs. Repair then rebuilds the data.
+    ReplaceDisk(crate::operator::ReplaceDiskArguments),
+    /// Show, start or schedule the verification of all stored data and metadata.
+    Scrub {
+        #[command(subcommand)]
+        command: Option<crate::operator::ScrubCommand>,
     },
+    /// Remove disks from the cluster permanently. With --wait, they are drained first.
+    RemoveDisk(crate::operator::RemoveDiskArguments),
+    /// Move all data off disks or storage nodes, and write no more to them.
+    ///
+    /// The command is refused if the data has no other place. The data of a disk or node that is down is rebuilt
+    /// at once, without waiting for the end of the grace.
+    Drain(crate::operator::DrainArguments),
+    /// Make a disk, or all disks of a storage node, hold more or less data than their capacity suggests.
+    SetWeight(crate::operator::WeightArguments),
+    /// Show, pause or resume the moves that fill the disks evenly. They begin by themselves.
+    Rebalance(crate::operator::RebalanceArguments),
+    /// Show, pause, resume or throttle repair, which begins by itself.
+    ///
+    /// With --wait, the command ends when a new census finds all shards.
+    Repair(crate::operator::RepairArguments),
+    /// Re-encode the older objects of a bucket with the erasure profile of new objects, in the background.
+    ///
+    /// Objects stay readable, and keep their version ids, times and locks. With --wait, the command exits with 2
+    /// if data was left unconverted.
+    Convert(crate::operator::ConvertArguments),
     /// Let the cluster activate a new metadata format although a storage node stays down.
     UpgradeWithout {
         /// Name or id of the storage node.
@@ -210,6 +252,15 @@ pub(crate) enum AdminCommand {
     /// process reports that it is not ready, and hands over or finishes its work. It keeps running. Exits with 2
     /// if the process went on without its turn, so that its stop may make requests fail.
     PrepareStop(crate::operator::StopArguments),
+    /// Show the backup of the metadata, take a snapshot, or verify the backup. Exits with 2 if the backup is
+    /// failing, stale or not configured.
+    Backup(crate::operator::BackupArguments),
+    /// Rebuild the metadata after most metadata nodes are lost for good. Needs no server.
+    ///
+    /// Stop all processes of the cluster. Then run this once, on one metadata node, as the user of its server
+    /// and with its configuration (--config). Files in its directory are kept. The other metadata nodes then
+    /// start with empty directories. Changes after the backup, or that the replica lacks, are lost.
+    RestoreMetadata(crate::operator::RestoreArguments),
     /// Create the certificates for TLS between the roles of a cluster. Needs no server.
     Ca(crate::ca::Arguments),
     /// Manage users and their access keys.
@@ -228,6 +279,11 @@ pub(crate) enum AdminCommand {
     Provision {
         /// TOML or YAML file with the users and buckets.
         file: PathBuf,
+    },
+    /// Show or switch the removal of orphaned data. A restore of the metadata switches it off.
+    Collector {
+        #[arg(value_enum, default_value = "status")]
+        action: crate::operator::CollectorAction,
     },
     /// Delete all buckets and objects of a `cairn dev` test server, and restore its initial buckets and fault
     /// rules.

@@ -1,31 +1,57 @@
 //! Commands for operators: `cairn healthcheck` and `cairn admin`.
 
+mod backup;
 mod buckets;
+mod census;
+mod collector;
 mod controls;
+mod convert;
+mod disks;
+mod drain;
+mod progress;
 mod provision;
+mod rebalance;
+mod repair;
+mod scrub;
+mod restore;
 mod stop;
 mod users;
+mod watch;
 
+use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
+use std::str::FromStr;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::cluster_file;
-use cairn_admin::command::{self, AdminClient, ClusterChange, Keys};
-use cairn_admin::status::{ClusterStatus, disks_table, groups_table};
+use cairn_admin::command::{self, AdminClient, ClusterChange, CommandError, Keys};
+use cairn_admin::status::{ClusterStatus, FullStatus, disks_table, groups_table};
 use cairn_iam::SecretKey;
 use cairn_runtime::SystemClock;
+use cairn_types::time::Timestamp;
 use serde::Serialize;
 
+pub(crate) use backup::BackupArguments;
 pub(crate) use buckets::BucketCommand;
+pub(crate) use census::{CensusArguments, FsckArguments, WhatIfCommand};
+pub(crate) use collector::CollectorAction;
 pub(crate) use controls::FaultsArguments;
+pub(crate) use convert::ConvertArguments;
+pub(crate) use disks::{AddDiskArguments, ReplaceDiskArguments};
+pub(crate) use drain::{DrainArguments, RemoveDiskArguments, RemoveNodeArguments};
+pub(crate) use rebalance::{RebalanceArguments, WeightArguments};
+pub(crate) use repair::RepairArguments;
+pub(crate) use scrub::ScrubCommand;
+pub(crate) use restore::RestoreArguments;
 pub(crate) use stop::StopArguments;
+pub(crate) use watch::WatchArguments;
 
 use crate::arguments::{AdminArguments, AdminCommand, ConsoleArguments, TargetArguments};
 use crate::ca;
 use crate::dev::LocalServer;
 
-/// Exit code of `cairn admin status` if the cluster has problems.
+/// Exit code if a command has found problems, or if its wait has timed out.
 const EXIT_PROBLEMS: u8 = 2;
 
 /// Runs `cairn healthcheck`: succeeds if the server is ready.
@@ -37,18 +63,27 @@ pub(crate) fn healthcheck(arguments: &ConsoleArguments) -> Result<ExitCode> {
 }
 
 /// Runs `cairn admin`. The exit code of `status` is 2 if the cluster has problems.
+#[expect(clippy::too_many_lines, reason = "a flat match with an arm per command")]
 pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
     // Not called for `ca`, which must work without any configuration.
     let target = || target(&arguments.target);
     let json = arguments.json;
     match &arguments.command {
-        AdminCommand::Status => {
+        AdminCommand::Status { all } => {
             let status = fetch(&target()?)?;
-            print(json, &status, || status.to_string())?;
+            if *all {
+                print(json, &status, || FullStatus(&status).to_string())?;
+            } else {
+                print(json, &status, || status.to_string())?;
+            }
             if !status.problems.is_empty() {
                 return Ok(ExitCode::from(EXIT_PROBLEMS));
             }
         }
+        AdminCommand::Watch(arguments) => return watch::run(&target()?, json, arguments),
+        AdminCommand::Census(arguments) => return census::run(&target()?, json, arguments),
+        AdminCommand::Fsck(arguments) => return census::fsck(&target()?, json, arguments),
+        AdminCommand::WhatIf(command) => return census::what_if(&target()?, json, command),
         AdminCommand::Nodes => {
             let status = fetch(&target()?)?;
             print(json, &status.nodes, || status.processes_table())?;
@@ -65,10 +100,15 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
             let node = name.clone();
             change(&target()?, json, &ClusterChange::AddNode { node })?;
         }
-        AdminCommand::RemoveNode { name } => {
-            let node = name.clone();
-            change(&target()?, json, &ClusterChange::RemoveNode { node })?;
-        }
+        AdminCommand::RemoveNode(node) => return drain::remove_node(&target()?, json, node),
+        AdminCommand::AddDisk(disk) => disks::add(&target()?, json, disk)?,
+        AdminCommand::ReplaceDisk(disk) => disks::replace(&target()?, json, disk)?,
+        AdminCommand::Scrub { command } => return scrub::run(&target()?, json, *command),
+        AdminCommand::RemoveDisk(disks) => return drain::remove_disk(&target()?, json, disks),
+        AdminCommand::Drain(disks) => return drain::drain(&target()?, json, disks),
+        AdminCommand::SetWeight(weight) => return rebalance::set_weight(&target()?, json, weight),
+        AdminCommand::Rebalance(command) => return rebalance::run(&target()?, json, command),
+        AdminCommand::Repair(command) => return repair::run(&target()?, json, command),
         AdminCommand::UpgradeWithout { name } => {
             let node = name.clone();
             change(&target()?, json, &ClusterChange::UpgradeWithout { node })?;
@@ -81,10 +121,14 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
             }
             return stop::run(&target()?, json, stop);
         }
+        AdminCommand::Convert(convert) => return convert::run(&target()?, json, convert),
+        AdminCommand::Backup(backup) => return backup::run(&target()?, json, backup),
+        AdminCommand::RestoreMetadata(restore) => restore::run(&arguments.target, json, restore)?,
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
         AdminCommand::User(command) => users::run(&target()?, json, command)?,
         AdminCommand::Bucket(command) => buckets::run(&target()?, json, command)?,
         AdminCommand::Provision { file } => provision::run(&target()?, json, file)?,
+        AdminCommand::Collector { action } => collector::run(&target()?, json, *action)?,
         AdminCommand::Reset => controls::reset(&target()?, json)?,
         AdminCommand::Faults(arguments) => controls::faults(&target()?, json, arguments)?,
         AdminCommand::TransferLeader { group, name } => {
@@ -100,14 +144,25 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
 }
 
 fn fetch(target: &AdminClient) -> Result<ClusterStatus> {
-    let now = SystemClock::shared().now();
-    Ok(block_on(target.fetch_status(now))??)
+    request(async |now| target.fetch_status(now).await)
 }
 
 fn change(target: &AdminClient, json: bool, change: &ClusterChange) -> Result<()> {
-    let now = SystemClock::shared().now();
-    let done = block_on(target.change(change, now))??;
+    let done = request(async |now| target.change(change, now).await)?;
     print(json, &done, || done.done.clone())
+}
+
+/// Sends one request. `send` gets the time for the signature.
+fn request<T>(send: impl AsyncFnOnce(Timestamp) -> Result<T, CommandError>) -> Result<T> {
+    Ok(block_on(send(SystemClock::shared().now()))??)
+}
+
+/// Parses `50` or `50%`, from 1 to `max`.
+fn parse_percent<T: FromStr + PartialOrd + From<u8> + Display + Copy>(typed: &str, max: T) -> Result<T, String> {
+    let number = typed.trim_end_matches('%').trim().parse().ok();
+    number
+        .filter(|number| (T::from(1)..=max).contains(number))
+        .ok_or_else(|| format!("must be a whole number from 1 to {max}"))
 }
 
 /// Prints `value` as JSON if `json` is set, otherwise `text`.

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::{Admin, Authenticate, text, users, with_type};
+use super::{Admin, Authenticate, routes, text, users, with_type};
 use crate::manage::ChangeError;
 
 pub(crate) const STATUS: &str = "/admin/v1/status";
@@ -42,6 +42,10 @@ pub(crate) const PROVISION: &str = "/admin/v1/provision";
 
 /// Maximum length of a request body in bytes.
 pub(super) const BODY_LIMIT: usize = 4096;
+
+/// Maximum length of a request body for the endpoints of `routes`, in bytes. It has room for long lists of
+/// disks.
+const ROUTE_BODY_LIMIT: usize = 256 * 1024;
 
 /// Maximum length of a body with entries of a provisioning file, in bytes. Such a body is read only after the
 /// request's signature has been verified.
@@ -71,10 +75,28 @@ pub(super) type ErrorResponse = (StatusCode, String);
 impl Admin {
     /// Processes a request for a path of the admin API.
     pub(super) async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+        if let Some(method) = routes::method_of(request.uri().path()) {
+            return response(self.route(&method, request).await);
+        }
         response(match request.uri().path() {
             STATUS | PING | BUCKETS | users::USERS => self.state(request).await,
             _ => self.change(request).await,
         })
+    }
+
+    async fn route(
+        &self,
+        method: &Method,
+        request: Request<Incoming>,
+    ) -> Result<String, ErrorResponse> {
+        let (parts, body) = request.into_parts();
+        admit(&parts, method, &self.authenticate)?;
+        let body = if method == Method::POST {
+            read_signed_body(&parts, body, ROUTE_BODY_LIMIT).await?
+        } else {
+            Bytes::new()
+        };
+        routes::dispatch(self, parts.uri.path(), &body).await
     }
 
     async fn state(&self, request: Request<Incoming>) -> Result<String, ErrorResponse> {
@@ -141,6 +163,7 @@ pub(super) fn is_admin_path(path: &str) -> bool {
         || [EDIT_QUOTA, CHECK_PROVISIONING, PROVISION].contains(&path)
         || CHANGES.contains(&path)
         || users::CHANGES.contains(&path)
+        || routes::method_of(path).is_some()
 }
 
 /// Checks the method and the signature of a request. HEAD counts as GET.
@@ -219,7 +242,7 @@ pub fn status_of(error: &ChangeError) -> StatusCode {
     }
 }
 
-fn reply(result: Result<impl Serialize, ChangeError>) -> Result<String, ErrorResponse> {
+pub(super) fn reply(result: Result<impl Serialize, ChangeError>) -> Result<String, ErrorResponse> {
     match result {
         Ok(value) => Ok(json_of(&value)),
         Err(error) => Err((status_of(&error), error.to_string())),

@@ -1,14 +1,21 @@
-//! Finds the node that an operator has entered, by name or by id. Names take precedence.
+//! Finds the node or disk that an operator has entered. Names take precedence over ids.
 
+use std::path::Path;
+
+use cairn_client::topology::Layout;
 use cairn_types::cluster::{MetaNode, StorageNode, Topology};
-use cairn_types::id::NodeId;
+use cairn_types::id::{DiskId, NodeId};
+use tokio::time::timeout;
 
-use super::ChangeError;
+use super::{ChangeError, ClusterManager, NODE_TIMEOUT};
 use crate::collect::metadata::{MetaNodeReport, MetadataReport};
+
+/// Fewest digits that stand for the id of a disk.
+const PREFIX_LEN_MIN: usize = 4;
 
 /// Registered node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum NodeRecord<'a> {
+pub(crate) enum NodeRecord<'a> {
     /// Metadata node, which stores replicas of groups.
     Meta(&'a MetaNode),
     /// Storage node, which stores shards.
@@ -41,7 +48,7 @@ impl NodeRecord<'_> {
 
 /// Returns the node with this name or id. Fails if several nodes match: a metadata node and a storage node
 /// may have the same name.
-pub(super) fn find<'a>(topology: &'a Topology, text: &str) -> Result<NodeRecord<'a>, ChangeError> {
+pub(crate) fn find<'a>(topology: &'a Topology, text: &str) -> Result<NodeRecord<'a>, ChangeError> {
     let all = || {
         let meta = topology.meta_nodes.iter().map(NodeRecord::Meta);
         meta.chain(topology.nodes.iter().map(NodeRecord::Storage))
@@ -66,7 +73,7 @@ pub(super) fn find<'a>(topology: &'a Topology, text: &str) -> Result<NodeRecord<
 }
 
 /// Returns the metadata node with this name or id.
-pub(super) fn find_meta(metadata: &MetadataReport, text: &str) -> Result<NodeId, ChangeError> {
+pub(crate) fn find_meta(metadata: &MetadataReport, text: &str) -> Result<NodeId, ChangeError> {
     let all = || metadata.nodes().iter();
     let id = text.parse().ok().map(NodeId::new);
     let matching = all()
@@ -75,6 +82,124 @@ pub(super) fn find_meta(metadata: &MetadataReport, text: &str) -> Result<NodeId,
     matching
         .map(|report| report.id)
         .ok_or_else(|| unknown_node(text, all().map(MetaNodeReport::name)))
+}
+
+/// Returns the storage node with this name or id. Of several nodes with the same name, it is the newest: the
+/// others were replaced by it.
+pub(crate) fn find_storage<'a>(
+    topology: &'a Topology,
+    text: &str,
+) -> Result<&'a StorageNode, ChangeError> {
+    let nodes = storage_nodes(topology, text).into_iter();
+    let names = topology.nodes.iter().map(|node| node.name.clone());
+    nodes
+        .max_by_key(|node| node.incarnation)
+        .ok_or_else(|| unknown_node(text, names))
+}
+
+/// Returns all storage nodes with this name, or else the one with this id.
+pub(crate) fn storage_nodes<'a>(topology: &'a Topology, text: &str) -> Vec<&'a StorageNode> {
+    let all = || topology.nodes.iter();
+    let named: Vec<_> = all().filter(|node| node.name == text).collect();
+    if !named.is_empty() {
+        return named;
+    }
+    let id = text.parse().ok().map(NodeId::new);
+    all().filter(|node| Some(node.id) == id).collect()
+}
+
+/// Returns the disks of storage nodes.
+pub(crate) fn disks_of(topology: &Topology, nodes: &[&StorageNode]) -> Vec<DiskId> {
+    let disks = topology.disks.iter();
+    let own = disks.filter(|disk| nodes.iter().any(|node| node.id == disk.node));
+    own.map(|disk| disk.id).collect()
+}
+
+impl ClusterManager {
+    /// Returns the disks that `find_disks` finds for all texts, each once.
+    pub(crate) async fn find_all_disks(
+        &self,
+        layout: &Layout,
+        texts: &[String],
+    ) -> Result<Vec<DiskId>, ChangeError> {
+        let mut disks = Vec::new();
+        for text in texts {
+            disks.extend(self.find_disks(layout, text).await?);
+        }
+        disks.sort_unstable();
+        disks.dedup();
+        Ok(disks)
+    }
+
+    /// Returns the disk with this id, with this beginning of an id, or at `NODE:PATH`. Only a running node
+    /// reports its paths.
+    pub(crate) async fn find_disk(
+        &self,
+        layout: &Layout,
+        text: &str,
+    ) -> Result<DiskId, ChangeError> {
+        let Some((node, path)) = text.split_once(':') else {
+            return disk_by_prefix(layout.topology(), text);
+        };
+        let node = find_storage(layout.topology(), node)?;
+        let name = &node.name;
+        let Ok(Ok(disks)) = timeout(NODE_TIMEOUT, self.shards.describe(node)).await else {
+            return Err(ChangeError::NoSuch(format!(
+                "{name} is unreachable, so its paths are unknown: use the id of the disk from `cairn admin disks`"
+            )));
+        };
+        let found = disks
+            .iter()
+            .find(|disk| Path::new(&disk.path) == Path::new(path));
+        let found = found.filter(|disk| layout.disk(disk.disk).is_some());
+        found.map(|disk| disk.disk).ok_or_else(|| {
+            let paths: Vec<&str> = disks.iter().map(|disk| disk.path.as_str()).collect();
+            ChangeError::NoSuch(format!(
+                "{name} has no registered disk at {path}; it reports: {}",
+                paths.join(", ")
+            ))
+        })
+    }
+
+    /// Returns the disks of the storage nodes with this name or id, or else the disk that `find_disk` finds.
+    pub(crate) async fn find_disks(
+        &self,
+        layout: &Layout,
+        text: &str,
+    ) -> Result<Vec<DiskId>, ChangeError> {
+        let topology = layout.topology();
+        let nodes = storage_nodes(topology, text);
+        if !nodes.is_empty() {
+            return Ok(disks_of(topology, &nodes));
+        }
+        if topology.meta_nodes.iter().any(|node| node.name == text) {
+            let reason = format!("{text} is a metadata node, which stores no shards");
+            return Err(ChangeError::Refused(reason));
+        }
+        if text.contains(':') || text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Ok(vec![self.find_disk(layout, text).await?]);
+        }
+        let names = topology.nodes.iter().map(|node| node.name.clone());
+        Err(unknown_node(text, names))
+    }
+}
+
+fn disk_by_prefix(topology: &Topology, text: &str) -> Result<DiskId, ChangeError> {
+    let prefix = text.to_ascii_lowercase();
+    let ids = topology.disks.iter().map(|disk| disk.id);
+    let matching: Vec<DiskId> = ids
+        .filter(|id| prefix.len() >= PREFIX_LEN_MIN && id.to_string().starts_with(&prefix))
+        .collect();
+    match matching.as_slice() {
+        [disk] => Ok(*disk),
+        [] => Err(ChangeError::NoSuch(format!(
+            "unknown disk {text}: use an id from `cairn admin disks`, at least its first {PREFIX_LEN_MIN} digits, or NODE:PATH"
+        ))),
+        several => Err(ChangeError::NoSuch(format!(
+            "{text} matches {} disks: use more digits of the id",
+            several.len()
+        ))),
+    }
 }
 
 fn unknown_node(text: &str, names: impl Iterator<Item = String>) -> ChangeError {
@@ -87,7 +212,7 @@ fn unknown_node(text: &str, names: impl Iterator<Item = String>) -> ChangeError 
 
 #[cfg(test)]
 mod tests {
-    use cairn_types::cluster::Location;
+    use cairn_types::cluster::{Disk, Location};
     use cairn_types::id::{ClusterId, Epoch, PoolId};
 
     use super::*;
@@ -116,6 +241,7 @@ mod tests {
             placement_groups: Vec::new(),
             meta_nodes: vec![meta(1, "m1"), meta(2, "twin")],
             write_pool: PoolId::new(0),
+            maintenance: cairn_types::cluster::Maintenance::default(),
         }
     }
 
@@ -135,6 +261,24 @@ mod tests {
         assert!(id("12").is_ok());
         let unknown = id("m9").unwrap_err().to_string();
         assert!(unknown.contains("m1, twin, s1, twin, 1;"), "{unknown}");
+    }
+
+    #[test]
+    fn disk_is_found_by_a_unique_beginning_of_its_id() {
+        let mut topology = topology();
+        topology.disks = [0xabcd1, 0xabcd2]
+            .map(|start: u128| Disk {
+                id: DiskId::new(start << 108),
+                node: NodeId::new(11),
+                capacity_bytes: 1,
+            })
+            .to_vec();
+        let found = |text| disk_by_prefix(&topology, text).map_err(|error| error.to_string());
+        assert_eq!(found("ABCD2"), Ok(topology.disks[1].id));
+        assert!(found("abcd").unwrap_err().contains("matches 2 disks"));
+        for unknown in ["", "abc", "abcd3"] {
+            assert!(found(unknown).unwrap_err().starts_with("unknown disk"));
+        }
     }
 
     #[test]

@@ -1,0 +1,61 @@
+//! Table of the admin API's endpoints for the upkeep of a cluster.
+//!
+//! The handler of a GET is an `async fn(&Admin) -> Result<T, ChangeError>`. The handler of a POST also takes
+//! the parsed JSON body. `T` is returned as JSON.
+
+use http::Method;
+
+use super::Admin;
+use super::api::{ErrorResponse, read, reply};
+
+macro_rules! routes {
+    (@call GET $handler:path, $admin:ident, $body:ident) => {
+        $handler($admin)
+    };
+    (@call POST $handler:path, $admin:ident, $body:ident) => {
+        $handler($admin, read($body)?)
+    };
+    ($($method:ident $path:path => $handler:path,)*) => {
+        /// Returns the method of the endpoint with this path; `None` if the table has no such endpoint.
+        pub(super) fn method_of(path: &str) -> Option<Method> {
+            match path {
+                $($path => Some(Method::$method),)*
+                _ => None,
+            }
+        }
+
+        /// Calls the handler of a path for which `method_of` has returned a method.
+        pub(super) async fn dispatch(
+            admin: &Admin,
+            path: &str,
+            body: &[u8],
+        ) -> Result<String, ErrorResponse> {
+            match path {
+                $($path => reply(Box::pin(routes!(@call $method $handler, admin, body)).await),)*
+                _ => unreachable!("`method_of` has found the path in the same table"),
+            }
+        }
+    };
+}
+
+routes! {
+    GET crate::backup::STATUS_PATH => crate::backup::show,
+    POST crate::backup::REQUEST_PATH => crate::backup::request,
+    GET crate::collector::PATH => crate::collector::show,
+    POST crate::collector::SWITCH_PATH => crate::collector::switch,
+    POST crate::census::STEP_PATH => crate::census::step,
+    POST crate::census::strays::STEP_PATH => crate::census::strays::step,
+    POST crate::census::what_if::PATH => crate::census::what_if::outlook,
+    GET crate::convert::LIST_PATH => crate::convert::list,
+    POST crate::convert::PATH => crate::convert::run,
+    POST crate::disks::ADD_PATH => crate::disks::add,
+    POST crate::disks::REPLACE_PATH => crate::disks::replace,
+    POST crate::drain::PATH => crate::drain::run,
+    POST crate::rebalance::PATH => crate::rebalance::run,
+    POST crate::rebalance::SET_WEIGHT_PATH => crate::rebalance::set_weight,
+    POST crate::removal::CHECK_NODE_PATH => crate::removal::check_node,
+    POST crate::removal::REMOVE_DISK_PATH => crate::removal::remove_disks,
+    POST crate::repair::PATH => crate::repair::run,
+    POST crate::scrub::CHANGE_PATH => crate::scrub::change,
+    GET crate::scrub::STATUS_PATH => crate::scrub::show,
+}

@@ -1,0 +1,134 @@
+//! `cairn admin rebalance` and `set-weight`.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Result;
+use cairn_admin::command::AdminClient;
+use cairn_admin::manage::moves_table;
+use cairn_admin::rebalance::{self, Balance, RebalanceRequest, WeightChange};
+use cairn_runtime::SystemClock;
+use cairn_types::cluster::DiskCondition;
+use clap::{Args, ValueEnum};
+
+use super::progress::{Progress, Unit, WaitArguments, delay_note, request};
+use super::{parse_percent, print};
+
+/// Longest wait for a census that includes recent writes. Orphans make every census look outdated.
+const CENSUS_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Arguments of `cairn admin rebalance`.
+#[derive(Debug, Args)]
+pub(crate) struct RebalanceArguments {
+    #[arg(value_enum, default_value = "status")]
+    action: RebalanceAction,
+    /// List the moves that are planned. Change nothing.
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
+    #[command(flatten)]
+    wait: WaitArguments,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum RebalanceAction {
+    /// Show the disks' weights, and the work that is left.
+    Status,
+    /// Begin no more moves for balance. Repair and drains go on.
+    Pause,
+    /// Undo `pause`.
+    Resume,
+}
+
+/// Arguments of `cairn admin set-weight`.
+#[derive(Debug, Args)]
+pub(crate) struct WeightArguments {
+    /// Storage node by name or id; or disk by id, by the beginning of an id, or as NODE:PATH.
+    #[arg(value_name = "DISK|NODE")]
+    target: String,
+    /// Share of the capacity that placement assumes, 1 to 1000. Disks begin with 100.
+    #[arg(value_name = "PERCENT", value_parser = parse_weight)]
+    percent: u16,
+    /// List the moves that would follow. Change nothing.
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
+    #[command(flatten)]
+    wait: WaitArguments,
+}
+
+pub(super) fn run(
+    target: &AdminClient,
+    json: bool,
+    arguments: &RebalanceArguments,
+) -> Result<ExitCode> {
+    let is_paused = match arguments.action {
+        _ if arguments.dry_run => None,
+        RebalanceAction::Status => None,
+        RebalanceAction::Pause => Some(true),
+        RebalanceAction::Resume => Some(false),
+    };
+    let body = RebalanceRequest { is_paused };
+    let first = request(async |now| target.post(rebalance::PATH, &body, now).await)?;
+    follow(target, json, first, arguments.dry_run, arguments.wait)
+}
+
+pub(super) fn set_weight(
+    target: &AdminClient,
+    json: bool,
+    arguments: &WeightArguments,
+) -> Result<ExitCode> {
+    let body = WeightChange {
+        targets: vec![arguments.target.clone()],
+        weight_percent: arguments.percent,
+        is_dry_run: arguments.dry_run,
+    };
+    let first = request(async |now| target.post(rebalance::SET_WEIGHT_PATH, &body, now).await)?;
+    follow(target, json, first, arguments.dry_run, arguments.wait)
+}
+
+/// Prints the response to a request, or with `--wait` the state when nothing is left to move.
+fn follow(
+    target: &AdminClient,
+    json: bool,
+    first: Balance,
+    lists_moves: bool,
+    wait: WaitArguments,
+) -> Result<ExitCode> {
+    let mut first = Some(first);
+    let poll = async |now| match first.take() {
+        Some(first) => Ok(first),
+        None => {
+            target
+                .post(rebalance::PATH, &RebalanceRequest::default(), now)
+                .await
+        }
+    };
+    let clock = SystemClock::shared();
+    let census_deadline = clock.monotonic() + CENSUS_TIMEOUT;
+    let waited = wait.follow("rebalance", poll, |balance: &Balance| {
+        let awaits_census = balance.is_census_outdated && clock.monotonic() < census_deadline;
+        (!balance.is_balanced || awaits_census).then(|| Progress {
+            left: balance.bytes,
+            total: 0,
+            unit: Unit::Bytes,
+            note: delay_note(balance.is_paused, &balance.stuck),
+        })
+    })?;
+    let balance = &waited.last;
+    print(json, balance, || {
+        let table = if lists_moves {
+            moves_table(&balance.moves)
+        } else {
+            balance.disks_table()
+        };
+        format!(
+            "{table}{}\n{}",
+            balance.done,
+            delay_note(false, &balance.stuck)
+        )
+    })?;
+    Ok(waited.exit_code())
+}
+
+fn parse_weight(typed: &str) -> Result<u16, String> {
+    parse_percent(typed, DiskCondition::MAX_WEIGHT_PERCENT)
+}

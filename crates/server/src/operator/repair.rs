@@ -1,0 +1,148 @@
+//! `cairn admin repair`.
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use cairn_admin::census::Scope;
+use cairn_admin::census::count::{Count, CountState};
+use cairn_admin::command::AdminClient;
+use cairn_admin::repair::{self, RepairRequest, RepairStatus};
+use cairn_admin::status::Size;
+use clap::{Args, Subcommand};
+
+use super::progress::{Progress, Unit, WaitArguments, Waited, delay_note, request};
+use super::{parse_percent, print};
+
+/// Arguments of `cairn admin repair`.
+#[derive(Debug, Args)]
+pub(crate) struct RepairArguments {
+    #[command(subcommand)]
+    command: Option<RepairCommand>,
+    #[command(flatten)]
+    wait: WaitArguments,
+}
+
+#[derive(Debug, Subcommand)]
+enum RepairCommand {
+    /// Show the work that is left, and its rate. This is the default.
+    Status(WaitArguments),
+    /// Stop repair, drains, rebalancing and conversion. Lost shards stay lost until `resume`.
+    Pause,
+    /// Undo `pause`.
+    Resume(WaitArguments),
+    /// Set the share of each disk's time that repair and moves may use while clients use the disk.
+    Share {
+        /// 1 to 100. A cluster begins with 30.
+        #[arg(value_parser = |typed: &str| parse_percent(typed, 100_u8))]
+        percent: u8,
+    },
+}
+
+/// Result of one poll of `--wait`.
+struct RepairPoll {
+    status: RepairStatus,
+    /// Result of the last census since the coordinator ran out of work: versions and parts that lack shards.
+    short: Option<u64>,
+}
+
+pub(super) fn run(
+    target: &AdminClient,
+    json: bool,
+    arguments: &RepairArguments,
+) -> Result<ExitCode> {
+    let (is_paused, share_percent, wait) = match arguments.command {
+        None => (None, None, WaitArguments::default()),
+        Some(RepairCommand::Status(wait)) => (None, None, wait),
+        Some(RepairCommand::Pause) => (Some(true), None, WaitArguments::default()),
+        Some(RepairCommand::Resume(wait)) => (Some(false), None, wait),
+        Some(RepairCommand::Share { percent }) => (None, Some(percent), WaitArguments::default()),
+    };
+    let wait = if wait.wait { wait } else { arguments.wait };
+    let body = RepairRequest {
+        is_paused,
+        share_percent,
+    };
+    let status: RepairStatus = request(async |now| target.post(repair::PATH, &body, now).await)?;
+    if !wait.wait {
+        print(json, &status, || describe(&status, None))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let waited = follow(target, wait)?;
+    let RepairPoll { status, short } = &waited.last;
+    print(json, status, || describe(status, *short))?;
+    Ok(waited.exit_code())
+}
+
+/// Waits until the coordinator has no work and a census that has begun since then finds all shards. The
+/// coordinator's report alone may be from before a loss.
+fn follow(target: &AdminClient, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
+    let new_count = || Count::new(Scope::default(), 0);
+    let (mut count, mut short) = (new_count(), None);
+    let poll = async |now| {
+        let status: RepairStatus = target
+            .post(repair::PATH, &RepairRequest::default(), now)
+            .await?;
+        if status.report.pending_shards > 0 || status.report.open_moves > 0 {
+            (count, short) = (new_count(), None);
+        } else if let CountState::Finished(census, _) = count.step(target, now).await? {
+            let counts = census.counts;
+            short = Some(counts.under_replicated_versions + counts.under_replicated_parts);
+        }
+        Ok(RepairPoll { status, short })
+    };
+    wait.follow("repair", poll, |RepairPoll { status, short }| {
+        let report = &status.report;
+        let mut note = delay_note(status.is_paused, &report.stuck);
+        if note.is_empty() && report.pending_shards == 0 {
+            note = match short {
+                Some(short) => format!(
+                    "{short} versions and parts lack shards; `cairn admin status` has the cause"
+                ),
+                None if report.open_moves > 0 => format!("{} open moves", report.open_moves),
+                None => "counting the shards".to_owned(),
+            };
+        }
+        (*short != Some(0)).then(|| Progress {
+            left: report.pending_bytes,
+            total: match report.pending_bytes {
+                0 => 0,
+                pending => pending + report.done_bytes,
+            },
+            unit: Unit::Bytes,
+            note,
+        })
+    })
+}
+
+fn describe(status: &RepairStatus, short: Option<u64>) -> String {
+    let report = &status.report;
+    let state = if status.is_paused { "paused" } else { "on" };
+    let share = status.share_percent;
+    let mut lines = vec![format!(
+        "repair is {state}, with a share of {share} % of busy disks"
+    )];
+    if report.pending_shards > 0 || report.open_moves > 0 {
+        lines.push(format!(
+            "left: {} shards with {}, {} open moves",
+            report.pending_shards,
+            Size(report.pending_bytes),
+            report.open_moves
+        ));
+        lines.push(format!(
+            "done: {} shards with {}, lately at {}/s",
+            report.done_shards,
+            Size(report.done_bytes),
+            Size(report.bytes_per_second)
+        ));
+    } else {
+        lines.push(match short {
+            None => "no work is under way; `cairn admin census` shows whether all shards are there"
+                .to_owned(),
+            Some(0) => "a census has found all shards".to_owned(),
+            Some(short) => format!("{short} versions and parts lack shards"),
+        });
+    }
+    let stuck = report.stuck.iter();
+    lines.extend(stuck.map(|obstacle| format!("stuck: {}: {}", obstacle.reason, obstacle.advice)));
+    lines.join("\n")
+}
