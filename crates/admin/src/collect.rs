@@ -5,29 +5,37 @@ mod inventory;
 mod keys;
 pub(crate) mod metadata;
 mod processes;
+mod redundancy;
 mod space;
 mod storage;
 mod upgrade_without;
+pub(crate) mod writes;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cairn_census::conversion::Conversions;
+use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
+use cairn_census::{Census, RepairReport, Surveyor};
 use cairn_client::reports::ProcessList;
 use cairn_client::topology::Layout;
-use cairn_client::{Blobs, MetaClient, Reports, ShardClient, TopologyCache};
-use cairn_types::cluster::{PlacementGroup, StorageNode};
-use cairn_types::id::{DiskId, GroupId, NodeId};
+use cairn_client::{
+    Blobs, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
+};
+use cairn_types::cluster::StorageNode;
+use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::data;
 use futures::future::{join_all, try_join_all};
 use tokio::time::timeout;
 
 use crate::Readiness;
+use crate::census::what_if::Writes;
 use crate::status::{
     ClusterStatus, Finding, FindingKind, GroupBacklog, GroupStatus, NodeRole, NodeState, NodeStatus,
 };
 use blob_counts::BlobCounter;
 use inventory::{Inventory, NodeReport};
 use metadata::{MetaNodeReport, MetadataReport};
+use redundancy::Records;
 use storage::StorageReport;
 
 pub use keys::KeyChecks;
@@ -44,7 +52,10 @@ pub struct Collector {
     reports: Reports,
     shards: ShardClient,
     counter: BlobCounter,
+    pub(crate) surveyor: Surveyor,
     keys: KeyChecks,
+    /// Time at which this collector was created, on the monotonic clock.
+    created_at: Duration,
 }
 
 impl Collector {
@@ -58,7 +69,9 @@ impl Collector {
         Self {
             blobs: Blobs::new(meta.clone()),
             reports: Reports::new(meta.clone()),
+            created_at: meta.clock().monotonic(),
             counter: BlobCounter::new(&meta),
+            surveyor: Surveyor::new(Blobs::new(meta.clone()), shards.clone()),
             meta,
             topology,
             shards,
@@ -74,16 +87,59 @@ impl Collector {
         let layout = refreshed.ok().and_then(Result::ok);
         let is_root_led = layout.is_some();
         let layout = layout.unwrap_or_else(|| self.topology.current());
+        let (mut status, records) = futures::join!(
+            Box::pin(self.query_nodes(&layout, is_root_led)),
+            timeout(2 * STATUS_TIMEOUT, self.read_records(is_root_led)),
+        );
+        let now = self.meta.clock().now();
+        match records {
+            Ok(Ok(None)) => {}
+            Ok(Ok(Some(records))) => redundancy::add(&mut status, &layout, records, now),
+            Ok(Err(_)) | Err(_) => redundancy::add_unknown(&mut status),
+        }
+        let uptime = self
+            .meta
+            .clock()
+            .monotonic()
+            .saturating_sub(self.created_at);
+        status
+            .findings
+            .extend(redundancy::check_age(&status, uptime));
+        let problems = status.findings.iter().filter(|finding| !finding.warning);
+        status.problems = problems.map(|problem| problem.message.clone()).collect();
+        status
+    }
+
+    /// Returns the coordinator's records; `None` if the root group has no leader or a format without them.
+    async fn read_records(&self, is_root_led: bool) -> Result<Option<Records>, QueryError> {
+        if !is_root_led || !self.meta.has_maintenance().await? {
+            return Ok(None);
+        }
+        let records = WorkRecords::new(self.meta.clone());
+        let (census, repair, conversions) = futures::try_join!(
+            records.get(CENSUS_RECORD),
+            records.get(REPAIR_RECORD),
+            Conversions::load(&records)
+        )?;
+        Ok(Some(Records {
+            census: census.and_then(|record| Census::from_record(&record)),
+            repair: repair.and_then(|record| RepairReport::from_record(&record)),
+            conversions: conversions.unfinished(),
+        }))
+    }
+
+    /// Returns the status as far as the groups and nodes report it, without the list of problems.
+    async fn query_nodes(&self, layout: &Layout, is_root_led: bool) -> ClusterStatus {
         let topology = layout.topology();
         let data_groups = &topology.data_groups;
         let (metadata, pending, described, list, active_format) = futures::join!(
-            query_meta_nodes(&self.meta, &layout),
+            query_meta_nodes(&self.meta, layout),
             join_all(data_groups.iter().map(|group| self.pending_work(*group))),
             join_all(topology.nodes.iter().map(|node| self.describe(node))),
-            self.list_processes(&layout),
+            self.list_processes(layout),
             timeout(STATUS_TIMEOUT, self.meta.apply_version()),
         );
-        let inventory = Inventory::new(&layout, described);
+        let inventory = Inventory::new(layout, described);
         let affected = inventory.affected_groups();
         let (counts, root_keys, (master_keys, master_key)) = futures::join!(
             self.counter.count(data_groups, &affected, STATUS_TIMEOUT),
@@ -94,16 +150,17 @@ impl Collector {
         let mut storage = StorageReport::new(&inventory, &counts);
         let meta_disks = metadata.disks();
 
-        let (groups, mut findings) = self.groups(&layout, &metadata, is_root_led, pending);
-        findings.extend(metadata.problems(&all_groups(&layout).collect::<Vec<_>>()));
+        let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
+        findings.extend(metadata.problems(&all_groups(layout).collect::<Vec<_>>()));
         findings.extend(meta_disks.iter().filter_map(space::check_meta_disk));
+        findings.extend(crate::meta_scrub::findings(&metadata));
+        findings.extend(crate::backup::Backup::of(&metadata).findings);
         findings.append(&mut storage.findings);
-        findings.extend(self.check_write_quorum(&layout));
+        findings.extend(self.check_write_quorum(layout));
         findings.extend(master_key.into_iter().chain(root_keys));
         let active_format = active_format.ok().and_then(Result::ok);
         let format = active_format.map(|active| processes::format(active, list.as_ref()));
         findings.extend(format.as_ref().and_then(processes::check_format));
-        let problems = findings.iter().filter(|finding| !finding.warning);
 
         let mut nodes: Vec<NodeStatus> = metadata.nodes().iter().map(meta_node).collect();
         nodes.append(&mut storage.nodes);
@@ -126,8 +183,12 @@ impl Collector {
             disks: storage.disks,
             meta_disks,
             pools: storage.pools,
-            problems: problems.map(|problem| problem.message.clone()).collect(),
+            problems: Vec::new(),
             findings,
+            census: None,
+            repair: None,
+            conversions: Vec::new(),
+            hints: Vec::new(),
         }
     }
 
@@ -160,8 +221,8 @@ impl Collector {
             }
             if let Some(blobs @ 1..) = pending.map(|pending| pending.degraded_blobs) {
                 let message = format!(
-                    "group {group}: {blobs} blobs have missing shards, and Cairn does not restore them yet: do not remove \
-                     disks, and upload the objects again"
+                    "group {group}: {blobs} blobs have missing shards: repair rebuilds them when their disks are back or \
+                     replaced"
                 );
                 findings.push(FindingKind::DegradedBlobs.about(group, message));
             }
@@ -208,28 +269,8 @@ impl Collector {
         }
     }
 
-    /// Returns whether shards can be written. Either a placement group of the write pool must have enough
-    /// writable disks for a write quorum, or there must be two writable disks to form a fallback group. If
-    /// the cluster has several nodes, those two disks must be on different nodes.
     fn accepts_shards(&self, layout: &Layout) -> bool {
-        let topology = layout.topology();
-        let Some(pool) = layout.pool(topology.write_pool) else {
-            return false;
-        };
-        let is_live = |disk: &DiskId| self.shards.is_writable(*disk);
-        let has_quorum = |group: &PlacementGroup| {
-            group.pool == pool.id
-                && group.members.iter().filter(|disk| is_live(disk)).count()
-                    >= pool.profile.write_quorum()
-        };
-        let nodes: BTreeSet<NodeId> = topology.disks.iter().map(|disk| disk.node).collect();
-        let live = topology.disks.iter().filter(|disk| is_live(&disk.id));
-        let fallback_width = if nodes.len() == 1 {
-            live.count()
-        } else {
-            live.map(|disk| disk.node).collect::<BTreeSet<_>>().len()
-        };
-        fallback_width >= 2 || topology.placement_groups.iter().any(has_quorum)
+        writes::predict(layout, |disk| self.shards.is_writable(disk)) != Writes::Stopped
     }
 
     /// Returns the leader of a group: the node that claims to be the leader, or else the node that last
@@ -271,15 +312,22 @@ pub(crate) async fn query_meta_nodes(meta: &MetaClient, layout: &Layout) -> Meta
         nodes.extend(known.into_iter().map(|id| (id, None)));
     }
     let reports = nodes.into_iter().map(|(id, row)| async move {
-        let (replicas, disk) = match meta.node_status(id).await {
-            Ok(status) => (Ok(status.replicas), status.disk),
-            Err(error) => (Err(error), None),
+        let (replicas, disk, backup, scrub) = match meta.node_status(id).await {
+            Ok(status) => (
+                Ok(status.replicas),
+                status.disk,
+                status.backup,
+                status.scrub,
+            ),
+            Err(error) => (Err(error), None, None, None),
         };
         MetaNodeReport {
             id,
             row,
             replicas,
             disk,
+            backup,
+            scrub,
         }
     });
     MetadataReport::new(join_all(reports).await)

@@ -4,8 +4,11 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use cairn_census::Surveyor;
+use cairn_census::reports::Counts;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SharedClock};
+use cairn_types::cluster::DiskHealth;
 
 use crate::Readiness;
 use crate::collect::Collector;
@@ -56,6 +59,11 @@ impl Monitor {
         status
     }
 
+    /// Returns the surveyor that all counts of this process share.
+    pub(crate) fn surveyor(&self) -> &Surveyor {
+        &self.collector.surveyor
+    }
+
     /// Checks whether the cluster accepts writes.
     pub(crate) async fn writable(&self) -> Readiness {
         self.collector.writable().await
@@ -98,19 +106,64 @@ impl Monitor {
                 .gauge(name, &[("kind", kind.name())])
                 .set(gauge_value(count));
         }
+        for state in DiskHealth::ALL
+            .map(DiskHealth::name)
+            .into_iter()
+            .chain(["draining"])
+        {
+            let disks = status.disks.iter().filter(|disk| disk.condition == state);
+            self.metrics
+                .gauge("cairn_cluster_disks", &[("state", state)])
+                .set(gauge_value(disks.count()));
+        }
+        self.update_counts(status);
+    }
+
+    fn update_counts(&self, status: &ClusterStatus) {
         let data_groups = status.groups.iter().skip(1);
         let degraded = data_groups.map(|group| Some(group.backlog.as_ref()?.degraded_blobs));
-        for (name, blobs) in [
+        let (census, repair) = (status.census.as_ref(), status.repair.as_ref());
+        // An outdated census still proves the losses that it has found, but not their absence.
+        let counted = |count: fn(&Counts) -> u64| {
+            let census = census.filter(|census| !census.is_outdated || count(&census.counts) > 0);
+            census.map(|census| count(&census.counts))
+        };
+        let report = repair.map(|repair| &repair.report);
+        for (name, count) in [
             ("cairn_cluster_degraded_blobs", degraded.sum()),
             (
                 "cairn_cluster_blobs_on_unavailable_disks",
                 status.blobs_on_unavailable_disks,
             ),
             ("cairn_cluster_unreadable_blobs", status.unreadable_blobs),
+            (
+                "cairn_cluster_under_replicated_versions",
+                counted(|counts| counts.under_replicated_versions),
+            ),
+            (
+                "cairn_cluster_unreadable_versions",
+                counted(|counts| counts.unreadable_versions),
+            ),
+            (
+                "cairn_cluster_census_time_seconds",
+                census.map(|census| census.finished_ms / 1000),
+            ),
+            (
+                "cairn_cluster_repair_pending_shards",
+                report.map(|report| report.pending_shards),
+            ),
+            (
+                "cairn_cluster_repair_pending_bytes",
+                report.map(|report| report.pending_bytes),
+            ),
+            (
+                "cairn_cluster_open_moves",
+                report.map(|report| report.open_moves),
+            ),
         ] {
             // A count that is not known yet must not be exported as 0.
-            if let Some(blobs) = blobs {
-                self.metrics.gauge(name, &[]).set(gauge_value(blobs));
+            if let Some(count) = count {
+                self.metrics.gauge(name, &[]).set(gauge_value(count));
             } else {
                 self.metrics.remove_gauge(name, &[]);
             }

@@ -1,14 +1,21 @@
 //! State of a cluster, in the format of `cairn admin status --json`.
 
 mod finding;
+mod summary;
 mod text;
 
+use cairn_census::RepairReport;
+use cairn_census::conversion::Conversion;
+use cairn_census::reports::Counts;
 use serde::{Deserialize, Serialize};
 
 pub use finding::Finding;
 pub(crate) use finding::FindingKind;
-pub(crate) use text::{Size, counted, table};
-pub use text::{disks_table, groups_table, nodes_table};
+pub use summary::FullStatus;
+#[cfg(test)]
+pub(crate) use text::example;
+pub use text::{Seconds, Size, Time, disks_table, groups_table, nodes_table};
+pub(crate) use text::{counted, table};
 
 /// State of a cluster. Releases may add fields, but do not change the meaning of existing ones.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -50,6 +57,49 @@ pub struct ClusterStatus {
     /// Blobs with more shards on unavailable disks than they have parity shards; `None` until they are
     /// counted.
     pub unreadable_blobs: Option<u64>,
+    /// Last periodic census; `None` if there is none yet, or if the root group is unreachable.
+    #[serde(default)]
+    pub census: Option<CensusStatus>,
+    /// Progress of repair and moves; `None` before metadata format 5, or if the root group is unreachable.
+    #[serde(default)]
+    pub repair: Option<RepairStatus>,
+    /// Conversions that are not finished, in the order in which they run.
+    #[serde(default)]
+    pub conversions: Vec<Conversion>,
+    /// Optional improvements, one line each. They are neither problems nor warnings.
+    #[serde(default)]
+    pub hints: Vec<String>,
+}
+
+/// Totals of the last periodic census.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CensusStatus {
+    /// Versions and parts by their redundancy.
+    #[serde(flatten)]
+    pub counts: Counts,
+    /// Start of the count, in milliseconds since 1970.
+    pub started_ms: u64,
+    /// End of the count, in milliseconds since 1970.
+    pub finished_ms: u64,
+    /// Time since the end of the count in milliseconds.
+    pub age_ms: u64,
+    /// Whether a loss is known that the census does not include.
+    pub is_outdated: bool,
+}
+
+/// Progress of repair and moves.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepairStatus {
+    /// Last report of the coordinator.
+    #[serde(flatten)]
+    pub report: RepairReport,
+    /// Time that the pending work takes at the last measured rate; `None` if there is no work or no rate, or
+    /// if work is paused or stuck.
+    pub seconds_left: Option<u64>,
+    /// Whether an operator has paused repair.
+    pub is_paused: bool,
+    /// Whether an operator has paused rebalancing.
+    pub is_rebalancing_paused: bool,
 }
 
 /// Metadata format of a cluster.
@@ -236,10 +286,22 @@ pub struct DiskStatus {
     pub live_bytes: u64,
     /// Bytes of removed shards whose space is not free yet.
     pub removed_bytes: u64,
-    /// Stored cells that reads have found damaged.
+    /// Stored cells that reads or the scrub have found damaged, and that are not repaired yet.
     pub damaged_cells: u64,
     /// Blobs that lack a shard because the disk is not in service; `None` until they are counted.
     pub affected_blobs: Option<u64>,
+    /// `in`, `slow`, `full`, `readonly`, `failed`, `draining` or `gone`.
+    #[serde(default)]
+    pub condition: String,
+    /// Cause of the condition, or empty.
+    #[serde(default)]
+    pub condition_reason: String,
+    /// Start of the condition in milliseconds since 1970; `None` if the root group has not recorded one.
+    #[serde(default)]
+    pub condition_since_ms: Option<u64>,
+    /// Share of the disk's capacity that placement assumes, in percent; `None` from earlier releases.
+    #[serde(default)]
+    pub weight_percent: Option<u16>,
 }
 
 /// Storage pool.

@@ -293,7 +293,7 @@ mod pairs {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<BTreeMap<Holder, Loss>, D::Error> {
-        Vec::<(Holder, Loss)>::deserialize(deserializer).map(BTreeMap::from_iter)
+        Vec::<(Holder, Loss)>::deserialize(deserializer).map(|pairs| pairs.into_iter().collect())
     }
 }
 

@@ -26,6 +26,36 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The cluster has the problem {{ $labels.kind }}. Run `cairn admin status`."
+      - alert: CairnDataUnreadable
+        expr: max by (namespace, job) (cairn_cluster_unreadable_versions{job="cairn"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} versions cannot be read. Bring back pods and volumes, and delete none. `cairn admin fsck` names the objects."
+      - alert: CairnUnderReplicated
+        expr: max by (namespace, job) (cairn_cluster_under_replicated_versions{job="cairn"}) > 0
+        for: 6h
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} versions still lack shards after 6 hours. Run `cairn admin status`."
+      - alert: CairnRepairStalled
+        expr: max by (namespace, job) (min_over_time(cairn_cluster_repair_pending_bytes{job="cairn"}[1h])) > 0 and sum by (namespace, job) (increase(cairn_repair_written_bytes_total{job="cairn"}[1h])) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Repair has work, but has written nothing for 2 hours. Run `cairn admin status`."
+      - alert: CairnCensusOld
+        expr: time() - max by (namespace, job) (cairn_cluster_census_time_seconds{job="cairn"}) > 2 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last census ended {{ $value | humanizeDuration }} ago. Run `cairn admin census`."
+      - alert: CairnScrubOverdue
+        expr: cairn_disk_scrub_overdue{job="cairn"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of {{ $labels.pod }} was not scrubbed within its period. Run `cairn admin scrub`."
       - alert: CairnWarning
         expr: max by (namespace, job, kind) (cairn_cluster_warnings{job="cairn"}) > 0
         for: 30m

@@ -24,6 +24,26 @@ fn metrics_describe_the_process_and_its_disks() {
     assert!((before..=now()).contains(&scrape.count("process_start_time_seconds", &[])));
     let build = [("version", env!("CARGO_PKG_VERSION")), ("role", "dev")];
     assert_eq!(scrape.count("cairn_build_info", &build), 1);
+    assert_eq!(scrape.count("cairn_cluster_disks", &[("state", "in")]), 1);
+    assert_eq!(scrape.count("cairn_cluster_disks", &[]), 1);
+    let census_time = wait::poll(TIMEOUT, || {
+        server.admin_status();
+        let time = server
+            .scrape()
+            .count("cairn_cluster_census_time_seconds", &[]);
+        (time > 0).then_some(time)
+    });
+    assert!((before..=now()).contains(&census_time.unwrap()));
+    for name in [
+        "under_replicated_versions",
+        "repair_pending_bytes",
+        "open_moves",
+    ] {
+        assert!(
+            server.scrape().has_metric(&format!("cairn_cluster_{name}")),
+            "{name}"
+        );
+    }
     let ids = scrape.label_values("cairn_disk_available_bytes", "disk");
     let disk = ("disk", ids[0].as_str());
     assert_eq!(scrape.count("cairn_disk_info", &[disk, ("node", "dev")]), 1);

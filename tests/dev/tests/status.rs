@@ -1,6 +1,7 @@
 //! `cairn admin status` reports full, lost and damaged disks for as long as they matter.
 
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -11,6 +12,7 @@ use cairn_dev_tests::{connection, wait};
 use rustix::fs::{FallocateFlags, fallocate};
 use serde_json::Value;
 
+use crate::census::{numbers, run};
 use crate::fixture::{BUCKET, MIB, runtime};
 
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -30,14 +32,32 @@ fn lost_disk_is_a_problem_until_its_objects_are_written_again() {
     fs::remove_dir_all(options.disks[0].join("disk")).unwrap();
 
     let server = Server::start(&options);
-    let status = wait_for_problems(&server, &["disk-replaced", "unreadable-blobs"]);
+    let kinds = [
+        "disk-replaced",
+        "unreadable-blobs",
+        "under-replicated-versions",
+        "unreadable-versions",
+    ];
+    let status = wait_for_problems(&server, &kinds);
     assert_eq!(status["unreadable_blobs"], 3);
+    assert_eq!(numbers(&status["census"]), [3, 3, 3]);
+    assert_eq!(
+        server
+            .scrape()
+            .count("cairn_cluster_unreadable_versions", &[]),
+        3
+    );
+    let disks = status["disks"].as_array().unwrap();
+    assert_eq!(
+        (&disks[0]["state"], &disks[0]["condition"]),
+        (&"missing".into(), &"failed".into())
+    );
     let text = server.admin(&["status"]);
     assert_eq!(text.status.code(), Some(2));
     for part in ["3 blobs lack shards", "3 blobs cannot be read", "(since 20"] {
         assert!(text.stdout.contains(part), "{}", text.stdout);
     }
-    let later = wait_for_problems(&server, &["disk-replaced", "unreadable-blobs"]);
+    let later = wait_for_problems(&server, &kinds);
     let since = |status| {
         finding(status, "disk-replaced")["since_ms"]
             .as_u64()
@@ -75,7 +95,15 @@ fn damaged_cells_count_once_and_across_restarts_until_they_are_deleted() {
         assert!(!get.is_ok_and(|response| response.status == 200));
     }
     let assert_counted = |server: &Server| {
-        let status = wait_for_problems(server, &["damaged-cells"]);
+        let status = wait_for_problems(
+            server,
+            &[
+                "damaged-cells",
+                "under-replicated-versions",
+                "unreadable-versions",
+            ],
+        );
+        assert_eq!(numbers(&run(server, "census", 2)), [3, 3, 3]);
         assert_eq!(status["disks"][0]["damaged_cells"], 3);
         assert_eq!(
             server.scrape().count("cairn_disk_known_damaged_cells", &[]),
@@ -151,6 +179,47 @@ fn disks_that_fill_up_cause_a_warning_and_then_a_problem() {
 }
 
 #[test]
+fn watch_prints_changes_and_outlasts_an_outage() {
+    let scratch = Scratch::new("status-watch");
+    let options = Options::new(&scratch, scratch.disks(1));
+    let server = Server::start(&options);
+    let watch = |arguments: &[&str]| {
+        // The timeout ends a command that a failed test leaves behind, and with it the wait for a line.
+        let mut command = Command::new("timeout");
+        command.arg("120").arg(binary().unwrap());
+        add_admin_arguments(&mut command, &server, &["watch", "--interval", "200ms"]);
+        let mut child = command
+            .args(arguments)
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        (child, lines.map(Result::unwrap))
+    };
+    let ((mut text_command, mut text), (mut json_command, json)) = (watch(&[]), watch(&["--json"]));
+    let mut events = json.map(|line| serde_json::from_str::<Value>(&line).unwrap());
+    assert!(text.any(|line| line.ends_with("Z healthy")));
+    assert!(events.next().unwrap()["status"]["problems"].is_array());
+
+    run(&server, "repair pause", 0);
+    assert!(text.any(|line| line.contains("Z warning: repair is paused")));
+    assert!(server.terminate(TIMEOUT).success());
+    assert!(text.any(|line| line.contains("Z unknown: ")));
+    assert!(events.any(|event| event["status"].is_null()));
+    let server = Server::start(&options);
+    run(&server, "repair resume", 0);
+    assert!(text.any(|line| line.contains("Z ended: warning: repair is paused")));
+
+    drop((text, events));
+    drop(server);
+    assert!(
+        text_command.wait().unwrap().success(),
+        "its output is closed"
+    );
+    assert!(json_command.wait().unwrap().success());
+}
+
+#[test]
 fn commands_succeed_when_nobody_reads_their_output() {
     let scratch = Scratch::new("status-pipe");
     let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
@@ -190,7 +259,17 @@ fn server_runs_when_nobody_reads_its_output() {
 /// closed.
 fn exit_code_without_reader(server: &Server, arguments: &[&str]) -> Option<i32> {
     let (_, writer) = std::io::pipe().unwrap();
-    let status = Command::new(binary().unwrap())
+    let mut command = Command::new(binary().unwrap());
+    add_admin_arguments(&mut command, server, arguments);
+    let status = command
+        .stdout(writer.try_clone().unwrap())
+        .stderr(writer)
+        .status();
+    status.unwrap().code()
+}
+
+fn add_admin_arguments(command: &mut Command, server: &Server, arguments: &[&str]) {
+    command
         .args([
             "admin",
             "--console-address",
@@ -199,11 +278,7 @@ fn exit_code_without_reader(server: &Server, arguments: &[&str]) -> Option<i32> 
         .args(arguments)
         .env("CAIRN_ROOT_ACCESS_KEY", ACCESS_KEY)
         .env("CAIRN_ROOT_SECRET_KEY", SECRET_KEY)
-        .stdin(Stdio::null())
-        .stdout(writer.try_clone().unwrap())
-        .stderr(writer)
-        .status();
-    status.unwrap().code()
+        .stdin(Stdio::null());
 }
 
 fn start_with_objects(options: &Options) -> Server {

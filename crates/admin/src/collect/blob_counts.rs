@@ -119,7 +119,7 @@ impl BlobCounter {
 }
 
 fn recount_interval(blobs: u64, is_replaced: bool) -> Duration {
-    // An empty placement group with a replaced disk stays in the topology forever, but rarely needs a
+    // An empty placement group with a replaced disk may stay in the topology for long, but rarely needs a
     // recount. Writers avoid the group, and any blob that is still written to it is reported as degraded
     // immediately.
     if blobs == 0 && is_replaced {

@@ -81,13 +81,26 @@ impl<'a> Inventory<'a> {
         members.filter(|disk| !self.is_in_service(**disk)).count()
     }
 
-    /// Returns the placement groups with a disk that is not in service.
+    /// Returns the number of shards of a placement group whose member and sources are all out of service.
+    pub(super) fn unavailable_shards(&self, group: &PlacementGroup) -> usize {
+        let shards = group.members.iter().zip(0..=u8::MAX);
+        let unavailable = shards.filter(|(member, shard)| {
+            let sources = self.layout.sources(group.id, *shard).iter();
+            !sources
+                .chain([*member])
+                .any(|disk| self.is_in_service(*disk))
+        });
+        unavailable.count()
+    }
+
+    /// Returns the placement groups with a member or a source that is not in service.
     pub(super) fn affected_groups(&self) -> AffectedGroups {
         let is_replaced = |disk: &DiskId| self.state(*disk) == DiskState::Replaced;
         let groups = self.layout.topology().placement_groups.iter();
         groups
-            .filter(|group| self.unavailable_members(group) > 0)
-            .map(|group| (group.id, group.members.iter().any(is_replaced)))
+            .map(|group| (group.id, self.layout.holders(group.id)))
+            .filter(|(_, holders)| !holders.iter().all(|disk| self.is_in_service(*disk)))
+            .map(|(id, holders)| (id, holders.iter().any(is_replaced)))
             .collect()
     }
 }

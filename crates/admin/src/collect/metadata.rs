@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_client::meta::{MetaDisk, NodeError, ReplicaStatus};
+use cairn_client::meta::{MetaBackup, MetaDisk, MetaScrubStatus, NodeError, ReplicaStatus};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{GroupId, NodeId};
 
@@ -24,6 +24,10 @@ pub(crate) struct MetaNodeReport {
     pub(crate) replicas: Result<Vec<ReplicaStatus>, NodeError>,
     /// `None` if the node did not report its disk.
     pub(crate) disk: Option<MetaDisk>,
+    /// `None` if the node did not report a backup.
+    pub(crate) backup: Option<MetaBackup>,
+    /// `None` if the node did not report a scrub.
+    pub(crate) scrub: Option<MetaScrubStatus>,
 }
 
 /// State of a Raft group, combined from the reports of its reachable members.
@@ -259,6 +263,8 @@ pub(crate) mod tests {
                 .map(|replica| vec![replica])
                 .ok_or_else(unreachable),
             disk: None,
+            backup: None,
+            scrub: None,
         }
     }
 

@@ -1,7 +1,9 @@
 //! State and problems of storage nodes, disks and pools. Does no I/O.
 
 use cairn_client::shards::DiskSummary;
-use cairn_types::cluster::{Disk, PlacementGroup, StorageNode};
+use cairn_types::cluster::{Disk, DiskCondition, DiskHealth, PlacementGroup, StorageNode};
+use cairn_types::id::DiskId;
+use cairn_types::time::Timestamp;
 
 use super::blob_counts::BlobCounts;
 use super::inventory::{DiskState, Inventory};
@@ -53,7 +55,7 @@ impl<'a> StorageReport<'a> {
     pub(super) fn unreadable_blobs(&self) -> Option<u64> {
         self.blobs_in(|group| {
             let pool = self.inventory.layout.pool(group.pool);
-            pool.is_some_and(|pool| self.inventory.unavailable_members(group) > pool.profile.m())
+            pool.is_some_and(|pool| self.inventory.unavailable_shards(group) > pool.profile.m())
         })
     }
 
@@ -71,8 +73,10 @@ impl<'a> StorageReport<'a> {
         let (inventory, name) = (self.inventory, &node.name);
         let disks = inventory.layout.topology().disks.iter();
         let disks: Vec<&Disk> = disks.filter(|disk| disk.node == node.id).collect();
-        let blobs =
-            self.blobs_in(|group| disks.iter().any(|disk| group.members.contains(&disk.id)));
+        let blobs = self.blobs_in(|group| {
+            let holders = inventory.layout.holders(group.id);
+            disks.iter().any(|disk| holders.contains(&disk.id))
+        });
         let replaced = inventory.is_replaced(node);
         let report = inventory.report(node);
         match report {
@@ -81,8 +85,13 @@ impl<'a> StorageReport<'a> {
             Err(_) if replaced => {}
             Err(error) => {
                 let message = format!(
-                    "storage node {name} is unreachable ({error}); {}: start it, or check its log and the network",
-                    lost_shards(blobs)
+                    "storage node {name} is unreachable ({error}); {}: start it, or check its log and the network; {}",
+                    lost_shards(blobs),
+                    if blobs == Some(0) {
+                        "if it is gone for good, run `cairn admin remove-node`"
+                    } else {
+                        "after cluster.away_grace, its shards are rebuilt on other disks"
+                    }
                 );
                 self.findings
                     .push(FindingKind::StorageNodeUnreachable.about(name, message));
@@ -91,8 +100,8 @@ impl<'a> StorageReport<'a> {
                 for (path, reason) in &description.unlabelled {
                     let reason = reason.trim_start_matches(&format!("{path}: "));
                     let message = format!(
-                        "{name} cannot use {path} ({reason}): mount the disk and restart {name}; for a new, empty disk also \
-                         set storage.replace_lost"
+                        "{name} cannot use {path} ({reason}): mount the disk and restart {name}; for a new, empty disk run \
+                         `cairn admin replace-disk`, or restart with storage.replace_lost"
                     );
                     self.findings.push(
                         FindingKind::DiskOutOfService.about(format!("{name}:{path}"), message),
@@ -126,15 +135,16 @@ impl<'a> StorageReport<'a> {
         let blobs = if self.inventory.is_in_service(id) {
             Some(0)
         } else {
-            self.blobs_in(|group| group.members.contains(&id))
+            self.blobs_in(|group| self.inventory.layout.holders(group.id).contains(&id))
         };
         let loss = lost_shards(blobs);
+        let condition = self.condition(id);
         let (state, reason, summary) = match self.inventory.state(id) {
             DiskState::Replaced if blobs == Some(0) => return,
             DiskState::Replaced => {
                 let message = format!(
-                    "disk {id} of {node} was replaced or taken out; {loss}: Cairn does not rebuild shards yet, so upload \
-                     the objects again or delete them"
+                    "disk {id} of {node} was replaced or taken out; {loss}: repair rebuilds them if enough shards and \
+                     disks are left"
                 );
                 self.findings
                     .push(FindingKind::DiskReplaced.about(id, message));
@@ -150,7 +160,7 @@ impl<'a> StorageReport<'a> {
             }
             DiskState::NodeUnreachable => ("missing", "its node is unreachable", None),
             DiskState::Reported(summary) => {
-                self.check_reported(node, summary, &loss);
+                self.check_reported(node, summary, &condition, &loss);
                 match &summary.out_of_service {
                     None => ("in service", "", Some(summary)),
                     Some(reason) => ("out of service", reason.as_str(), Some(summary)),
@@ -169,24 +179,65 @@ impl<'a> StorageReport<'a> {
             removed_bytes: summary.map_or(0, |summary| summary.removed_bytes),
             damaged_cells: summary.map_or(0, |summary| summary.damaged_cells),
             affected_blobs: blobs,
+            condition: condition.state_name().to_owned(),
+            condition_since_ms: since_ms(&condition),
+            weight_percent: Some(condition.weight_percent),
+            condition_reason: condition.reason,
         });
     }
 
-    fn check_reported(&mut self, node: &str, summary: &DiskSummary, loss: &str) {
+    /// Returns the recorded condition of a disk. A loss that the root group has not recorded yet, or cannot
+    /// record, is taken from the node's report, without a time.
+    fn condition(&self, disk: DiskId) -> DiskCondition {
+        let recorded = self.inventory.layout.condition(disk);
+        let (health, reason) = match self.inventory.state(disk) {
+            DiskState::Reported(summary) => match &summary.out_of_service {
+                Some(reason) if summary.health == DiskHealth::In => {
+                    (DiskHealth::Failed, reason.as_str())
+                }
+                _ => (summary.health, summary.health_reason.as_str()),
+            },
+            DiskState::NodeUnreachable => (DiskHealth::Gone, "its node is unreachable"),
+            DiskState::Missing | DiskState::Replaced => {
+                (DiskHealth::Gone, "its node does not report it")
+            }
+        };
+        let is_dead = |health| matches!(health, DiskHealth::Failed | DiskHealth::Gone);
+        let is_news = health != recorded.health
+            && (recorded.health == DiskHealth::In || is_dead(health) != is_dead(recorded.health));
+        if !is_news {
+            return recorded;
+        }
+        DiskCondition {
+            health,
+            reason: reason.to_owned(),
+            since: Timestamp::from_millis(0),
+            ..recorded
+        }
+    }
+
+    fn check_reported(
+        &mut self,
+        node: &str,
+        summary: &DiskSummary,
+        condition: &DiskCondition,
+        loss: &str,
+    ) {
         let (id, path) = (summary.disk, &summary.path);
         if let Some(reason) = &summary.out_of_service {
             let message = format!(
                 "disk {id} of {node} is out of service ({reason}); {loss}: if this persists, repair {path} and restart \
-                 {node}, or replace the disk"
+                 {node}, or replace the disk with `cairn admin replace-disk`"
             );
             self.findings
                 .push(FindingKind::DiskOutOfService.about(id, message));
             return;
         }
         self.findings.extend(space::check_disk(node, summary));
+        self.findings.extend(check_health(node, condition));
         if summary.damaged_cells > 0 {
             let message = format!(
-                "disk {id} of {node}: reads found {}: check the disk for hardware errors, and upload the objects again",
+                "disk {id} of {node}: reads found {}: repair rewrites them if parity is left; check the disk for hardware errors",
                 counted(summary.damaged_cells, "damaged cell")
             );
             self.findings
@@ -223,6 +274,36 @@ impl<'a> StorageReport<'a> {
             });
         }
     }
+}
+
+/// Checks a disk that is in service for the conditions that no other finding covers.
+fn check_health(node: &str, condition: &DiskCondition) -> Option<Finding> {
+    let (kind, state, action) = match condition.health {
+        DiskHealth::Slow => (
+            FindingKind::DiskSlow,
+            "slow",
+            "requests avoid it; if this persists, check it and run `cairn admin drain`",
+        ),
+        DiskHealth::ReadOnly => (
+            FindingKind::DiskReadOnly,
+            "read-only",
+            "its shards move to other disks; check its file system, or replace it",
+        ),
+        DiskHealth::In | DiskHealth::Full | DiskHealth::Failed | DiskHealth::Gone => return None,
+    };
+    let (id, reason) = (condition.disk, &condition.reason);
+    Some(kind.about(
+        id,
+        format!("disk {id} of {node} is {state} ({reason}): {action}"),
+    ))
+}
+
+/// Returns the time at which a disk entered the state that operators see.
+fn since_ms(condition: &DiskCondition) -> Option<u64> {
+    let draining_since = condition
+        .draining_since
+        .filter(|_| condition.state_name() == "draining");
+    Some(draining_since.unwrap_or(condition.since).as_millis()).filter(|since| *since > 0)
 }
 
 /// Describes how many blobs are affected by an unavailable node or disk.

@@ -32,6 +32,12 @@ pub(crate) enum FindingKind {
     ReplicasDiffer,
     /// The disk of a metadata node has only its reserve left.
     MetaDiskFull,
+    /// A metadata node runs with damaged files.
+    MetadataDamaged,
+    /// The backup of the metadata lacks changes that it should have by now.
+    BackupStale,
+    /// Warning: a metadata node cannot write or verify the backup.
+    BackupFailing,
     /// A storage node does not respond.
     StorageNodeUnreachable,
     /// A running node cannot find one of its disks.
@@ -42,7 +48,7 @@ pub(crate) enum FindingKind {
     DiskOutOfService,
     /// A disk has almost no space left for shards.
     DiskFull,
-    /// Reads have found damaged cells on a disk.
+    /// Reads or the scrub have found damaged cells on a disk.
     DamagedCells,
     /// Blobs were written without some of their shards.
     DegradedBlobs,
@@ -60,6 +66,24 @@ pub(crate) enum FindingKind {
     RootKeysDiffer,
     /// Warning: the next metadata format is not active yet.
     UpgradeWaiting,
+    /// A disk serves only reads.
+    DiskReadOnly,
+    /// The last census has found versions or parts with missing shards.
+    UnderReplicated,
+    /// The last census has found versions or parts that cannot be read.
+    UnreadableVersions,
+    /// No census shows the state after the loss of a disk.
+    CensusOutdated,
+    /// Warning: a disk is much slower than its peers.
+    DiskSlow,
+    /// Warning: repair or a move needs an operator.
+    RepairStuck,
+    /// Warning: an operator has paused repair.
+    RepairPaused,
+    /// Warning: the collector is switched off.
+    CollectorOff,
+    /// Warning: the disks hold data that no census has counted within a day.
+    CensusMissing,
 }
 
 impl FindingKind {
@@ -70,6 +94,9 @@ impl FindingKind {
         Self::ReplicaStopped,
         Self::ReplicasDiffer,
         Self::MetaDiskFull,
+        Self::MetadataDamaged,
+        Self::BackupStale,
+        Self::BackupFailing,
         Self::StorageNodeUnreachable,
         Self::DiskMissing,
         Self::DiskReplaced,
@@ -84,6 +111,15 @@ impl FindingKind {
         Self::DiskNearlyFull,
         Self::RootKeysDiffer,
         Self::UpgradeWaiting,
+        Self::DiskReadOnly,
+        Self::UnderReplicated,
+        Self::UnreadableVersions,
+        Self::CensusOutdated,
+        Self::DiskSlow,
+        Self::RepairStuck,
+        Self::RepairPaused,
+        Self::CollectorOff,
+        Self::CensusMissing,
     ];
 
     /// Returns the name that identifies this kind in JSON and in metric labels.
@@ -95,6 +131,9 @@ impl FindingKind {
             Self::ReplicaStopped => "replica-stopped",
             Self::ReplicasDiffer => "replicas-differ",
             Self::MetaDiskFull => "meta-disk-full",
+            Self::MetadataDamaged => "metadata-damaged",
+            Self::BackupStale => "backup-stale",
+            Self::BackupFailing => "backup-failing",
             Self::StorageNodeUnreachable => "storage-node-unreachable",
             Self::DiskMissing => "disk-missing",
             Self::DiskReplaced => "disk-replaced",
@@ -109,13 +148,30 @@ impl FindingKind {
             Self::DiskNearlyFull => "disk-nearly-full",
             Self::RootKeysDiffer => "root-keys-differ",
             Self::UpgradeWaiting => "upgrade-waiting",
+            Self::DiskReadOnly => "disk-read-only",
+            Self::UnderReplicated => "under-replicated-versions",
+            Self::UnreadableVersions => "unreadable-versions",
+            Self::CensusOutdated => "census-outdated",
+            Self::DiskSlow => "disk-slow",
+            Self::RepairStuck => "repair-stuck",
+            Self::RepairPaused => "repair-paused",
+            Self::CollectorOff => "collector-off",
+            Self::CensusMissing => "census-missing",
         }
     }
 
     pub(crate) const fn is_warning(self) -> bool {
         matches!(
             self,
-            Self::DiskNearlyFull | Self::RootKeysDiffer | Self::UpgradeWaiting
+            Self::DiskNearlyFull
+                | Self::DiskSlow
+                | Self::RepairStuck
+                | Self::RepairPaused
+                | Self::CollectorOff
+                | Self::CensusMissing
+                | Self::RootKeysDiffer
+                | Self::UpgradeWaiting
+                | Self::BackupFailing
         )
     }
 

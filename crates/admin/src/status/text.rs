@@ -1,6 +1,8 @@
-//! Text output of `cairn admin status`.
+//! Tables and units in the text output of `cairn admin`.
 
 use std::fmt;
+
+use cairn_types::cluster::DiskCondition;
 
 use super::{
     ClusterStatus, DiskStatus, Finding, GroupStatus, MasterKeyState, MasterKeyStatus,
@@ -14,51 +16,11 @@ impl ClusterStatus {
     }
 }
 
-impl fmt::Display for ClusterStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "cluster {} (cairn {})", self.cluster, self.version)?;
-        if let Some(format) = &self.format {
-            writeln!(f, "metadata format {}", format.active)?;
-        }
-        for pool in &self.pools {
-            writeln!(f, "{pool}")?;
-        }
-        write!(f, "\n{}", self.processes_table())?;
-        write!(f, "\n{}", disks_table(&self.disks))?;
-        if !self.meta_disks.is_empty() {
-            write!(f, "\n{}", meta_disks_table(&self.meta_disks))?;
-        }
-        if !self.master_keys.is_empty() {
-            write!(f, "\n{}", master_keys_table(&self.master_keys))?;
-        }
-        write!(f, "\n{}\n", groups_table(&self.groups))?;
-        for warning in self.findings.iter().filter(|finding| finding.warning) {
-            writeln!(f, "warning: {warning}")?;
-        }
-        if self.problems.is_empty() {
-            return write!(f, "healthy");
-        }
-        write!(f, "problems:")?;
-        self.problems.iter().try_for_each(|problem| {
-            match self
-                .findings
-                .iter()
-                .find(|finding| finding.message == *problem)
-            {
-                Some(finding) => write!(f, "\n  {finding}"),
-                // Servers of earlier releases send no findings.
-                None => write!(f, "\n  {problem}"),
-            }
-        })
-    }
-}
-
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)?;
-        let seconds = self.since_ms.and_then(|ms| i64::try_from(ms / 1000).ok());
-        match seconds.and_then(|seconds| jiff::Timestamp::from_second(seconds).ok()) {
-            Some(since) => write!(f, " (since {since})"),
+        match self.since_ms {
+            Some(since) => write!(f, " (since {})", Time(since)),
             None => Ok(()),
         }
     }
@@ -121,15 +83,10 @@ pub fn nodes_table(nodes: &[NodeStatus]) -> String {
 pub fn disks_table(disks: &[DiskStatus]) -> String {
     let head = ["DISK", "NODE", "STATE", "USED", "FREE", "SIZE", "PATH"];
     table(head, disks, |disk| {
-        let state = match (disk.reason.as_str(), disk.damaged_cells) {
-            ("", 0) => disk.state.clone(),
-            ("", cells) => format!("{}, {}", disk.state, counted(cells, "damaged cell")),
-            (reason, _) => format!("{} ({reason})", disk.state),
-        };
         [
             disk.disk.clone(),
             disk.node.clone(),
-            state,
+            disk_state(disk),
             Size(disk.live_bytes).to_string(),
             Size(disk.available_bytes).to_string(),
             Size(disk.capacity_bytes).to_string(),
@@ -138,7 +95,35 @@ pub fn disks_table(disks: &[DiskStatus]) -> String {
     })
 }
 
-fn master_keys_table(keys: &[MasterKeyStatus]) -> String {
+/// Describes the state of a disk with its condition, its damage and its weight.
+fn disk_state(disk: &DiskStatus) -> String {
+    let with_reason = |state: &str, reason: &str| match reason {
+        "" => state.to_owned(),
+        reason => format!("{state} ({reason})"),
+    };
+    let mut parts = vec![with_reason(&disk.state, &disk.reason)];
+    if !matches!(disk.condition.as_str(), "in" | "") {
+        let reason = if disk.reason.is_empty() {
+            disk.condition_reason.as_str()
+        } else {
+            ""
+        };
+        let since = disk
+            .condition_since_ms
+            .map(|since| format!(" since {}", Time(since)));
+        parts.push(with_reason(&disk.condition, reason) + &since.unwrap_or_default());
+    }
+    if disk.damaged_cells > 0 {
+        parts.push(counted(disk.damaged_cells, "damaged cell"));
+    }
+    let weight = disk
+        .weight_percent
+        .filter(|weight| *weight != DiskCondition::DEFAULT_WEIGHT_PERCENT);
+    parts.extend(weight.map(|weight| format!("weight {weight} %")));
+    parts.join(", ")
+}
+
+pub(super) fn master_keys_table(keys: &[MasterKeyStatus]) -> String {
     table(["MASTER-KEY", "SECRETS", "STATE", "NOTE"], keys, |key| {
         let state = match key.state {
             MasterKeyState::Current => "current",
@@ -155,7 +140,7 @@ fn master_keys_table(keys: &[MasterKeyStatus]) -> String {
     })
 }
 
-fn meta_disks_table(disks: &[MetaDiskStatus]) -> String {
+pub(super) fn meta_disks_table(disks: &[MetaDiskStatus]) -> String {
     let head = ["METADATA", "FREE", "RESERVE", "SIZE", "PATH"];
     table(head, disks, |disk| {
         [
@@ -242,8 +227,34 @@ pub(crate) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{plural}")
 }
 
+/// Formats milliseconds since 1970 as a time in UTC, to the second.
+#[derive(Debug, Clone, Copy)]
+pub struct Time(pub u64);
+
+impl fmt::Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = i64::try_from(self.0 / 1000).unwrap_or(i64::MAX);
+        let time = jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::MAX);
+        write!(f, "{time}")
+    }
+}
+
+/// Formats a duration in seconds with the largest unit of which it has at least two.
+pub struct Seconds(pub u64);
+
+impl fmt::Display for Seconds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            0..120 => write!(f, "{} s", self.0),
+            120..7200 => write!(f, "{} min", self.0 / 60),
+            7200..172_800 => write!(f, "{} h", self.0 / 3600),
+            _ => write!(f, "{} days", self.0 / 86_400),
+        }
+    }
+}
+
 /// Formats bytes with one decimal and a binary unit.
-pub(crate) struct Size(pub(crate) u64);
+pub struct Size(pub u64);
 
 impl fmt::Display for Size {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -267,7 +278,7 @@ impl fmt::Display for Size {
 
 /// Creates the status of a small cluster with one metadata node down.
 #[cfg(test)]
-pub(super) fn example() -> ClusterStatus {
+pub(crate) fn example() -> ClusterStatus {
     let node = |name: &str, role, id, state| NodeStatus {
         name: name.to_owned(),
         role,
@@ -334,6 +345,10 @@ pub(super) fn example() -> ClusterStatus {
         meta_disks: Vec::new(),
         blobs_on_unavailable_disks: None,
         unreadable_blobs: None,
+        census: None,
+        repair: None,
+        conversions: Vec::new(),
+        hints: Vec::new(),
     }
 }
 
@@ -351,6 +366,10 @@ fn example_disk() -> DiskStatus {
         removed_bytes: 0,
         damaged_cells: 0,
         affected_blobs: None,
+        condition: "failed".to_owned(),
+        condition_reason: "a sync failed".to_owned(),
+        condition_since_ms: Some(1000),
+        weight_percent: Some(100),
     }
 }
 
@@ -386,7 +405,8 @@ mod tests {
         assert!(groups.contains("0      none    3     meta-1,meta-2  -         7        -\n"));
         assert!(groups.contains("meta-1  3  "), "{groups}");
         assert!(groups.contains("2 to remove, 0 condemned, 4 degraded\n"));
-        assert!(disks_table(&status.disks).contains("out of service (a sync failed)  0 B"));
+        let state = "out of service (a sync failed), failed since 1970-01-01T00:00:01Z  0 B";
+        assert!(disks_table(&status.disks).contains(state));
         assert_eq!(nodes_table(&[]).lines().count(), 1, "the header");
     }
 
