@@ -1,5 +1,6 @@
 //! Running hash over the writes of all commands. Replicas compare it to detect that they have diverged.
 
+use cairn_types::cluster::Controls;
 use cairn_types::time::Timestamp;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -27,6 +28,14 @@ pub fn state_hash<S: Store>(store: &S) -> Result<u128, StoreError> {
 pub fn group_clock<S: Store>(store: &S) -> Result<Timestamp, StoreError> {
     let row = record::get(store, &key::group())?;
     Ok(row.map(|row| row.clock).unwrap_or_default())
+}
+
+/// Returns the operator's controls from the root group's rows, without reading the whole topology.
+///
+/// # Errors
+/// The row cannot be read.
+pub fn controls<S: Store>(store: &S) -> Result<Controls, StoreError> {
+    Ok(record::get(store, &key::root::controls())?.unwrap_or_default())
 }
 
 /// Returns the hash after one more command, which wrote `writes`.

@@ -9,6 +9,7 @@
 //! - `record` defines the content of each row and its encoding.
 //! - `apply` has one file per subject of mutations.
 //! - `query` has one file per subject of queries.
+//! - `restore` edits the rows of a cluster that is rebuilt from a backup or from one replica.
 //! - `audit` checks that all rows are consistent. Only tests enable this feature.
 
 mod apply;
@@ -19,12 +20,14 @@ mod hash;
 mod key;
 mod query;
 mod record;
+mod restore;
 mod store;
 
 pub use apply::{APPLY_VERSION, Applied, ApplyError, adapt_to_version, apply, has_pending_cleanup};
 #[cfg(feature = "audit")]
 pub use audit::{Inconsistency, audit};
-pub use hash::{group_clock, state_hash};
+pub use hash::{controls, group_clock, state_hash};
 pub use key::FIRST_FREE_TAG;
 pub use query::{query, query_guarded};
+pub use restore::{RestoredRoot, StoredBucket, restore_root, stored_buckets};
 pub use store::{Cursor, Overlay, OverlayCursor, Store, StoreError, Txn, Writes};

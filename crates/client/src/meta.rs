@@ -30,7 +30,7 @@ use tonic::{Response, Status};
 
 use attempts::Attempts;
 pub use error::{MutateError, QueryError};
-pub use nodes::{MetaDisk, MetaNodeStatus, NodeError, ReplicaStatus};
+pub use nodes::{MetaBackup, MetaDisk, MetaNodeStatus, MetaScrubStatus, NodeError, ReplicaStatus};
 
 type NodeStub = Stub<InterceptedService<Channel, CallerIdentity>>;
 

@@ -47,6 +47,9 @@ pub struct MetaConfig {
     pub log_bytes: u64,
     /// Number of nodes of the cluster that share the file system of `dir`, including this one.
     pub nodes_on_disk: u64,
+    /// Time within which the node verifies all its files, unless the cluster's controls set another. Zero means
+    /// only on request.
+    pub scrub_period: Duration,
     /// Time between two heartbeats of a leader.
     pub heartbeat: Duration,
     /// Shortest time without a leader after which a node stands for election.
@@ -70,6 +73,7 @@ impl MetaConfig {
             snapshot_entries: 10_000,
             nodes_on_disk: 1,
             log_bytes: 256 * 1024 * 1024,
+            scrub_period: Duration::from_hours(14 * 24),
             heartbeat: Duration::from_millis(100),
             election_min: Duration::from_millis(400),
             election_max: Duration::from_millis(600),
@@ -103,6 +107,7 @@ impl std::fmt::Debug for MetaConfig {
             .field("data_groups", &self.data_groups)
             .field("snapshot_entries", &self.snapshot_entries)
             .field("log_bytes", &self.log_bytes)
+            .field("scrub_period", &self.scrub_period)
             .field("heartbeat", &self.heartbeat)
             .field("election_min", &self.election_min)
             .field("election_max", &self.election_max)

@@ -20,7 +20,7 @@ use openraft::{BasicNode, Instant, LogIdOptionExt, ReadPolicy, ServerState};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use self::quorum_loss::QuorumLoss;
-use crate::consensus::{Answer, GroupRaft, Proposal, TypeConfig, Vote};
+use crate::consensus::{Answer, Entry, GroupRaft, Proposal, TypeConfig, Vote};
 use crate::log::{GroupLog, LogSizes};
 use crate::service::GroupStatus;
 use crate::state::{self, Tables};
@@ -141,6 +141,11 @@ impl Group {
     /// Returns the size of the log in bytes, by index range.
     pub(crate) fn log_sizes(&self) -> LogSizes {
         self.log.sizes()
+    }
+
+    /// Reads about `len` bytes of the entries in `start..end`, skipping purged ones. Blocks.
+    pub(crate) fn read_log(&self, start: u64, end: u64, len: usize) -> io::Result<Vec<Entry>> {
+        self.log.read(start, end, Some(len))
     }
 
     /// Returns this node's vote.

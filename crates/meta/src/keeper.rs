@@ -21,6 +21,7 @@ use tonic::Code;
 use crate::group::Group;
 use crate::node::Node;
 use crate::service::members::{self, Members};
+use crate::state::Tables;
 use cairn_runtime::error_chain;
 
 /// Time between two checks of the members.
@@ -230,10 +231,15 @@ impl Keeper {
 
 /// Returns the metadata nodes that are registered in the root group.
 pub(crate) fn registered(root: &Group) -> Result<Vec<MetaNode>, String> {
+    registered_in(root.tables())
+}
+
+/// Returns the metadata nodes that the root group's tables list.
+pub(crate) fn registered_in(root: &Tables) -> Result<Vec<MetaNode>, String> {
     let query = Query::Root(RootQuery::Topology {
         known: Epoch::new(0),
     });
-    let view = cairn_catalog::query(&root.tables().freeze(), GroupId::ROOT, &query);
+    let view = cairn_catalog::query(&root.freeze(), GroupId::ROOT, &query);
     match view.map_err(|error| error_chain(&error))? {
         Ok(View::Root(RootView::Topology(Some(topology)))) => Ok(topology.meta_nodes),
         Ok(_) | Err(_) => Ok(Vec::new()),

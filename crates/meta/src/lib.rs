@@ -17,7 +17,10 @@
 //! - A node with a fatal failure stops (`failure`).
 //! - New data leaves room for deletions, elections and a restart (`space`).
 //! - Damaged files are moved aside, never removed (`recovery`, `damage`, `salvage`).
+//! - Damage is found even if no request reads it (`scrub`).
+//! - A backup has only committed changes (`backup`), and a restore reuses no id or epoch (`restore`).
 
+mod backup;
 mod blocking;
 mod config;
 mod consensus;
@@ -35,7 +38,9 @@ mod monitor;
 mod node;
 mod open;
 mod recovery;
+mod restore;
 mod salvage;
+mod scrub;
 mod service;
 mod skew;
 mod space;
@@ -44,6 +49,7 @@ mod state;
 mod upgrade;
 mod watermark;
 
+pub use backup::{BackupConfig, BackupError, BackupStore};
 pub use config::{Dial, MeasureMemory, MetaConfig};
 pub use damage::{recorded_damage, set_aside};
 pub use database::DatabaseError;
@@ -52,6 +58,7 @@ pub use identify::{identify, node_of};
 pub use label::{ClusterIdentity, LabelError};
 pub use meta::{GenesisError, Meta};
 pub use open::OpenError;
+pub use restore::{Restore, RestoreReport, RestoreTarget, is_superseded};
 pub use salvage::{Salvage, SalvageReport};
 pub use service::{
     GroupStatus, MetadataServer, MetadataService, RaftService, ReplicationServer, ReportServer,

@@ -86,7 +86,12 @@ impl GroupLog {
 
     /// Reads the entries in `start..end`, skipping indexes outside the log. If `limit` is set, stops after
     /// about that many bytes, but returns at least one entry.
-    fn read(&self, start: u64, end: u64, limit: Option<usize>) -> io::Result<Vec<Entry>> {
+    pub(crate) fn read(
+        &self,
+        start: u64,
+        end: u64,
+        limit: Option<usize>,
+    ) -> io::Result<Vec<Entry>> {
         self.tail.read_consistently(start, end, |range, recent| {
             self.complete_from_disk(range, recent, limit)
         })

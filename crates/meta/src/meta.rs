@@ -18,6 +18,7 @@ use cairn_types::namespace::{
 use futures::future::join_all;
 use tokio::runtime::Handle;
 
+use crate::backup::{Backup, BackupConfig};
 use crate::config::MetaConfig;
 use crate::database::Database;
 use crate::failure::Failure;
@@ -32,7 +33,7 @@ use crate::service::processes;
 use crate::service::{
     self, GroupStatus, MetadataServer, ReplicationServer, ReportServer, ReportService,
 };
-use crate::{damage, monitor, space, upgrade};
+use crate::{damage, monitor, scrub, space, upgrade};
 
 /// Timeout for the groups of a new cluster to elect leaders. It is long because the other members may not
 /// have started yet.
@@ -104,9 +105,11 @@ impl Meta {
     ) -> Result<Self, OpenError> {
         let (dir, data_groups) = (config.dir.clone(), config.data_groups);
         let (tasks, log_bytes) = (tasks.child(), config.log_bytes);
+        let scrub_period = config.scrub_period;
         let opened = open(config, clock, tasks.clone(), metrics).await?;
         space::start(&opened.node, &tasks, metrics);
         housekeeping::start(&opened.node, &tasks, log_bytes);
+        scrub::start(&opened.node, scrub_period, &tasks, metrics);
         tasks.spawn("meta upgrade", upgrade::run(Arc::clone(&opened.node)));
         tasks.spawn("meta processes", processes::run(Arc::clone(&opened.node)));
         Ok(Self {
@@ -307,6 +310,12 @@ impl Meta {
     pub fn keep_voters(&self, voters: BTreeMap<NodeId, String>) {
         let learners = BTreeMap::new();
         self.start_keeper(MemberSource::Fixed(Members { voters, learners }));
+    }
+
+    /// Starts the backup, which the node writes while it leads the root group. Call this once on every node of
+    /// a cluster, as soon as the node is registered.
+    pub fn keep_backup(&self, config: BackupConfig, metrics: &Metrics) {
+        Backup::start(&self.node, config, &self.tasks, metrics);
     }
 
     fn start_keeper(&self, source: MemberSource) {

@@ -1,6 +1,6 @@
 //! State that the services of a metadata node share.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
@@ -10,12 +10,14 @@ use cairn_types::id::{ClusterId, GroupId, NodeId};
 use cairn_types::namespace::{Command, DataMutation, Mutation, MutationRequest, Refusal, Reply};
 use openraft::async_runtime::WatchReceiver;
 
+use crate::backup::Backup;
 use crate::damage;
 use crate::failure::FailureCell;
 use crate::group::{Group, ProposeError};
 use crate::label::{ClusterIdentity, Label};
 use crate::meta::GenesisError;
 use crate::open::OpenError;
+use crate::service::ScrubStatus;
 use crate::service::peers::Peers;
 use crate::service::processes::ProcessTable;
 use crate::skew::ClockSkew;
@@ -35,6 +37,9 @@ pub(crate) struct Node {
     joining: tokio::sync::Mutex<()>,
     processes: Mutex<ProcessTable>,
     gate: Mutex<Gate>,
+    backup: OnceLock<Arc<Backup>>,
+    /// `None` if the node does not scrub.
+    scrub: Mutex<Option<ScrubStatus>>,
 }
 
 /// Components of a node.
@@ -71,6 +76,8 @@ impl Node {
             joining: tokio::sync::Mutex::default(),
             processes: Mutex::default(),
             gate: Mutex::default(),
+            backup: OnceLock::new(),
+            scrub: Mutex::default(),
         }
     }
 
@@ -198,6 +205,37 @@ impl Node {
         let mut starter = starter.unwrap_or_else(PoisonError::into_inner);
         *starter = None;
         self.set_groups(Vec::new())
+    }
+
+    pub(crate) fn dir(&self) -> &Path {
+        &self.parts.dir
+    }
+
+    /// Returns the backup, if one is configured and started.
+    pub(crate) fn backup(&self) -> Option<&Arc<Backup>> {
+        self.backup.get()
+    }
+
+    pub(crate) fn set_backup(&self, backup: Arc<Backup>) {
+        self.backup.get_or_init(|| backup);
+    }
+
+    /// Returns the progress of the scrub, with the damage that the node runs with. Blocks if there is damage.
+    pub(crate) fn scrub_status(&self) -> Option<ScrubStatus> {
+        let status = self.scrub.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut status = status.clone()?;
+        if self
+            .root()
+            .is_some_and(|root| root.tables().database().is_damaged())
+        {
+            status.damage = damage::recorded_damage(self.dir()).unwrap_or_default();
+        }
+        Some(status)
+    }
+
+    pub(crate) fn update_scrub(&self, change: impl FnOnce(&mut ScrubStatus)) {
+        let mut status = self.scrub.lock().unwrap_or_else(PoisonError::into_inner);
+        change(status.get_or_insert_default());
     }
 
     pub(crate) fn peers(&self) -> &Peers {

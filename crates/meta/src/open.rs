@@ -25,8 +25,14 @@ use crate::starter::{GroupStarter, NodeStorage, StarterParts};
 use crate::watermark::Watermark;
 
 /// Names that a directory without a label may contain: `lost+found` of a new file system, an unfinished
-/// label, and the ballast.
-const HARMLESS: [&str; 3] = ["lost+found", label::DRAFT, BALLAST_FILE];
+/// label, the ballast, the position of the scrub, and an unfinished trial restore.
+const HARMLESS: [&str; 5] = [
+    "lost+found",
+    label::DRAFT,
+    BALLAST_FILE,
+    crate::scrub::FILE,
+    crate::backup::replay::TRIAL_DIRECTORY,
+];
 
 /// Threads for long reads and for encoding snapshots.
 const POOL_THREADS: usize = 2;
@@ -394,7 +400,7 @@ fn foreign_entry(dir: &Path) -> Result<Option<String>, OpenError> {
 
 /// Generates a random node id. It has 48 bits: enough to be unique, yet exactly representable in programs
 /// that parse numbers as 64-bit floats.
-fn new_node() -> NodeId {
+pub(crate) fn new_node() -> NodeId {
     NodeId::new(cairn_runtime::random::u64() >> 17 | 1 << 47)
 }
 

@@ -3,7 +3,7 @@
 //! All work is done on a draft copy in a subdirectory. The node's files change only in `Salvage::install`,
 //! which keeps the originals.
 
-mod bit_repair;
+pub(crate) mod bit_repair;
 mod group;
 
 use std::fs::{self, File};
@@ -28,9 +28,16 @@ const DRAFT: &str = "salvage";
 pub struct Salvage {
     dir: PathBuf,
     report: SalvageReport,
-    /// Whether `install` has started moving the node's files. From then on, the draft must not be removed.
-    is_installing: bool,
+    draft: Scratch,
     _lock: Option<File>,
+}
+
+/// Directory that is removed with its contents when this value is dropped.
+#[derive(Debug)]
+pub(crate) struct Scratch {
+    path: PathBuf,
+    /// Whether the directory holds files that are needed, so that it must stay.
+    is_kept: bool,
 }
 
 /// Differences between a rebuilt node and the node before the damage.
@@ -57,19 +64,26 @@ impl Salvage {
         if !dir.join("db").join("CURRENT").try_exists()? {
             return Err(io::Error::other("the directory has no file db/CURRENT"));
         }
-        let mut salvage = Self {
-            _lock: damage::lock(dir)?,
-            dir: dir.to_owned(),
-            report: SalvageReport::default(),
-            is_installing: false,
-        };
+        let mut salvage = Self::empty(dir)?;
         let draft = dir.join(DRAFT);
-        if draft.try_exists()? {
-            fs::remove_dir_all(&draft)?;
-        }
         salvage.copy_database(&draft.join("db"))?;
         salvage.rebuild(&draft)?;
         Ok(salvage)
+    }
+
+    /// Locks the node in `dir`, if there is one, and creates an empty draft. Blocks.
+    pub(crate) fn empty(dir: &Path) -> io::Result<Self> {
+        let lock = damage::lock(dir)?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            report: SalvageReport::default(),
+            draft: Scratch::create(dir.join(DRAFT))?,
+            _lock: lock,
+        })
+    }
+
+    pub(crate) fn draft_dir(&self) -> &Path {
+        self.draft.path()
     }
 
     /// Returns what was corrected and what is missing.
@@ -82,11 +96,11 @@ impl Salvage {
     /// # Errors
     /// When a file cannot be moved.
     pub fn install(mut self) -> io::Result<PathBuf> {
-        self.is_installing = true;
+        self.draft.is_kept = true;
         let aside = damage::set_aside(&self.dir)?;
         let names = ["db", watermark::FILE, label::FILE];
         damage::move_files(&self.dir.join(DRAFT), &self.dir, &names)?;
-        self.is_installing = false;
+        self.draft.is_kept = false;
         if let Some(reason) = self.report.remaining_damage.first() {
             damage::record(&self.dir, reason);
         }
@@ -160,11 +174,27 @@ impl Salvage {
     }
 }
 
-impl Drop for Salvage {
+impl Scratch {
+    /// Creates an empty directory, in place of one that an interrupted attempt has left. Blocks.
+    pub(crate) fn create(path: PathBuf) -> io::Result<Self> {
+        if path.try_exists()? {
+            fs::remove_dir_all(&path)?;
+        }
+        fs::create_dir(&path)?;
+        let is_kept = false;
+        Ok(Self { path, is_kept })
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+impl Drop for Scratch {
     fn drop(&mut self) {
-        if !self.is_installing {
-            // If this fails, the next attempt removes the draft.
-            let _ = fs::remove_dir_all(self.dir.join(DRAFT));
+        if !self.is_kept {
+            // If this fails, the next attempt removes the directory.
+            let _ = fs::remove_dir_all(&self.path);
         }
     }
 }

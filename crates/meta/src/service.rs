@@ -31,6 +31,12 @@ use crate::node::Node;
 pub(crate) use cairn_rpc::proto::meta::DiskStatus;
 /// Protobuf message with the status of one group on this node.
 pub use cairn_rpc::proto::meta::GroupStatus;
+/// Protobuf messages with this node's view of the backup and the progress of its scrub.
+pub(crate) use cairn_rpc::proto::meta::{BackupStatus, ScrubStatus};
+/// Protobuf messages in the files of a backup.
+pub(crate) use cairn_rpc::proto::raft::{
+    BackupEntries, BackupPlace, BackupRows, BackupSegment, BackupSnapshot, BackupTables,
+};
 pub use metadata::MetadataService;
 pub use replication::RaftService;
 pub use reports::ReportService;

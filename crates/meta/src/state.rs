@@ -6,9 +6,9 @@ mod tables;
 
 pub(crate) use machine::StateMachine;
 pub(crate) use snapshot::{
-    SnapshotBatch, SnapshotData, SnapshotRows, StageError, Staging, applied_hash,
+    SnapshotBatch, SnapshotData, SnapshotRows, StageError, Staging, applied_hash, read_rows,
 };
-pub(crate) use tables::{ReadCounters, Tables};
+pub(crate) use tables::{Applied, ReadCounters, Tables};
 
 #[cfg(test)]
 mod tests;

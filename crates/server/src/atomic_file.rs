@@ -1,4 +1,4 @@
-//! Writes small files so that a reader, also after a crash, finds either the old or the new content.
+//! Writes files so that a reader, also after a crash, finds either the old or the new content.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -11,10 +11,10 @@ use cairn_runtime::random;
 ///
 /// # Errors
 /// When the file cannot be written, or its directory does not exist.
-pub(crate) fn write(path: &Path, mode: u32, text: &str) -> io::Result<()> {
+pub(crate) fn write(path: &Path, mode: u32, content: impl AsRef<[u8]>) -> io::Result<()> {
     let name = path.file_name().unwrap_or_default().display();
     let draft = path.with_file_name(format!(".{name}.{:08x}", random::u32()));
-    if let Err(error) = replace(path, &draft, mode, text) {
+    if let Err(error) = replace(path, &draft, mode, content.as_ref()) {
         // The draft may not exist, and the first error is the one to report.
         let _ = fs::remove_file(&draft);
         return Err(error);
@@ -23,7 +23,7 @@ pub(crate) fn write(path: &Path, mode: u32, text: &str) -> io::Result<()> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the caller syncs the directory")]
-fn replace(path: &Path, draft: &Path, mode: u32, text: &str) -> io::Result<()> {
+fn replace(path: &Path, draft: &Path, mode: u32, content: &[u8]) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let mut file = options
         .write(true)
@@ -34,7 +34,7 @@ fn replace(path: &Path, draft: &Path, mode: u32, text: &str) -> io::Result<()> {
         // A key that root renews must stay readable for the server's user. Others cannot give files away.
         let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
     }
-    file.write_all(text.as_bytes())?;
+    file.write_all(content)?;
     file.sync_all()?;
     fs::rename(draft, path)
 }

@@ -7,6 +7,7 @@
 
 mod active_storage;
 mod aliases;
+mod backup;
 mod cluster;
 mod dev;
 mod environment;
@@ -16,6 +17,7 @@ mod keys;
 mod limits;
 mod load;
 mod log;
+mod period;
 mod settings;
 mod store;
 mod tls;
@@ -25,6 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use active_storage::ActiveStorageSection;
 pub(crate) use aliases::{Aliases, FlagValue, ForeignCommand, foreign_flag};
+pub(crate) use backup::{BackupLocation, BackupSection};
 pub(crate) use cluster::Member;
 use cluster::{ClusterSection, NodeSection, PoolSection};
 use dev::DevSection;
@@ -36,6 +39,7 @@ pub(crate) use load::ConfigError;
 use load::Origins;
 use log::LogSection;
 pub(crate) use log::{LogFormatName, LogOutputName};
+pub(crate) use period::Period;
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
 pub(crate) use tls::TlsSection;
 
@@ -56,6 +60,8 @@ pub(crate) struct Config {
     pub(crate) console: ConsoleSection,
     /// Metadata nodes.
     pub(crate) meta: MetaSection,
+    /// Backup of the metadata.
+    pub(crate) backup: BackupSection,
     /// Storage nodes and their disks.
     pub(crate) storage: StorageSection,
     /// Object I/O.

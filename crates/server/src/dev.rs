@@ -44,6 +44,10 @@ pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let aliases = Aliases::of_process(arguments.foreign.as_ref())?;
     let mut config = configure::load(arguments, &environment, &aliases)?;
+    anyhow::ensure!(
+        config.backup.url.is_empty(),
+        "backup.url is for `cairn meta`: to back up `cairn dev`, stop it and copy its directories"
+    );
     config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
     let root = RootKeys::of_dev(&config, &environment, &aliases)?;
     let secrets = Secrets::configured(root, &config, &environment)?;

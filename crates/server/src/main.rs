@@ -2,11 +2,13 @@
 
 mod arguments;
 mod atomic_file;
+mod backup;
 mod ca;
 mod certificate;
 mod clients;
 mod composition;
 mod config;
+mod converter;
 mod dev;
 mod directories;
 mod document;

@@ -9,6 +9,7 @@ mod gateway;
 mod meta;
 mod registration;
 mod reporting;
+mod restore;
 mod stopping;
 mod storage;
 mod transport;
@@ -35,6 +36,7 @@ use crate::master_key::Secrets;
 use crate::monitoring::MonitoredProcess;
 use crate::signals::Signals;
 use discovery::DiscoveredCluster;
+pub(crate) use restore::check_nobody_runs;
 use stopping::Stop;
 use transport::Transport;
 

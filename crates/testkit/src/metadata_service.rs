@@ -5,8 +5,8 @@ use cairn_rpc::proto::meta::meta_server::Meta;
 use cairn_rpc::proto::meta::{
     ChangeMembersRequest, ChangeMembersResponse, GroupStatus, IdentifyRequest, IdentifyResponse,
     InviteRequest, InviteResponse, MutateRequest, MutateResponse, QueryRequest, QueryResponse,
-    StatusRequest, StatusResponse, TransferLeaderRequest, TransferLeaderResponse, mutate_response,
-    query_response,
+    RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse,
+    TransferLeaderRequest, TransferLeaderResponse, mutate_response, query_response,
 };
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
@@ -101,6 +101,13 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
     }
 
     async fn invite(&self, _: Request<InviteRequest>) -> Result<Response<InviteResponse>, Status> {
+        Err(unimplemented())
+    }
+
+    async fn request_backup(
+        &self,
+        _: Request<RequestBackupRequest>,
+    ) -> Result<Response<RequestBackupResponse>, Status> {
         Err(unimplemented())
     }
 

@@ -22,7 +22,17 @@ pub struct MetaNodeStatus {
     pub replicas: Vec<ReplicaStatus>,
     /// Status of the node's disk; `None` if the node runs a release that does not report it.
     pub disk: Option<MetaDisk>,
+    /// The node's view of the backup; `None` if the node has no backup configured.
+    pub backup: Option<MetaBackup>,
+    /// Progress of the node's scrub; `None` if the node does not scrub.
+    pub scrub: Option<MetaScrubStatus>,
 }
+
+/// One node's view of the backup of the metadata.
+pub type MetaBackup = meta::BackupStatus;
+
+/// Progress of a node in verifying its files.
+pub type MetaScrubStatus = meta::ScrubStatus;
 
 /// Status of the file system that holds a node's metadata.
 pub type MetaDisk = meta::DiskStatus;
@@ -93,7 +103,25 @@ impl MetaClient {
         Ok(MetaNodeStatus {
             replicas: replicas.collect::<Result<_, _>>()?,
             disk: status.disk,
+            backup: status.backup,
+            scrub: status.scrub,
         })
+    }
+
+    /// Requests a new snapshot from the node that writes the backup, or only a trial restore. Returns the
+    /// time of the request by that node's clock, without waiting for the work.
+    ///
+    /// # Errors
+    /// When the node does not write the backup, or does not reply.
+    pub async fn request_backup(
+        &self,
+        node: NodeId,
+        is_verify_only: bool,
+    ) -> Result<u64, NodeError> {
+        let mut stub = self.stub_of(node)?;
+        let request = meta::RequestBackupRequest { is_verify_only };
+        let call = stub.request_backup(with_timeout(request, STATUS_TIMEOUT));
+        Ok(reply(call, STATUS_TIMEOUT).await?.into_inner().requested_ms)
     }
 
     /// Requests that `from`, the leader of `group`, transfer its leadership to the voter `to`. Returns once

@@ -42,6 +42,8 @@ pub(crate) struct Family {
 /// Amounts of live data and of garbage in a value file, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ValueFile {
+    /// Number in the file's name.
+    pub(crate) number: u64,
     pub(crate) live_len: u64,
     pub(crate) garbage_len: u64,
 }
@@ -229,6 +231,7 @@ fn parse_value_file(line: &str) -> Option<ValueFile> {
     };
     let garbage_len = number("garbage_blob_bytes: ")?;
     Some(ValueFile {
+        number: number("blob_file_number: ")?,
         live_len: number("total_blob_bytes: ")?.saturating_sub(garbage_len),
         garbage_len,
     })

@@ -18,6 +18,12 @@ impl Meta {
         self.node.members()
     }
 
+    /// Returns the time of the last restore that this node's metadata has had, in milliseconds since 1970; 0
+    /// if there was none. Returns `None` if the tables cannot be read. Blocks for one read.
+    pub fn restored_ms(&self) -> Option<u64> {
+        crate::restore::restored_ms(self.node.root()?.tables()).ok()
+    }
+
     /// Whether every group has a log on this node. A node that has just joined receives the logs from the
     /// groups' leaders.
     pub async fn is_initialized(&self) -> bool {

@@ -4,7 +4,7 @@
 //! CRC-32C (u32), the length of its payload (u16), a type (u8) and the payload. Numbers are little endian, and
 //! the checksum covers type and payload. Source: `db/log_writer.h` and `util/crc32c.h` of RocksDB.
 
-const BLOCK_LEN: usize = 32 * 1024;
+pub(crate) const BLOCK_LEN: usize = 32 * 1024;
 
 /// Size in bytes of the first two fields of a record: checksum and payload length.
 const PREFIX_LEN: usize = 6;
@@ -16,7 +16,7 @@ const MASK_DELTA: u32 = 0xa282_ead8;
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 /// Corrects the records that have one flipped bit. Returns the offsets of the corrected bytes.
-pub(super) fn repair(file: &mut [u8]) -> Vec<usize> {
+pub(crate) fn repair(file: &mut [u8]) -> Vec<usize> {
     let mut corrected = Vec::new();
     for (number, block) in file.chunks_mut(BLOCK_LEN).enumerate() {
         let mut start = 0;
@@ -34,14 +34,19 @@ pub(super) fn repair(file: &mut [u8]) -> Vec<usize> {
 }
 
 /// Returns the length of the first record, and the XOR of its stored and its actual checksum.
-fn check(bytes: &[u8]) -> Option<(usize, u32)> {
+pub(crate) fn check(bytes: &[u8]) -> Option<(usize, u32)> {
     let (masked, rest) = bytes.split_first_chunk()?;
     let (len, rest) = rest.split_first_chunk()?;
     let covered = rest.get(..=usize::from(u16::from_le_bytes(*len)))?;
-    let stored = u32::from_le_bytes(*masked)
-        .wrapping_sub(MASK_DELTA)
-        .rotate_left(15);
+    let stored = unmask(*masked);
     Some((PREFIX_LEN + covered.len(), stored ^ crc32c::crc32c(covered)))
+}
+
+/// Returns the CRC-32C that RocksDB has stored as these bytes.
+pub(crate) fn unmask(stored: [u8; 4]) -> u32 {
+    u32::from_le_bytes(stored)
+        .wrapping_sub(MASK_DELTA)
+        .rotate_left(15)
 }
 
 /// Looks for a single bit whose inversion makes the first record valid. If there is one, flips it and returns

@@ -29,6 +29,8 @@ pub struct Identity {
     pub members: Vec<(NodeId, String)>,
     /// Newest version of the apply rules that the node supports.
     pub apply_version: u32,
+    /// Time of the last restore that the node's metadata has had, in milliseconds since 1970; 0 if none.
+    pub restored_ms: u64,
 }
 
 /// Requests the identity of a metadata node. Nodes respond to every caller that can connect.
@@ -57,6 +59,7 @@ pub async fn identify(channel: Channel) -> Result<Identity, Status> {
         name: response.name,
         cluster,
         is_initialized: response.is_initialized,
+        restored_ms: response.restored_ms,
         apply_version: response.apply_version.max(1),
         members: members
             .map(|member| (NodeId::new(member.node), member.address))

@@ -10,6 +10,7 @@ use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_client::MetaClient;
 use cairn_rpc::status::{not_leader, refused, unknown};
 use cairn_types::id::{GroupId, NodeId};
+use cairn_types::namespace::{DataQuery, Query};
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Status};
 
@@ -20,6 +21,9 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Timeout for a transfer of leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Timeout for the leader to confirm a read.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout for the leader's response. It is long enough for a failed leadership transfer, the three steps of
 /// a membership change, and the wait for new voters to catch up.
@@ -91,6 +95,21 @@ pub(crate) async fn request_transfer(
         .transfer_leader(with_timeout(request))
         .await
         .map(drop)
+}
+
+/// Requests from the leader of a data group an index up to which its log has every acknowledged change.
+pub(crate) async fn request_read_index(
+    connection: Connection,
+    group: GroupId,
+) -> Result<u64, Status> {
+    let request = meta::QueryRequest {
+        group: u32::from(group.get()),
+        query: Some((&Query::Data(DataQuery::Status)).into()),
+        guard: None,
+    };
+    let mut request = Request::new(request);
+    request.set_timeout(READ_TIMEOUT);
+    Ok(client(connection)?.query(request).await?.into_inner().index)
 }
 
 /// Converts the members in a request from protobuf.

@@ -24,6 +24,7 @@ use crate::group::{Group, ProposeError, ReadError};
 use crate::label::ClusterIdentity;
 use crate::meta::GenesisError;
 use crate::node::Node;
+use crate::restore::restored_ms;
 use crate::space;
 use crate::state::Tables;
 use cairn_runtime::error_chain;
@@ -160,6 +161,7 @@ impl Meta for MetadataService {
             .collect::<Result<_, _>>()
             .map_err(|error| Status::internal(error.to_string()))?;
         let cluster = self.node.cluster();
+        let now_ms = self.node.clock().now().as_millis();
         Ok(Response::new(meta::StatusResponse {
             node: self.node.id().get(),
             cluster: cluster
@@ -167,6 +169,8 @@ impl Meta for MetadataService {
                 .unwrap_or_default(),
             groups: statuses,
             disk: Some(self.node.space().status()),
+            backup: self.node.backup().map(|backup| backup.status(now_ms)),
+            scrub: self.node.scrub_status(),
         }))
     }
 
@@ -180,12 +184,14 @@ impl Meta for MetadataService {
             is_initialized |= has_log.map_err(|error| Status::internal(error.to_string()))?;
         }
         let cluster = self.node.cluster_identity();
+        let restored = self.node.root().map(|root| restored_ms(root.tables()));
         Ok(Response::new(meta::IdentifyResponse {
             node: self.node.id().get(),
             cluster: cluster
                 .map(|cluster| cairn_rpc::bytes::from_u128(cluster.id.get()))
                 .unwrap_or_default(),
             is_initialized,
+            restored_ms: restored.and_then(Result::ok).unwrap_or(0),
             apply_version: cairn_catalog::APPLY_VERSION,
             data_group_count: cluster.map_or(0, |cluster| u32::from(cluster.data_groups)),
             name: self.node.name().to_owned(),
@@ -229,6 +235,23 @@ impl Meta for MetadataService {
             }
         })?;
         Ok(Response::new(meta::InviteResponse {}))
+    }
+
+    async fn request_backup(
+        &self,
+        request: Request<meta::RequestBackupRequest>,
+    ) -> Result<Response<meta::RequestBackupResponse>, Status> {
+        if let Some(holder) = holder(&request) {
+            permissions::check_role(&holder, permissions::SERVING_ROLES, "request a backup")?;
+        }
+        let (_, message) = admit(&self.node, META_CALLERS, request)?;
+        let now_ms = self.node.clock().now().as_millis();
+        let backup = self.node.backup();
+        let backup = backup.filter(|backup| backup.status(now_ms).writing_since_ms > 0);
+        let backup =
+            backup.ok_or_else(|| Status::unavailable("this node does not write the backup"))?;
+        let requested_ms = backup.request(message.is_verify_only, now_ms);
+        Ok(Response::new(meta::RequestBackupResponse { requested_ms }))
     }
 
     async fn change_members(
@@ -279,6 +302,7 @@ fn is_long(query: &Query) -> bool {
         Query::Root(query) => match query {
             RootQuery::Topology { .. }
             | RootQuery::Buckets { .. }
+            | RootQuery::WorkRecords { .. }
             | RootQuery::Identities { .. } => true,
             RootQuery::Bucket { .. } | RootQuery::BucketById { .. } | RootQuery::Cluster => false,
         },
@@ -290,6 +314,9 @@ fn is_long(query: &Query) -> bool {
             | DataQuery::PartContents { .. }
             | DataQuery::FreedBlobs { .. }
             | DataQuery::CountBlobs { .. }
+            | DataQuery::Blobs { .. }
+            | DataQuery::BlobsById { .. }
+            | DataQuery::DegradedBlobs { .. }
             | DataQuery::Settings { .. }
             | DataQuery::UnreferencedBlobs { .. } => true,
             DataQuery::Object { .. }

@@ -100,6 +100,7 @@ mod tests {
     #[test]
     fn one_step_rewrites_no_more_than_fits() {
         let files = [2, 1, 10, 10].map(|live_len| ValueFile {
+            number: 0,
             live_len,
             garbage_len: 5,
         });

@@ -199,7 +199,7 @@ impl Staging {
     }
 
     /// Activates the new generation in place of the current one. Durable when it returns. Blocks for a sync.
-    pub(super) fn install(mut self, applied: Applied) -> Result<(), AccessError> {
+    pub(crate) fn install(mut self, applied: Applied) -> Result<(), AccessError> {
         // The flag is set before activating, because the new tables may be in use even if activation fails
         // and so must not be dropped. If they are not in use, the next start drops them.
         self.is_installed = true;
@@ -238,6 +238,13 @@ fn take(batch: &mut Bytes, len: u32) -> Result<Bytes, StageError> {
 /// Creates a snapshot of the current tables. The tables are pinned when this returns; a separate thread reads
 /// them later.
 pub(super) async fn create(tables: &Arc<Tables>) -> io::Result<Snapshot> {
+    let (meta, rows) = read_rows(tables).await?;
+    let snapshot = SnapshotData::Local(rows);
+    Ok(Snapshot { meta, snapshot })
+}
+
+/// Pins the current tables like `create`, and returns their position and their rows.
+pub(crate) async fn read_rows(tables: &Arc<Tables>) -> io::Result<(SnapshotMeta, SnapshotRows)> {
     let (header_sender, header) = oneshot::channel();
     let (batches_sender, batches) = mpsc::channel(BATCHES_AHEAD);
     let (start_sender, start) = oneshot::channel();
@@ -253,14 +260,12 @@ pub(super) async fn create(tables: &Arc<Tables>) -> io::Result<Snapshot> {
     let (meta, state_hash) = header
         .await
         .map_err(|_| io::Error::other("the snapshot reader has stopped"))??;
-    Ok(Snapshot {
-        meta,
-        snapshot: SnapshotData::Local(SnapshotRows {
-            state_hash,
-            start: Some(start_sender),
-            batches,
-        }),
-    })
+    let rows = SnapshotRows {
+        state_hash,
+        start: Some(start_sender),
+        batches,
+    };
+    Ok((meta, rows))
 }
 
 type SnapshotHeader = (SnapshotMeta, u128);

@@ -23,8 +23,8 @@ pub struct Purpose<'a> {
     pub region: &'a str,
 }
 
-/// Signs a request without a body at the time `now`, and adds the signature in the `Authorization` header.
-/// The request must have a `Host` header.
+/// Signs a request at the time `now`, and adds the signature in the `Authorization` header. The request must
+/// have a `Host` header. The signature covers a body only if `x-amz-content-sha256` already has its hash.
 ///
 /// # Panics
 /// When the path or the query is not percent-encoded UTF-8, or `access_key` is not ASCII text.
@@ -47,10 +47,12 @@ pub fn sign_request(
     let date_name = HeaderName::from_static("x-amz-date");
     parts.headers.insert(date_name, ascii(&amz_date));
     let payload_name = HeaderName::from_static(super::claim::PAYLOAD_HEADER);
-    parts.headers.insert(payload_name, ascii(EMPTY_SHA256));
+    let payload = parts.headers.entry(payload_name);
+    let payload = payload.or_insert_with(|| ascii(EMPTY_SHA256));
+    let payload = String::from_utf8_lossy(payload.as_bytes()).into_owned();
     let signed = ["host", super::claim::PAYLOAD_HEADER, "x-amz-date"].map(str::to_owned);
     let query = Query::parse(parts.uri.query()).expect("the caller's query is well-formed");
-    let canonical = canonical::request(parts, &query, &signed, EMPTY_SHA256)
+    let canonical = canonical::request(parts, &query, &signed, &payload)
         .expect("the caller's path is well-formed");
     let text = canonical::string_to_sign(&amz_date, &scope.text(), &canonical);
     let signature = SigningKey::derive(secret, &scope).sign(text.as_bytes());

@@ -193,6 +193,8 @@ fn advice(short: &str) -> Option<String> {
     }
     match *words.first()? {
         "CONFIG" => Some("pass the configuration file with --config".to_owned()),
+        // Earlier releases had no such section, and started with these variables.
+        "BACKUP" => None,
         "ROOT" | "MASTER" => Some(
             "the keys are CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and CAIRN_MASTER_KEY"
                 .to_owned(),
@@ -214,9 +216,17 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
     let is_newer = match setting.section.as_str() {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
         "active_storage" | "tls" => true,
+        "backup" => return true,
         _ => matches!(
             setting.name.as_str(),
-            "log.output" | "cluster.provision_file" | "s3.trusted_proxies" | "s3.proxy_protocol"
+            "log.output"
+                | "meta.scrub_period"
+                | "storage.scrub_period"
+                | "cluster.away_grace"
+                | "cluster.abort_uploads_after"
+                | "cluster.provision_file"
+                | "s3.trusted_proxies"
+                | "s3.proxy_protocol"
         ),
     };
     is_newer && !short.starts_with(&format!("{}_", setting.section.to_ascii_uppercase()))

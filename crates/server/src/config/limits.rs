@@ -105,6 +105,7 @@ impl Config {
         self.s3.check_proxies()?;
         self.active_storage.check()?;
         self.tls.check()?;
+        self.backup.check()?;
         match self.ranges().into_iter().find(|(holds, _, _)| !holds) {
             None => Ok(()),
             Some((_, setting, allowed)) => {

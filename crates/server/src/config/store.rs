@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use super::Period;
+
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct MetaSection {
@@ -19,6 +21,8 @@ pub(crate) struct MetaSection {
     /// Election timeout in milliseconds, 600 to 4,000. A node that has no leader starts an election after
     /// this time at the latest.
     pub(crate) election_timeout_ms: u64,
+    /// Time within which a metadata node verifies all its files; 0 verifies them only on request.
+    pub(crate) scrub_period: super::Period,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -31,6 +35,8 @@ pub(crate) struct StorageSection {
     pub(crate) replace_lost: bool,
     /// Time in milliseconds for which removed data stays readable, so that reads in progress can finish.
     pub(crate) read_grace_ms: u64,
+    /// Time within which all data on a disk is read and verified once. 0 means only on request.
+    pub(crate) scrub_period: Period,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -65,6 +71,7 @@ impl Default for MetaSection {
             data_groups: 8,
             snapshot_entries: 10_000,
             log_bytes: 256 * 1024 * 1024,
+            scrub_period: super::Period::from_secs(14 * 86_400),
             election_timeout_ms: 600,
         }
     }
@@ -76,6 +83,7 @@ impl Default for StorageSection {
             directories: Vec::new(),
             replace_lost: false,
             read_grace_ms: 30_000,
+            scrub_period: Period::from_secs(14 * 86_400),
         }
     }
 }

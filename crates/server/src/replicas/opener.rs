@@ -58,6 +58,7 @@ impl Opener<'_> {
         meta_config.nodes_on_disk = self.directories.replicas_beside(dir);
         meta_config
             .set_election_timeout(Duration::from_millis(self.config.meta.election_timeout_ms));
+        meta_config.scrub_period = self.config.meta.scrub_period.get();
         meta_config.allows_purge = true;
         if let Some(memory) = self.directories.memory.clone() {
             meta_config.memory = Some(Arc::new(move || {

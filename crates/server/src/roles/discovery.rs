@@ -119,13 +119,44 @@ pub(super) async fn identify_members(
             }
         });
     }
-    let responses = join_all(requests).await;
+    let mut responses = join_all(requests).await;
+    let clusters = responses
+        .iter()
+        .filter_map(|one| one.identity.as_ref()?.cluster);
+    for cluster in clusters.collect::<Vec<_>>() {
+        let restored_ms = last_restore_ms(&responses, cluster.id);
+        disregard_before_restore(&mut responses, cluster.id, restored_ms);
+    }
     let names = responses.iter().filter_map(|response| {
         let (role, name) = (Role::Meta, response.member.name.clone());
         Some((response.identity.as_ref()?.node, NodeName { role, name }))
     });
     dialer.learn_names(&names.collect::<Vec<_>>());
     Ok(responses)
+}
+
+/// Returns the time of the last restore that a member of `cluster` reports; 0 if none does.
+pub(super) fn last_restore_ms(responses: &[MemberResponse], cluster: ClusterId) -> u64 {
+    let identities = responses.iter().filter_map(|one| one.identity.as_ref());
+    let members = identities.filter(|one| one.cluster.is_some_and(|own| own.id == cluster));
+    members.map(|member| member.restored_ms).max().unwrap_or(0)
+}
+
+/// Treats the members of `cluster` whose metadata is from before a restore as if they had not responded.
+pub(super) fn disregard_before_restore(
+    responses: &mut [MemberResponse],
+    cluster: ClusterId,
+    restored_ms: u64,
+) {
+    let is_outdated = |identity: &mut Identity| {
+        let is_member = identity.cluster.is_some_and(|own| own.id == cluster);
+        is_member && identity.is_initialized && identity.restored_ms < restored_ms
+    };
+    for response in responses {
+        if response.identity.take_if(is_outdated).is_some() {
+            response.failure = Some("its metadata is from before the last restore".to_owned());
+        }
+    }
 }
 
 /// Describes why members did not respond, on one line.
@@ -189,13 +220,18 @@ pub(super) fn existing_cluster(responses: &[MemberResponse]) -> Result<Option<Di
 impl Rediscovery {
     /// Runs forever. Passes new addresses to the client and to `on_found`.
     pub(super) async fn run(self, on_found: impl Fn(&[(NodeId, String)])) {
+        // Nodes from before a restore must not be taken for the cluster while the restored ones are silent.
+        let first = identify_members(self.members.iter().cloned(), &self.dialer).await;
+        let mut restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             if self.client.unanswered_for() < SILENCE_TIMEOUT {
                 continue;
             }
             match identify_members(self.members.iter().cloned(), &self.dialer).await {
-                Ok(responses) => {
+                Ok(mut responses) => {
+                    restored_ms = restored_ms.max(last_restore_ms(&responses, self.cluster));
+                    disregard_before_restore(&mut responses, self.cluster, restored_ms);
                     let nodes = addresses(&responses, self.cluster);
                     self.client.update_addresses(&nodes);
                     on_found(&nodes);

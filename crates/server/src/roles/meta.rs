@@ -64,6 +64,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         .map_err(|error| {
             clients::cannot_listen(error, &process.config.node.address, "node.address")
         })?;
+    let backup = crate::backup::config(&process.config.backup, &context.clock)?;
     let addresses = Addresses::default();
     let meta_config = meta_config(&process.config, dial(&addresses, &dialer));
     let opening = Box::pin(opening::open(&process, meta_config, &dialer, &services));
@@ -75,6 +76,9 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let joining = join(&process, &dialer, &meta, &addresses, turns, &clients);
     let serving = async {
         if unless_stopped(signals, joining).await?.is_some() {
+            if let Some(backup) = backup {
+                meta.keep_backup(backup, &context.metrics);
+            }
             let signal = signals.stop_requested().await?;
             tracing::info!(signal, "stopping");
         }
@@ -138,6 +142,8 @@ async fn join(
     let profile = process.config.pool_profile()?;
     let cell_len = process.config.pool.cell_len_bytes;
     clients.start_planner(profile, cell_len, Arc::clone(&is_responsible), tasks);
+    let engine = clients.conversion_engine(&process.context, tasks)?;
+    clients.start_converter(engine, Arc::clone(&is_responsible), &process.context, tasks);
     clients.start_workers(&process.config, is_responsible, &process.context, tasks);
     process.open_admin(super::Role::Meta, cluster, &clients, tasks);
     turns.set_in_service();
@@ -219,8 +225,9 @@ impl<'a> JoiningNode<'a> {
         let mut backoff = Backoff::new();
         loop {
             let others = self.others.iter().cloned();
-            let responses = discovery::identify_members(others, self.dialer).await?;
+            let mut responses = discovery::identify_members(others, self.dialer).await?;
             if let Some(joined) = self.meta.cluster_identity() {
+                self.compare_restores(joined.id, &mut responses).await?;
                 // If nodes have moved, their registered addresses are outdated until the root group has a
                 // leader.
                 self.addresses
@@ -239,6 +246,29 @@ impl<'a> JoiningNode<'a> {
             }
             backoff.wait().await;
         }
+    }
+
+    /// Fails if the cluster was restored after this node's metadata was written, and disregards the members for
+    /// which that is the case.
+    async fn compare_restores(
+        &self,
+        cluster: ClusterId,
+        responses: &mut [MemberResponse],
+    ) -> Result<()> {
+        // Checked first, because the tables of a node that has just joined may arrive at any moment.
+        let is_initialized = self.meta.is_initialized().await;
+        let Some(own_ms) = self.meta.restored_ms().filter(|_| is_initialized) else {
+            return Ok(());
+        };
+        if discovery::last_restore_ms(responses, cluster) > own_ms {
+            bail!(
+                "{} holds metadata from before the cluster was restored: move its contents to a safe place, \
+                 and start this node with the empty directory",
+                self.process.config.meta.directory.display()
+            );
+        }
+        discovery::disregard_before_restore(responses, cluster, own_ms);
+        Ok(())
     }
 
     /// Takes the next possible step to join or create a cluster. Returns the cluster once this node is a
@@ -465,6 +495,7 @@ fn meta_config(config: &Config, dial: Dial) -> MetaConfig {
     meta_config.snapshot_entries = config.meta.snapshot_entries;
     meta_config.log_bytes = config.meta.log_bytes;
     meta_config.set_election_timeout(Duration::from_millis(config.meta.election_timeout_ms));
+    meta_config.scrub_period = config.meta.scrub_period.get();
     meta_config.dial = dial;
     meta_config
 }

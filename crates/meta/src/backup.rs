@@ -1,0 +1,327 @@
+//! Backup of the metadata: snapshots of all groups, and one stream of segments with their committed entries.
+//!
+//! The leader of the root group writes the backup from its own replicas, in two independent tasks, so that a
+//! long snapshot does not delay the segments (`segments`, `snapshots`). Its successor finds the position in the
+//! backup itself. A deposed leader may still be writing meanwhile. That is harmless, because names are unique
+//! and all files contain only committed changes.
+//!
+//! `files` defines the format, and `replay` turns the files into tables again.
+
+pub(crate) mod files;
+pub(crate) mod replay;
+mod segments;
+mod snapshots;
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_runtime::metrics::gauge_value;
+use cairn_runtime::{Metrics, Tasks};
+use cairn_types::id::GroupId;
+use futures::future::try_join_all;
+use openraft::LogIdOptionExt;
+
+use crate::group::Group;
+use crate::node::Node;
+use crate::service::{BackupStatus, members};
+use crate::state::{StageError, applied_hash};
+use files::Folder;
+
+/// Interval at which both tasks check whether work is due.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Timeout for this node's replicas to apply everything that was acknowledged.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Place that stores the files of a backup. Names are relative paths of ASCII letters, digits and `-`,
+/// separated by `/`. Every method must end within a bounded time.
+#[tonic::async_trait]
+pub trait BackupStore: Send + Sync {
+    /// Returns the path or URL, for messages.
+    fn location(&self) -> String;
+
+    /// Creates or replaces a file, atomically and durably.
+    ///
+    /// # Errors
+    /// The file may or may not have been stored.
+    async fn put(&self, name: &str, content: Bytes) -> io::Result<()>;
+
+    /// Returns the content of a file; `None` if there is no such file.
+    ///
+    /// # Errors
+    /// The place cannot be read.
+    async fn get(&self, name: &str) -> io::Result<Option<Bytes>>;
+
+    /// Returns the last components of the files and folders directly in `folder`, in any order. `folder` is
+    /// empty or ends in `/`, and need not exist.
+    ///
+    /// # Errors
+    /// The place cannot be read.
+    async fn list(&self, folder: &str) -> io::Result<Vec<String>>;
+
+    /// Deletes a file if it exists.
+    ///
+    /// # Errors
+    /// The file may or may not have been deleted.
+    async fn delete(&self, name: &str) -> io::Result<()>;
+}
+
+/// Place and schedule of the backup.
+#[derive(Clone)]
+pub struct BackupConfig {
+    /// Place of the files, which all metadata nodes must share.
+    pub store: Arc<dyn BackupStore>,
+    /// Time between two segments.
+    pub interval: Duration,
+    /// Time between two snapshots.
+    pub snapshot_interval: Duration,
+    /// Age at which a snapshot is deleted, if a newer one is verified.
+    pub retention: Duration,
+}
+
+/// Failure to write or to restore a backup.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// The place of the backup failed.
+    #[error("{action} {name}")]
+    Store {
+        /// Verb for the operation.
+        action: &'static str,
+        /// Path or URL of the file or folder.
+        name: String,
+        /// Error of the store.
+        source: io::Error,
+    },
+    /// A file is missing, or its content is wrong.
+    #[error("the backup is damaged: {name}: {reason}")]
+    Damaged {
+        /// Name of the file in the backup.
+        name: String,
+        /// Description of the damage.
+        reason: String,
+    },
+    /// The node's own files cannot be read or written.
+    #[error(transparent)]
+    Local(#[from] io::Error),
+    /// The disk of the metadata is too full for a second copy.
+    #[error("the metadata's file system has no room for a second copy of the metadata")]
+    NoRoom,
+    /// A group has no leader, or its replica on this node is behind.
+    #[error("cannot confirm that this node has all changes of group {group}: {reason}")]
+    Behind {
+        /// First such group.
+        group: GroupId,
+        /// Cause, on one line.
+        reason: String,
+    },
+    /// The place has no complete snapshot, or those of several clusters.
+    #[error("{0}")]
+    NotFound(String),
+}
+
+impl From<StageError> for BackupError {
+    fn from(error: StageError) -> Self {
+        match error {
+            StageError::NoRoom => Self::NoRoom,
+            error => Self::Local(io::Error::other(error)),
+        }
+    }
+}
+
+/// Backup of one node, shared by its two tasks and the metadata service.
+pub(crate) struct Backup {
+    config: BackupConfig,
+    metrics: Metrics,
+    progress: Mutex<BackupProgress>,
+}
+
+#[derive(Default)]
+struct BackupProgress {
+    status: BackupStatus,
+    /// Number of times that this node has begun or resumed the stream of segments.
+    stream_number: u64,
+    /// Cut since which the stream has no gap; `None` unless this node writes it.
+    unbroken_from: Option<u64>,
+    /// Time before which all acknowledged changes were shipped.
+    shipped_ms: u64,
+    /// Cut of the newest snapshot that is not known to be damaged.
+    snapshot_cut: Option<u64>,
+    /// Whether an operator's request for a snapshot has not been started on yet.
+    is_snapshot_requested: bool,
+}
+
+/// State of all groups on this node at one moment. Its *sum*, the total length of all logs, orders the files
+/// of a backup.
+struct Cut {
+    /// Every change that was acknowledged before this time is included.
+    time_ms: u64,
+    /// Number of applied entries and state hash, indexed by group.
+    groups: Vec<(u64, u128)>,
+}
+
+impl Cut {
+    fn sum(&self) -> u64 {
+        self.groups.iter().map(|(len, _)| len).sum()
+    }
+}
+
+impl Backup {
+    /// Starts the tasks of the backup, which run until `tasks` stops. The node must belong to a cluster.
+    pub(crate) fn start(node: &Arc<Node>, config: BackupConfig, tasks: &Tasks, metrics: &Metrics) {
+        let status = BackupStatus {
+            location: config.store.location(),
+            interval_ms: millis(config.interval),
+            ..BackupStatus::default()
+        };
+        let backup = Arc::new(Self {
+            config,
+            metrics: metrics.clone(),
+            progress: Mutex::new(BackupProgress {
+                status,
+                ..BackupProgress::default()
+            }),
+        });
+        node.set_backup(Arc::clone(&backup));
+        let shipping = segments::run(Arc::clone(node), Arc::clone(&backup));
+        tasks.spawn_essential("backup segments", shipping);
+        tasks.spawn_essential("backup snapshots", snapshots::run(Arc::clone(node), backup));
+    }
+
+    /// Returns the node's view of the backup.
+    pub(crate) fn status(&self, now_ms: u64) -> BackupStatus {
+        BackupStatus {
+            now_ms,
+            ..self.progress().status.clone()
+        }
+    }
+
+    /// Requests a trial restore, after a new snapshot unless `is_verify_only`. Returns the time of the request,
+    /// which is later than all earlier ones.
+    pub(crate) fn request(&self, is_verify_only: bool, now_ms: u64) -> u64 {
+        self.update(|progress| {
+            progress.is_snapshot_requested |= !is_verify_only;
+            progress.status.requested_ms = now_ms.max(progress.status.requested_ms + 1);
+            progress.status.requested_ms
+        })
+    }
+
+    fn progress(&self) -> MutexGuard<'_, BackupProgress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the progress, and derives the time up to which a restore is possible.
+    fn update<T>(&self, change: impl FnOnce(&mut BackupProgress) -> T) -> T {
+        let mut progress = self.progress();
+        let result = change(&mut progress);
+        if progress.has_base() {
+            progress.status.restorable_ms = progress.shipped_ms.max(progress.status.snapshot_ms);
+        }
+        let export = |name, ms: u64| self.metrics.gauge(name, &[]).set(gauge_value(ms / 1000));
+        let status = &progress.status;
+        export("cairn_backup_restorable_time_seconds", status.restorable_ms);
+        export("cairn_backup_verified_time_seconds", status.verified_ms);
+        result
+    }
+
+    /// Counts a failed attempt, and logs the beginning and the end of a series of failures. `kind` is `log` or
+    /// `snapshot`. Returns the text of the error, which is empty after a success.
+    fn report(&self, kind: &str, result: &Result<(), BackupError>, had_failed: bool) -> String {
+        let failures = self
+            .metrics
+            .counter("cairn_backup_failures_total", &[("kind", kind)]);
+        let Err(error) = result else {
+            if had_failed {
+                tracing::info!(kind, "the backup of the metadata works again");
+            }
+            return String::new();
+        };
+        failures.inc();
+        let error = cairn_runtime::error_chain(error);
+        if !had_failed {
+            tracing::warn!(kind, error, "failed to back up the metadata; retrying");
+        }
+        error
+    }
+
+    fn count_written(&self, kind: &str, len: u64) {
+        let name = "cairn_backup_written_bytes_total";
+        self.metrics.counter(name, &[("kind", kind)]).inc_by(len);
+    }
+
+    /// Returns the folder of the node's cluster since its last restore.
+    fn folder(&self, node: &Node) -> Result<Folder, BackupError> {
+        let closed = || io::Error::other("the node is closing");
+        let cluster = node.cluster().ok_or_else(closed)?;
+        let restored_ms = crate::restore::restored_ms(node.root().ok_or_else(closed)?.tables())?;
+        let store = Arc::clone(&self.config.store);
+        Ok(Folder::new(store, cluster, restored_ms))
+    }
+}
+
+impl BackupProgress {
+    /// Whether the stream continues the newest snapshot without a gap.
+    fn has_base(&self) -> bool {
+        self.unbroken_from.is_some() && self.snapshot_cut >= self.unbroken_from
+    }
+}
+
+/// Waits until this node has applied all acknowledged changes, and returns its state.
+///
+/// The root group is read last. Because this node leads it, the cut then has every bucket and placement group
+/// that its data groups refer to.
+async fn take_cut(node: &Node) -> Result<Cut, BackupError> {
+    let time_ms = node.clock().now().as_millis();
+    let groups = node.groups();
+    let waits = groups.iter().map(|group| async move {
+        let waited = tokio::time::timeout(CATCH_UP_TIMEOUT, catch_up(node, group)).await;
+        let waited = waited
+            .unwrap_or_else(|_| Err("the group has no leader, or this node is behind".to_owned()));
+        let group = group.id();
+        waited.map_err(|reason| BackupError::Behind { group, reason })
+    });
+    try_join_all(waits).await?;
+    let mut states = Vec::new();
+    for group in groups.iter().rev() {
+        let (applied, hash) = applied_hash(group.tables())?;
+        states.push((applied.next_index(), hash));
+    }
+    if states.is_empty() {
+        return Err(io::Error::other("the node is closing").into());
+    }
+    states.reverse();
+    Ok(Cut {
+        time_ms,
+        groups: states,
+    })
+}
+
+/// Waits until a group's tables have everything that was acknowledged before the call. Outlasts elections of
+/// data groups.
+async fn catch_up(node: &Node, group: &Group) -> Result<(), String> {
+    let index = loop {
+        if node.term_as_root_leader().is_none() {
+            return Err("this node no longer leads group 0".to_owned());
+        }
+        match group.leader() {
+            Some(leader) if leader != node.id() && group.id() != GroupId::ROOT => {
+                let connection = node.peers().connection(group.id().get(), leader.get());
+                if let Ok(index) = members::request_read_index(connection, group.id()).await {
+                    break index;
+                }
+            }
+            Some(_) if group.read_barrier().await.is_ok() => return Ok(()),
+            _ => {}
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    while group.tables().applied_index() < index {
+        tokio::time::sleep(POLL_INTERVAL / 10).await;
+    }
+    Ok(())
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

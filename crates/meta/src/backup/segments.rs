@@ -1,0 +1,265 @@
+//! Ships the committed entries of all groups as segments, while this node leads the root group. The other
+//! nodes only check that they reach the same place.
+
+use std::sync::Arc;
+
+use cairn_rpc::bytes::from_u128;
+use cairn_runtime::random;
+use openraft::LogIdOptionExt;
+
+use super::files::{Folder, MESSAGE_LEN};
+use super::{Backup, BackupError, BackupProgress, Cut, POLL_INTERVAL, take_cut};
+use crate::group::Group;
+use crate::node::Node;
+use crate::service::messages::{Stored, entry_len};
+use crate::service::{BackupEntries, BackupPlace, BackupSegment, BackupStatus};
+
+/// Number of unshipped entries at which a segment is written before the interval has passed. That many entries
+/// with the largest inline objects fill a quarter of the default log, so they are shipped before their purge.
+const EARLY_ENTRIES: u64 = 1_000;
+
+/// End of the stream of segments.
+struct StreamEnd {
+    /// Number of shipped entries, indexed by group.
+    lens: Vec<u64>,
+    unbroken_from: u64,
+}
+
+struct Shipper {
+    node: Arc<Node>,
+    backup: Arc<Backup>,
+    /// `None` until the end has been read from the backup.
+    end: Option<StreamEnd>,
+}
+
+/// Runs forever.
+pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
+    let clock = Arc::clone(node.clock());
+    let mut shipper = Shipper {
+        node,
+        backup,
+        end: None,
+    };
+    let (mut was_leader, mut due, mut seen_request) = (false, clock.monotonic(), 0);
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let is_leader = shipper.node.term_as_root_leader().is_some();
+        if is_leader != was_leader {
+            shipper.change_role(is_leader);
+            (was_leader, due) = (is_leader, clock.monotonic());
+        }
+        let status = shipper.backup.status(0);
+        let had_failed = !status.log_error.is_empty();
+        let is_early =
+            status.requested_ms != seen_request || (!had_failed && shipper.has_backlog());
+        if clock.monotonic() < due && !is_early {
+            continue;
+        }
+        seen_request = status.requested_ms;
+        due = clock.monotonic() + shipper.backup.config.interval;
+        let result = shipper.round(is_leader).await;
+        // The loss of the leadership is no failure of the backup.
+        if is_leader == shipper.node.term_as_root_leader().is_some() {
+            let error = shipper.backup.report("log", &result, had_failed);
+            shipper.backup.update(|now| now.status.log_error = error);
+        }
+    }
+}
+
+impl Shipper {
+    /// Forgets everything that only the writer of the backup has.
+    fn change_role(&mut self, is_leader: bool) {
+        self.end = None;
+        let now_ms = self.node.clock().now().as_millis();
+        self.backup.update(|progress| {
+            let old = std::mem::take(progress);
+            *progress = BackupProgress {
+                stream_number: old.stream_number + 1,
+                status: BackupStatus {
+                    location: old.status.location,
+                    interval_ms: old.status.interval_ms,
+                    log_error: old.status.log_error,
+                    writing_since_ms: if is_leader { now_ms } else { 0 },
+                    ..BackupStatus::default()
+                },
+                ..BackupProgress::default()
+            };
+        });
+    }
+
+    fn has_backlog(&self) -> bool {
+        self.end.as_ref().is_some_and(|end| {
+            let groups = self.node.groups();
+            let applied = groups.iter().map(|group| group.tables().applied().log_id);
+            let applied: u64 = applied.map(|last| last.next_index()).sum();
+            applied >= end.lens.iter().sum::<u64>() + EARLY_ENTRIES
+        })
+    }
+
+    async fn round(&mut self, is_leader: bool) -> Result<(), BackupError> {
+        let folder = self.backup.folder(&self.node)?;
+        self.check_place(&folder, is_leader).await?;
+        if !is_leader {
+            return Ok(());
+        }
+        let is_resumed = self.end.is_none();
+        if is_resumed {
+            self.end = find_end(&folder).await?;
+        }
+        let cut = take_cut(&self.node).await?;
+        if !self.ship(&folder, &cut).await? {
+            self.begin_stream(&folder, &cut).await?;
+        }
+        let unbroken_from = self.end.as_ref().map(|end| end.unbroken_from);
+        self.backup.update(|progress| {
+            progress.unbroken_from = unbroken_from;
+            progress.shipped_ms = cut.time_ms;
+        });
+        Ok(())
+    }
+
+    /// Reads the marker of the place. The leader creates a missing one. If the marker has changed, the files
+    /// that this node has written may be gone, so they are looked up again.
+    async fn check_place(&mut self, folder: &Folder, is_leader: bool) -> Result<(), BackupError> {
+        let now_ms = self.node.clock().now().as_millis();
+        let id = match folder.read::<BackupPlace>(&folder.place()).await {
+            Ok((place, _)) => place.id,
+            Err(BackupError::Damaged { .. }) if is_leader => {
+                let id = random::u64() | 1;
+                folder.write(&folder.place(), &BackupPlace { id }).await?;
+                id
+            }
+            Err(BackupError::Damaged { .. }) => 0,
+            Err(error) => return Err(error),
+        };
+        self.backup.update(|progress| {
+            progress.status.place_checked_ms = now_ms;
+            if progress.status.place != id {
+                progress.status.place = id;
+                progress.status.place_since_ms = now_ms;
+                progress.status.restorable_ms = 0;
+                progress.stream_number += 1;
+                (progress.unbroken_from, progress.snapshot_cut) = (None, None);
+                self.end = None;
+            }
+        });
+        Ok(())
+    }
+
+    /// Ships all entries up to `cut`. Returns `false` if there is no stream, or the log no longer has the
+    /// entries that would continue it.
+    async fn ship(&mut self, folder: &Folder, cut: &Cut) -> Result<bool, BackupError> {
+        let groups = self.node.groups();
+        let Some(end) = self.end.as_mut() else {
+            return Ok(false);
+        };
+        if end.lens.len() != cut.groups.len() || groups.len() != cut.groups.len() {
+            return Ok(false);
+        }
+        let goals = || cut.groups.iter().map(|(len, _)| *len);
+        // Another leader may have shipped entries that this node has not applied yet.
+        let sum = goals()
+            .zip(&end.lens)
+            .map(|(goal, len)| goal.max(*len))
+            .sum();
+        while end.lens.iter().sum::<u64>() < sum {
+            let mut room = MESSAGE_LEN;
+            let mut segment = BackupSegment {
+                unbroken_from: end.unbroken_from,
+                ..BackupSegment::default()
+            };
+            // The root group comes first, so that no segment has data whose bucket is in a later one.
+            for ((group, from), goal) in groups.iter().zip(&end.lens).zip(&cut.groups) {
+                match read_entries(group, *from, *goal, &mut room)? {
+                    Some(entries) => segment.groups.push(entries),
+                    None => return Ok(false),
+                }
+            }
+            let lens = lens_after(&segment);
+            if lens.iter().sum::<u64>() == sum {
+                segment.complete_ms = cut.time_ms;
+            }
+            let name = folder.new_segment(sum, end.lens.iter().sum());
+            let len = folder.write(&name, &segment).await?;
+            self.backup.count_written("log", len);
+            end.lens = lens;
+        }
+        Ok(true)
+    }
+
+    /// Begins the stream anew at `cut`, with a segment without entries. Only a later snapshot makes it usable.
+    async fn begin_stream(&mut self, folder: &Folder, cut: &Cut) -> Result<(), BackupError> {
+        if self.end.is_some() {
+            tracing::info!("the log was purged before it was backed up; taking a new snapshot");
+        }
+        let empty = |(len, _): &(u64, u128)| BackupEntries {
+            first_index: *len,
+            ..BackupEntries::default()
+        };
+        let segment = BackupSegment {
+            complete_ms: cut.time_ms,
+            unbroken_from: cut.sum(),
+            groups: cut.groups.iter().map(empty).collect(),
+        };
+        let name = folder.new_segment(cut.sum(), cut.sum());
+        let len = folder.write(&name, &segment).await?;
+        self.backup.count_written("log", len);
+        self.end = Some(StreamEnd {
+            lens: lens_after(&segment),
+            unbroken_from: cut.sum(),
+        });
+        Ok(())
+    }
+}
+
+/// Reads the end of the stream from its last segment; `None` if there is none, or it is damaged.
+async fn find_end(folder: &Folder) -> Result<Option<StreamEnd>, BackupError> {
+    let Some((_, name)) = folder.segments().await?.pop() else {
+        return Ok(None);
+    };
+    match folder.read::<BackupSegment>(&name).await {
+        Ok((segment, _)) => Ok(Some(StreamEnd {
+            lens: lens_after(&segment),
+            unbroken_from: segment.unbroken_from,
+        })),
+        Err(BackupError::Damaged { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Reads entries from the index `from` until the log has the length of `goal`, or `room` bytes are used up.
+/// Returns `None` if they were purged.
+fn read_entries(
+    group: &Group,
+    from: u64,
+    (goal, hash): (u64, u128),
+    room: &mut usize,
+) -> Result<Option<BackupEntries>, BackupError> {
+    let mut read = BackupEntries {
+        first_index: from,
+        ..BackupEntries::default()
+    };
+    let mut next = from;
+    while next < goal && *room > 0 {
+        let entries = group.read_log(next, goal, *room)?;
+        if entries.first().map(|entry| entry.log_id.index) != Some(next) {
+            return Ok(None);
+        }
+        for entry in entries {
+            *room = room.saturating_sub(entry_len(&entry));
+            read.entries.push(entry.to_proto());
+            next += 1;
+        }
+    }
+    if next == goal && next > from {
+        read.state_hash = from_u128(hash);
+    }
+    Ok(Some(read))
+}
+
+fn lens_after(segment: &BackupSegment) -> Vec<u64> {
+    let groups = segment.groups.iter();
+    groups
+        .map(|group| group.first_index + group.entries.len() as u64)
+        .collect()
+}

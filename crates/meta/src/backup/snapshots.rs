@@ -1,0 +1,320 @@
+//! Writes snapshots of all groups, verifies them by a trial restore, and deletes old ones.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_rpc::bytes::from_u128;
+
+use super::files::{self, Folder, MESSAGE_LEN};
+use super::replay::{Replay, TRIAL_DIRECTORY};
+use super::{Backup, BackupError, POLL_INTERVAL, millis, take_cut};
+use crate::group::Group;
+use crate::node::Node;
+use crate::salvage::Scratch;
+use crate::service::messages::Stored;
+use crate::service::{BackupRows, BackupSnapshot, BackupTables};
+use crate::state::{self, SnapshotBatch};
+
+/// Interval at which the newest snapshot is looked up again, in case somebody has deleted it.
+const LOOK_UP_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Longest pause after a failure. The pause begins at `backup.interval` and doubles, because each attempt may
+/// transfer all metadata.
+const RETRY_INTERVAL: Duration = Duration::from_hours(1);
+
+struct Snapshotter {
+    node: Arc<Node>,
+    backup: Arc<Backup>,
+    /// Name of a snapshot that failed its trial restore.
+    rejected: Option<String>,
+}
+
+/// Runs forever.
+pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
+    let clock = Arc::clone(node.clock());
+    // A trial restore that a crash interrupted must not keep its space.
+    drop(Scratch::create(node.dir().join(TRIAL_DIRECTORY)));
+    let (config, mut seen_stream) = (backup.config.clone(), None);
+    let (mut due, mut pause) = (Duration::ZERO, config.interval);
+    let mut snapshotter = Snapshotter {
+        node,
+        backup: Arc::clone(&backup),
+        rejected: None,
+    };
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let (stream, is_snapshot_requested, status) = {
+            let mut progress = backup.progress();
+            let stream = progress
+                .unbroken_from
+                .map(|cut| (progress.stream_number, cut));
+            let is_requested = progress.status.requested_ms > progress.status.served_ms;
+            // The trial restore for a request must include the changes before the request.
+            if stream.is_none()
+                || (is_requested && progress.shipped_ms < progress.status.requested_ms)
+            {
+                continue;
+            }
+            let is_snapshot_requested = std::mem::take(&mut progress.is_snapshot_requested);
+            (stream, is_snapshot_requested, progress.status.clone())
+        };
+        let is_requested = status.requested_ms > status.served_ms;
+        if stream == seen_stream && !is_requested && clock.monotonic() < due {
+            continue;
+        }
+        seen_stream = stream;
+        let result = tokio::select! {
+            result = snapshotter.round(is_snapshot_requested, is_requested) => result,
+            () = until_deposed(&backup, stream) => {
+                backup.update(|progress| progress.status.activity.clear());
+                continue;
+            }
+        };
+        let error = backup.report("snapshot", &result, !status.snapshot_error.is_empty());
+        backup.update(|progress| {
+            if is_requested {
+                progress.status.served_ms = status.requested_ms;
+                progress.status.served_error.clone_from(&error);
+            }
+            progress.status.snapshot_error = error;
+            progress.status.activity.clear();
+        });
+        if result.is_ok() {
+            due = clock.monotonic() + LOOK_UP_INTERVAL.min(config.snapshot_interval / 4);
+            pause = config.interval;
+        } else {
+            due = clock.monotonic() + pause;
+            pause = (pause * 2).min(RETRY_INTERVAL);
+        }
+    }
+}
+
+/// Waits until this node has lost the leadership or the place of the stream.
+async fn until_deposed(backup: &Backup, stream: Option<(u64, u64)>) {
+    while stream.is_some_and(|(number, _)| number == backup.progress().stream_number) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+impl Snapshotter {
+    /// Makes sure that the newest snapshot is recent, is continued by the stream, and is verified.
+    async fn round(&mut self, must_write: bool, must_verify: bool) -> Result<(), BackupError> {
+        let folder = self.backup.folder(&self.node)?;
+        let (name, mut snapshot) = match self.usable(&folder, must_verify && !must_write).await? {
+            Some(newest) if !must_write => newest,
+            _ => self.write(&folder).await?,
+        };
+        self.publish(&snapshot);
+        if snapshot.verified_ms == 0 || must_verify {
+            let verified = self.verify(&folder, &name).await;
+            if let Err(BackupError::Damaged { .. }) = verified {
+                self.rejected = Some(name.clone());
+                self.backup.update(|progress| {
+                    progress.snapshot_cut = None;
+                    (progress.status.restorable_ms, progress.status.verified_ms) = (0, 0);
+                });
+            }
+            verified?;
+            snapshot.verified_ms = self.node.clock().now().as_millis();
+            folder.write(&folder.snapshot(&name), &snapshot).await?;
+            self.publish(&snapshot);
+            tracing::info!(snapshot = name, "verified the backup of the metadata");
+        }
+        self.expire(&folder, &name).await
+    }
+
+    /// Returns the newest snapshot, unless it must be replaced. With `is_under_test`, a damaged description is
+    /// an error instead of a reason for a new snapshot.
+    async fn usable(
+        &self,
+        folder: &Folder,
+        is_under_test: bool,
+    ) -> Result<Option<(String, BackupSnapshot)>, BackupError> {
+        let newest = folder.snapshots().await?.pop();
+        let Some((_, name)) = newest.filter(|(_, name)| Some(name) != self.rejected.as_ref())
+        else {
+            return Ok(None);
+        };
+        let snapshot: BackupSnapshot = match folder.read(&folder.snapshot(&name)).await {
+            Ok((snapshot, _)) => snapshot,
+            Err(BackupError::Damaged { .. }) if !is_under_test => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        self.publish(&snapshot);
+        let now_ms = self.node.clock().now().as_millis();
+        let is_recent =
+            now_ms.saturating_sub(snapshot.taken_ms) < millis(self.backup.config.snapshot_interval);
+        let is_usable = is_recent && self.backup.progress().has_base();
+        Ok(is_usable.then_some((name, snapshot)))
+    }
+
+    fn publish(&self, snapshot: &BackupSnapshot) {
+        self.backup.update(|progress| {
+            progress.snapshot_cut = Some(snapshot.cut);
+            progress.status.snapshot_ms = snapshot.taken_ms;
+            progress.status.snapshot_bytes = snapshot.len_bytes;
+            progress.status.verified_ms = snapshot.verified_ms;
+        });
+    }
+
+    fn begin(&self, activity: &str) {
+        self.backup.update(|progress| {
+            activity.clone_into(&mut progress.status.activity);
+            progress.status.done_bytes = 0;
+        });
+    }
+
+    async fn write(&self, folder: &Folder) -> Result<(String, BackupSnapshot), BackupError> {
+        self.begin("snapshot");
+        let cut = take_cut(&self.node).await?;
+        // The name must sort last even if the clock of an earlier leader was ahead.
+        let last_ms = folder.snapshots().await?.pop().map_or(0, |(time, _)| time);
+        let name = files::new_snapshot(cut.time_ms.max(last_ms + 1));
+        let mut snapshot = BackupSnapshot {
+            taken_ms: cut.time_ms,
+            cut: cut.sum(),
+            ..BackupSnapshot::default()
+        };
+        let written = async {
+            // The root group is last for the same reason as in a cut.
+            for group in self.node.groups().iter().rev() {
+                let len = &mut snapshot.len_bytes;
+                let tables = self.write_tables(folder, &name, group, len).await?;
+                snapshot.groups.push(tables);
+            }
+            if snapshot.groups.len() != cut.groups.len() {
+                return Err(io::Error::other("the node is closing").into());
+            }
+            Ok(())
+        };
+        if let Err(error) = written.await {
+            // If this fails too, the parts are deleted after the next complete snapshot.
+            let _ = delete_rows(folder, &name).await;
+            return Err(error);
+        }
+        snapshot.groups.reverse();
+        folder.write(&folder.snapshot(&name), &snapshot).await?;
+        let bytes = snapshot.len_bytes;
+        tracing::info!(
+            snapshot = name,
+            bytes,
+            "wrote a snapshot of the metadata to the backup"
+        );
+        Ok((name, snapshot))
+    }
+
+    /// Writes the rows of a group, and adds their stored length to `total_len`.
+    async fn write_tables(
+        &self,
+        folder: &Folder,
+        snapshot: &str,
+        group: &Group,
+        total_len: &mut u64,
+    ) -> Result<BackupTables, BackupError> {
+        let (position, mut rows) = state::read_rows(group.tables()).await?;
+        let mut tables = BackupTables {
+            last_log_id: position.last_log_id.as_ref().map(Stored::to_proto),
+            state_hash: from_u128(rows.state_hash),
+            ..BackupTables::default()
+        };
+        let (mut part, mut part_len) = (BackupRows::default(), 0);
+        while tables.rows_hash.is_empty() {
+            let batch = rows.next().await;
+            match batch
+                .ok_or_else(|| io::Error::other("the reader of the tables has stopped"))??
+            {
+                SnapshotBatch::Rows(batch) => {
+                    part_len += batch.len();
+                    part.batches.push(batch);
+                    if part_len < MESSAGE_LEN {
+                        continue;
+                    }
+                }
+                SnapshotBatch::End {
+                    row_count,
+                    rows_hash,
+                } => (tables.row_count, tables.rows_hash) = (row_count, from_u128(rows_hash)),
+            }
+            let name = folder.rows(snapshot, group.id().get(), tables.part_count);
+            let len = folder.write(&name, &std::mem::take(&mut part)).await?;
+            (tables.part_count, part_len) = (tables.part_count + 1, 0);
+            *total_len += len;
+            self.backup.count_written("snapshot", len);
+            self.backup.progress().status.done_bytes += len;
+        }
+        Ok(tables)
+    }
+
+    /// Restores a snapshot and all later segments into a directory that is removed afterwards.
+    async fn verify(&self, folder: &Folder, snapshot: &str) -> Result<(), BackupError> {
+        self.begin("verify");
+        let scratch = Scratch::create(self.node.dir().join(TRIAL_DIRECTORY))?;
+        let after_file = |len| {
+            self.backup.progress().status.done_bytes += len;
+            // The trial must never make the node refuse writes.
+            let room = self.node.space().measure();
+            if room.available < 2 * room.reserve {
+                return Err(BackupError::NoRoom);
+            }
+            Ok(())
+        };
+        let replay = Replay::run(folder, snapshot, scratch.path(), &after_file).await?;
+        replay.loss.map_or(Ok(()), Err)
+    }
+
+    /// Deletes the snapshots before `verified` that are too old, the parts of unfinished ones, and the segments
+    /// that no snapshot needs.
+    async fn expire(&self, folder: &Folder, verified: &str) -> Result<(), BackupError> {
+        let now_ms = self.node.clock().now().as_millis();
+        let horizon = now_ms.saturating_sub(millis(self.backup.config.retention));
+        let mut kept = Vec::new();
+        for (time, name) in folder.snapshots().await? {
+            if time < horizon && name.as_str() < verified {
+                folder.delete(&folder.snapshot(&name)).await?;
+            } else {
+                kept.push(name);
+            }
+        }
+        let mut has_deleted = false;
+        for (_, name) in folder.numbered("rows/").await? {
+            if name.as_str() < verified && !kept.contains(&name) {
+                if !has_deleted {
+                    delete_segments(folder, &kept).await?;
+                    has_deleted = true;
+                }
+                delete_rows(folder, &name).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Deletes the segments before the oldest intact snapshot of `kept`. The last one stays, because it is the
+/// record of the stream's end.
+async fn delete_segments(folder: &Folder, kept: &[String]) -> Result<(), BackupError> {
+    for name in kept {
+        let oldest: BackupSnapshot = match folder.read(&folder.snapshot(name)).await {
+            Ok((snapshot, _)) => snapshot,
+            Err(BackupError::Damaged { .. }) => continue,
+            Err(error) => return Err(error),
+        };
+        let mut segments = folder.segments().await?;
+        segments.pop();
+        for (_, name) in segments.iter().filter(|(cut, _)| *cut < oldest.cut) {
+            folder.delete(name).await?;
+        }
+        break;
+    }
+    Ok(())
+}
+
+async fn delete_rows(folder: &Folder, snapshot: &str) -> Result<(), BackupError> {
+    let rows = format!("rows/{snapshot}/");
+    for (_, name) in folder.numbered(&rows).await? {
+        folder
+            .delete(&folder.path(&format!("{rows}{name}")))
+            .await?;
+    }
+    Ok(())
+}

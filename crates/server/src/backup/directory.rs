@@ -1,0 +1,114 @@
+//! Backup in a directory, usually of a network file system.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_meta::BackupStore;
+use tokio::sync::Semaphore;
+
+use crate::atomic_file;
+
+/// Timeout for one operation.
+const OPERATION_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Maximum number of threads that a hanging file system can hold.
+const THREADS_MAX: usize = 4;
+
+/// Permissions of the files, which contain small objects and the names of all.
+const FILE_MODE: u32 = 0o600;
+
+pub(super) struct DirectoryStore {
+    root: PathBuf,
+    threads: Arc<Semaphore>,
+}
+
+impl DirectoryStore {
+    pub(super) fn new(root: PathBuf) -> Self {
+        let threads = Arc::new(Semaphore::new(THREADS_MAX));
+        Self { root, threads }
+    }
+
+    /// Runs `work` with the root and the path of `name` on another thread. The root is never created, because
+    /// its absence may mean that a file system is not mounted.
+    async fn run<T: Send + 'static>(
+        &self,
+        name: &str,
+        work: impl FnOnce(&Path, &Path) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let (root, path) = (self.root.clone(), self.root.join(name));
+        let running = async {
+            let permit = Arc::clone(&self.threads).acquire_owned().await;
+            let work = move || {
+                let _permit = permit;
+                if !root.try_exists()? {
+                    let reason = format!("{} does not exist: create or mount it", root.display());
+                    return Err(io::Error::other(reason));
+                }
+                work(&root, &path)
+            };
+            tokio::task::spawn_blocking(work).await?
+        };
+        tokio::time::timeout(OPERATION_TIMEOUT, running).await?
+    }
+}
+
+#[tonic::async_trait]
+impl BackupStore for DirectoryStore {
+    fn location(&self) -> String {
+        self.root.display().to_string()
+    }
+
+    async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
+        self.run(name, move |root, path| {
+            let folder = path.parent().unwrap_or(root);
+            if !folder.try_exists()? {
+                fs::create_dir_all(folder)?;
+                for above in folder
+                    .ancestors()
+                    .skip(1)
+                    .take_while(|above| above.starts_with(root))
+                {
+                    File::open(above)?.sync_all()?;
+                }
+            }
+            atomic_file::write(path, FILE_MODE, &content)
+        })
+        .await
+    }
+
+    async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
+        let content = self.run(name, |_, path| if_present(fs::read(path))).await?;
+        Ok(content.map(Bytes::from))
+    }
+
+    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        self.run(folder, |_, path| {
+            let entries = if_present(fs::read_dir(path))?.into_iter().flatten();
+            entries
+                .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+                .collect()
+        })
+        .await
+    }
+
+    async fn delete(&self, name: &str) -> io::Result<()> {
+        self.run(name, |root, path| {
+            if_present(fs::remove_file(path))?;
+            // As in a bucket, a folder ends with its last file. This fails while it has others.
+            let _ = fs::remove_dir(path.parent().unwrap_or(root));
+            Ok(())
+        })
+        .await
+    }
+}
+
+fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}

@@ -1,0 +1,187 @@
+//! Settings of the metadata's backup: the section `[backup]`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use http::Uri;
+use serde::{Deserialize, Serialize};
+
+use super::{ConfigError, Period, values};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct BackupSection {
+    /// Absolute path of a directory that all metadata nodes share, or `s3://bucket/prefix`; empty for no backup.
+    pub(crate) url: String,
+    /// Time between two shipments of the log.
+    pub(crate) interval: Period,
+    /// Time between two snapshots.
+    pub(crate) snapshot_interval: Period,
+    /// Age at which a snapshot is deleted, if a newer one is verified.
+    pub(crate) retention: Period,
+    /// URL of the S3 server.
+    pub(crate) endpoint: String,
+    /// Region for the signatures of S3 requests.
+    pub(crate) region: String,
+    /// Access key for the S3 server.
+    pub(crate) access_key: String,
+    /// File with the secret key for the S3 server.
+    pub(crate) secret_key_file: PathBuf,
+    /// File with the CA certificates of the S3 server; empty for those of the system.
+    pub(crate) ca_file: PathBuf,
+}
+
+/// Parsed form of `backup.url`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum BackupLocation {
+    Directory(PathBuf),
+    Bucket {
+        endpoint: Uri,
+        bucket: String,
+        /// Empty, or ending in `/`.
+        prefix: String,
+    },
+}
+
+impl Default for BackupSection {
+    fn default() -> Self {
+        Self {
+            url: String::new(),
+            interval: Period::from_secs(10),
+            snapshot_interval: Period::from_secs(86_400),
+            retention: Period::from_secs(3 * 86_400),
+            endpoint: String::new(),
+            region: "us-east-1".to_owned(),
+            access_key: String::new(),
+            secret_key_file: PathBuf::new(),
+            ca_file: PathBuf::new(),
+        }
+    }
+}
+
+impl BackupSection {
+    /// Returns the place of the backup; `None` if there is none.
+    pub(crate) fn location(&self) -> Result<Option<BackupLocation>, ConfigError> {
+        if self.url.is_empty() {
+            return Ok(None);
+        }
+        if self.url.starts_with('/') {
+            return Ok(Some(BackupLocation::Directory(self.url.clone().into())));
+        }
+        let rest = self.url.strip_prefix("s3://").unwrap_or_default();
+        let parts: Vec<&str> = rest.trim_end_matches('/').split('/').collect();
+        let is_plain = |part: &&str| values::is_plain_name(part) && !matches!(*part, "." | "..");
+        let Some((bucket, folders)) = parts.split_first().filter(|_| parts.iter().all(is_plain))
+        else {
+            let expected = "an absolute path, or s3://bucket/prefix of letters, digits, -, _ and .";
+            return Err(invalid("backup.url", expected, &self.url));
+        };
+        let is_server = |uri: &Uri| {
+            let has_host = uri
+                .authority()
+                .is_some_and(|host| !host.as_str().contains('@'));
+            let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
+            is_http && has_host && uri.path() == "/" && uri.query().is_none()
+        };
+        let Some(endpoint) = self.endpoint.parse().ok().filter(is_server) else {
+            let expected = "the URL of the S3 server, such as https://s3.example.com";
+            return Err(invalid("backup.endpoint", expected, &self.endpoint));
+        };
+        if self.access_key.is_empty()
+            || !self.access_key.bytes().all(|byte| byte.is_ascii_graphic())
+        {
+            let expected = "an access key for the S3 server";
+            return Err(invalid("backup.access_key", expected, &self.access_key));
+        }
+        if !values::is_plain_name(&self.region) {
+            return Err(invalid(
+                "backup.region",
+                "a name such as us-east-1",
+                &self.region,
+            ));
+        }
+        if self.secret_key_file.as_os_str().is_empty() {
+            return Err(invalid(
+                "backup.secret_key_file",
+                "the file with the secret key",
+                "",
+            ));
+        }
+        Ok(Some(BackupLocation::Bucket {
+            endpoint,
+            bucket: (*bucket).to_owned(),
+            prefix: folders.iter().flat_map(|folder| [folder, "/"]).collect(),
+        }))
+    }
+
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        for (setting, period, shortest, expected) in [
+            ("backup.interval", self.interval, 100, "100ms or more"),
+            (
+                "backup.snapshot_interval",
+                self.snapshot_interval,
+                1000,
+                "1s or more",
+            ),
+        ] {
+            if period.get() < Duration::from_millis(shortest) {
+                return Err(invalid(setting, expected, &period.to_string()));
+            }
+        }
+        self.location().map(drop)
+    }
+}
+
+fn invalid(setting: &'static str, expected: &str, value: &str) -> ConfigError {
+    // A URL may have a secret key before its host.
+    let reason = if value.contains('@') {
+        format!("must be {expected}, without keys")
+    } else {
+        format!("must be {expected}, not {value:?}")
+    };
+    ConfigError::Value { setting, reason }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn location(url: &str, endpoint: &str) -> Result<Option<BackupLocation>, ConfigError> {
+        let section = BackupSection {
+            url: url.to_owned(),
+            endpoint: endpoint.to_owned(),
+            access_key: "key".to_owned(),
+            secret_key_file: "secret".into(),
+            ..BackupSection::default()
+        };
+        section.location()
+    }
+
+    #[test]
+    fn url_is_an_absolute_path_or_a_bucket_with_an_endpoint() {
+        for (url, expected) in [("s3://b", ""), ("s3://b/", ""), ("s3://b/x/y.z/", "x/y.z/")] {
+            let parsed = location(url, "https://s3.example.com").unwrap();
+            assert!(
+                matches!(parsed, Some(BackupLocation::Bucket { prefix, .. }) if prefix == expected)
+            );
+        }
+        for url in [
+            "backup",
+            "s3://",
+            "s3://b//x",
+            "s3://b/../x",
+            "s3://b/a b",
+            "gs://b",
+        ] {
+            assert!(location(url, "https://s3.example.com").is_err(), "{url}");
+        }
+        for endpoint in [
+            "",
+            "s3.example.com",
+            "https://s3.example.com/b",
+            "ftp://s3.example.com",
+        ] {
+            assert!(location("s3://b", endpoint).is_err(), "{endpoint}");
+        }
+    }
+}

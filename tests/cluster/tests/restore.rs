@@ -1,0 +1,413 @@
+//! The metadata survives the loss of most of its nodes, by a backup or by one replica, and damage in its files.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use cairn_cluster_tests::cluster::Cluster;
+use cairn_dev_tests::body::Pattern;
+use cairn_dev_tests::scratch::Scratch;
+use cairn_dev_tests::server::{self, Options, Server, binary};
+use cairn_dev_tests::wait;
+use serde_json::Value;
+use tokio::runtime::Runtime;
+
+use crate::fixture::{KIB, TIMEOUT, create_buckets, first_client, runtime};
+
+const METAS: [&str; 3] = ["meta-1", "meta-2", "meta-3"];
+
+/// Lengths of an inline object and of one with shards.
+const LENS: [u64; 2] = [2 * KIB, 100 * KIB];
+
+#[test]
+fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
+    let (runtime, scratch) = (runtime(), Scratch::new("backup-directory"));
+    let (place, away) = (scratch.path().join("place"), scratch.path().join("away"));
+    fs::create_dir(&place).unwrap();
+    let cluster = start("restore", &[format!("backup.url={}", place.display())]);
+    let mut kept = write(&runtime, &cluster, "in-snapshot");
+    let writer = json(&cluster, &["backup", "now", "--wait"], 0)["node"].clone();
+    cluster.admin_stdout(&["transfer-leader", "0"]);
+    kept.extend(write(&runtime, &cluster, "in-log"));
+    let verified = json(&cluster, &["backup", "verify", "--wait"], 0);
+    assert_ne!(verified["node"], writer, "{verified}");
+    assert_refused(
+        &restore(&cluster, "meta-1", &["--from-backup"]),
+        "runs as a metadata node",
+    );
+
+    fs::rename(&place, &away).unwrap();
+    wait_for_finding(&cluster, "create or mount it");
+    let lost = write(&runtime, &cluster, "too-late");
+    cluster.run(&["down"]);
+    fs::rename(&away, &place).unwrap();
+    let old = METAS.map(|name| take_directory(&cluster, name, "old"));
+    assert_several_clusters_need_a_choice(&cluster, &place);
+    let planned = restore(&cluster, "meta-2", &["--from-backup", "--dry-run"]);
+    assert!(planned.status.success(), "{planned:?}");
+    assert_eq!(
+        fs::read_dir(directory(&cluster, "meta-2")).unwrap().count(),
+        0
+    );
+    let restored = restore(&cluster, "meta-2", &["--from-backup"]);
+    assert!(restored.status.success(), "{restored:?}");
+    come_up(&cluster);
+    assert_readable(&runtime, &cluster, &kept);
+    let missing = runtime.block_on(first_client(&cluster).get(&lost[0], "0"));
+    assert_eq!(missing.unwrap().status, 404);
+    assert_eq!(json(&cluster, &["collector", "status"], 0)["is_on"], false);
+    let census = json(&cluster, &["census"], 0);
+    assert_eq!(census["under_replicated_versions"], 0, "{census}");
+    kept.extend(write(&runtime, &cluster, "too-late"));
+    json(&cluster, &["backup", "verify", "--wait"], 0);
+
+    assert_old_majority_is_kept_out(&cluster, &old);
+
+    assert_refused(
+        &restore(&cluster, "meta-2", &["--from-replica"]),
+        "runs as a metadata node",
+    );
+    cluster.run(&["down"]);
+    for name in ["meta-1", "meta-3"] {
+        take_directory(&cluster, name, "refused");
+    }
+    let restored = restore(&cluster, "meta-2", &["--from-replica"]);
+    assert!(restored.status.success(), "{restored:?}");
+    assert!(
+        directory(&cluster, "meta-2")
+            .join("damaged-1/db/CURRENT")
+            .exists()
+    );
+    come_up(&cluster);
+    kept.extend(write(&runtime, &cluster, "at-last"));
+    assert_readable(&runtime, &cluster, &kept);
+    cluster.finish(&["from before the cluster was restored"]);
+}
+
+#[test]
+fn backup_in_a_bucket_outlasts_an_outage_longer_than_the_log() {
+    let (runtime, scratch) = (runtime(), Scratch::new("backup-bucket"));
+    let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let file = |name: &str, content: &str| {
+        let path = scratch.path().join(name);
+        fs::write(&path, content).unwrap();
+        path.display().to_string()
+    };
+    let certificate = file("tls.crt", &issued.cert.pem());
+    let options = Options::new(&scratch, scratch.disks(1))
+        .env("CAIRN_S3_TLS_CERTIFICATE_FILE", &certificate)
+        .env(
+            "CAIRN_S3_TLS_KEY_FILE",
+            &file("tls.key", &issued.signing_key.serialize_pem()),
+        )
+        .env("CAIRN_DEV_DEFAULT_BUCKETS", "backups");
+    let target = Server::start(&options);
+    let settings = [
+        "backup.url=s3://backups/of/cairn".to_owned(),
+        format!("backup.endpoint=https://{}", options.s3),
+        format!("backup.ca_file={certificate}"),
+        format!("backup.access_key={}", server::ACCESS_KEY),
+        format!(
+            "backup.secret_key_file={}",
+            file("secret", server::SECRET_KEY)
+        ),
+        "backup.retention=0".to_owned(),
+        "meta.log_bytes=1".to_owned(),
+    ];
+    let cluster = start("restore-bucket", &settings);
+    let mut kept = write(&runtime, &cluster, "before");
+    let first = json(&cluster, &["backup", "now", "--wait"], 0);
+
+    target.kill();
+    wait_for_finding(&cluster, "s3://backups/of/cairn");
+    let before = cluster.status();
+    kept.extend(write(&runtime, &cluster, "meanwhile"));
+    let client = first_client(&cluster);
+    cluster.wait_for_status("entries that were not shipped are purged", |status| {
+        let filler = vec![7; 16_000].into();
+        runtime
+            .block_on(client.put(&kept[0], "filler", filler))
+            .unwrap();
+        status
+            .groups
+            .iter()
+            .zip(&before.groups)
+            .any(|(now, before)| {
+                let last = before.replicas.iter().map(|one| one.last_log_index).max();
+                now.replicas.iter().all(|one| Some(one.purged_index) > last)
+            })
+    });
+    let _target = Server::start(&options);
+    let second = wait::poll(TIMEOUT, || {
+        let shown = cluster.admin(&["backup", "--json"]);
+        let backup: Value = serde_json::from_slice(&shown.stdout).ok()?;
+        let is_new = backup["snapshot_ms"].as_u64() > first["snapshot_ms"].as_u64();
+        (shown.status.success() && is_new && backup["verified_ms"].is_u64()).then_some(backup)
+    });
+    assert!(second.is_some(), "{}", json(&cluster, &["backup"], 0));
+
+    cluster.run(&["down"]);
+    for name in METAS {
+        take_directory(&cluster, name, "old");
+    }
+    let restored = restore(
+        &cluster,
+        "meta-1",
+        &["--from-backup", "s3://backups/of/cairn/"],
+    );
+    assert!(restored.status.success(), "{restored:?}");
+    come_up(&cluster);
+    assert_readable(&runtime, &cluster, &kept);
+    cluster.finish(&[]);
+}
+
+#[test]
+fn flipped_bits_are_found_in_a_table_by_the_scrub_and_in_the_backup_by_a_trial_restore() {
+    let (runtime, scratch) = (runtime(), Scratch::new("backup-damage"));
+    let cluster = start(
+        "meta-scrub",
+        &[format!("backup.url={}", scratch.path().display())],
+    );
+    let kept = write(&runtime, &cluster, "scrubbed");
+    json(&cluster, &["backup", "now", "--wait"], 0);
+    let part = files(scratch.path())
+        .into_iter()
+        .rfind(|path| path.ends_with("0001-00000000"));
+    flip_bit(&part.unwrap());
+    let failed = json(&cluster, &["backup", "verify", "--wait"], 2);
+    assert!(
+        failed["request_error"].to_string().contains("checksum"),
+        "{failed}"
+    );
+    json(&cluster, &["backup", "verify", "--wait"], 0);
+
+    // A start turns the write-ahead log into table files.
+    cluster.control("stop", &["meta-3"]);
+    cluster.control("start", &["meta-3"]);
+    let is_ready = || {
+        matches!(
+            cluster.description().process("meta-3").health("/-/ready"),
+            Some((200, _))
+        )
+    };
+    assert!(wait::until(TIMEOUT, is_ready));
+    json(&cluster, &["scrub", "start", "--wait"], 0);
+    assert!(!cluster.log_of("meta-3").contains("unknown layout"));
+    let label = directory(&cluster, "meta-3").join("NODE");
+    let old_label = fs::read(&label).unwrap();
+    let tables = files(&directory(&cluster, "meta-3").join("db")).into_iter();
+    let tables = tables.filter(|path| path.extension().is_some_and(|kind| kind == "sst"));
+    flip_bit(
+        &tables
+            .max_by_key(|path| fs::metadata(path).unwrap().len())
+            .unwrap(),
+    );
+    cluster.admin_stdout(&["scrub", "start"]);
+    let has_stopped = || cluster.log_of("meta-3").contains("start this node again");
+    assert!(wait::until(TIMEOUT, has_stopped));
+    assert!(
+        cluster
+            .log_of("meta-3")
+            .contains("the scrub found a damaged metadata file")
+    );
+    cluster.run(&["stop", "meta-3"]);
+    cluster.control("start", &["meta-3"]);
+    assert!(wait::until(TIMEOUT, is_ready));
+    assert_ne!(fs::read(&label).unwrap(), old_label);
+    let scrape = cluster.description().process("meta-3").scrape().unwrap();
+    assert_eq!(
+        scrape.count("cairn_meta_scrub_damaged_files", &[("cause", "table")]),
+        1
+    );
+    assert_readable(&runtime, &cluster, &kept);
+    cluster.finish(&["is damaged"]);
+}
+
+fn start(label: &str, settings: &[String]) -> Cluster {
+    let mut arguments = vec!["--storage", "3", "--gateways", "1", "--profile", "2+1"];
+    let common = ["meta.data_groups=2", "backup.interval=200ms"];
+    for setting in common
+        .into_iter()
+        .chain(settings.iter().map(String::as_str))
+    {
+        arguments.extend(["--set", setting]);
+    }
+    Cluster::start(label, &arguments)
+}
+
+/// Starts all processes, and waits until every group has three voters with the same contents.
+fn come_up(cluster: &Cluster) {
+    cluster.run(&["up"]);
+    cluster.wait_for_status("the metadata nodes have joined", |status| {
+        let mut groups = status.groups.iter();
+        status.problems.is_empty()
+            && groups.all(|group| group.voters == METAS && group.agrees() == Some(true))
+    });
+}
+
+/// Creates a bucket in each data group with objects of both `LENS`, and returns the buckets.
+fn write(runtime: &Runtime, cluster: &Cluster, label: &str) -> Vec<String> {
+    let (buckets, client) = (
+        create_buckets(runtime, cluster, label, 2),
+        first_client(cluster),
+    );
+    for bucket in &buckets {
+        for (key, len) in LENS.into_iter().enumerate() {
+            let body = Pattern::of(bucket, 0, len).bytes();
+            let put = runtime
+                .block_on(client.put(bucket, &key.to_string(), body))
+                .unwrap();
+            assert_eq!(put.status, 200, "{}", put.text());
+        }
+    }
+    buckets
+}
+
+fn assert_readable(runtime: &Runtime, cluster: &Cluster, buckets: &[String]) {
+    let client = first_client(cluster);
+    for bucket in buckets {
+        for (key, len) in LENS.into_iter().enumerate() {
+            let got = runtime
+                .block_on(client.get(bucket, &key.to_string()))
+                .unwrap();
+            assert_eq!(got.status, 200, "{bucket}/{key}: {}", got.text());
+            assert!(
+                got.body == Pattern::of(bucket, 0, len).bytes(),
+                "{bucket}/{key}"
+            );
+        }
+    }
+}
+
+/// Runs `cairn admin`, checks its exit code, and returns its result.
+#[track_caller]
+fn json(cluster: &Cluster, arguments: &[&str], code: i32) -> Value {
+    let timeout = if arguments.contains(&"--wait") {
+        &["--timeout", "1m"][..]
+    } else {
+        &[]
+    };
+    let output = cluster.admin(&[arguments, timeout, &["--json"]].concat());
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn wait_for_finding(cluster: &Cluster, text: &str) {
+    let is_reported = || {
+        let status = String::from_utf8(cluster.admin(&["status", "--json"]).stdout).unwrap();
+        status.contains("backup-failing") && status.contains(text)
+    };
+    assert!(wait::until(TIMEOUT, is_reported), "{text}");
+}
+
+fn restore(cluster: &Cluster, name: &str, arguments: &[&str]) -> Output {
+    let mut command = Command::new(binary().unwrap());
+    command.args(["admin", "restore-metadata", "--config"]);
+    command.arg(&cluster.description().process(name).config);
+    command.args(arguments).output().unwrap()
+}
+
+#[track_caller]
+fn assert_refused(output: &Output, reason: &str) {
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains(reason),
+        "{output:?}"
+    );
+}
+
+/// Brings back `meta-1` and `meta-3` from before the restore, a majority of the old cluster. Afterwards, `meta-2`
+/// is the only replica of the restored one.
+fn assert_old_majority_is_kept_out(cluster: &Cluster, old: &[PathBuf; 3]) {
+    let names = ["meta-1", "meta-3"];
+    cluster.control("stop", &METAS);
+    for (name, old) in names.into_iter().zip([&old[0], &old[2]]) {
+        take_directory(cluster, name, "lost");
+        fs::rename(old, directory(cluster, name)).unwrap();
+    }
+    cluster.control("start", &names);
+    let description = cluster.description();
+    let is_refused_by_disks = || {
+        let mut status = Command::new(binary().unwrap());
+        status.args(["admin", "status", "--config"]);
+        status.arg(&description.process("meta-1").config);
+        status.env("CAIRN_ROOT_ACCESS_KEY", &description.access_key);
+        status.env("CAIRN_ROOT_SECRET_KEY", &description.secret_key);
+        let shown = String::from_utf8(status.output().unwrap().stdout).unwrap();
+        shown.contains("not a metadata node of the restored cluster")
+    };
+    assert!(wait::until(TIMEOUT, is_refused_by_disks));
+
+    cluster.kill(&names);
+    cluster.control("start", &["meta-2"]);
+    let is_listening = || description.process("meta-2").health("/-/ready");
+    let is_listening = || is_listening().is_some_and(|(_, reason)| !reason.contains("starting"));
+    assert!(wait::until(TIMEOUT, is_listening));
+    // The script fails or not, depending on whether the nodes have ended before it looks.
+    let _ = cluster.try_run(&[&["start"], &names[..]].concat());
+    for name in names {
+        let has_refused = || {
+            cluster
+                .log_of(name)
+                .contains("from before the cluster was restored")
+        };
+        assert!(wait::until(TIMEOUT, has_refused), "{name}");
+    }
+}
+
+fn assert_several_clusters_need_a_choice(cluster: &Cluster, place: &Path) {
+    let own = fs::read_dir(place).unwrap().next().unwrap().unwrap();
+    let other = place.join("f".repeat(32));
+    std::os::unix::fs::symlink(own.path(), &other).unwrap();
+    assert_refused(
+        &restore(cluster, "meta-1", &["--from-backup"]),
+        "--cluster-id",
+    );
+    let id = own.file_name().into_string().unwrap();
+    let chosen = restore(
+        cluster,
+        "meta-1",
+        &["--from-backup", "--cluster-id", &id, "--dry-run"],
+    );
+    assert!(chosen.status.success(), "{chosen:?}");
+    fs::remove_file(other).unwrap();
+}
+
+fn directory(cluster: &Cluster, name: &str) -> PathBuf {
+    cluster.description().process(name).data[0].clone()
+}
+
+/// Replaces the directory of a metadata node by an empty one, and returns the new path of the old one.
+fn take_directory(cluster: &Cluster, name: &str, suffix: &str) -> PathBuf {
+    let path = directory(cluster, name);
+    let taken = path.with_extension(suffix);
+    fs::rename(&path, &taken).unwrap();
+    fs::create_dir(path).unwrap();
+    taken
+}
+
+/// Returns all files below a directory, in order.
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let mut all: Vec<PathBuf> = paths
+        .flat_map(|path| {
+            if path.is_dir() {
+                files(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect();
+    all.sort();
+    all
+}
+
+fn flip_bit(path: &Path) {
+    let bytes = fs::read(path).unwrap();
+    let at = bytes.len() / 3;
+    let file = fs::File::options().write(true).open(path).unwrap();
+    file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
+}
