@@ -2,5 +2,6 @@
 
 mod capacity;
 mod disturbances;
+mod faulty_disks;
 mod power_cut;
 mod small_objects;

@@ -1,5 +1,5 @@
 //! When a storage node or disk is lost, the status counts the affected blobs. The node or disk can be
-//! replaced, and is no longer reported as a problem once no data depends on it.
+//! replaced, and leaves the status once its data is rebuilt.
 
 use std::fs;
 
@@ -11,8 +11,8 @@ use crate::fixture::{create_buckets, first_client, runtime};
 const OBJECTS: u64 = 6;
 
 #[test]
-fn replaced_node_is_a_problem_until_no_data_depends_on_it() {
-    let (cluster, buckets) = cluster_without_first_disk("replaced-node", "3", "1");
+fn lost_node_is_replaced_at_its_start_and_rebuilt() {
+    let cluster = cluster_without_first_disk("replaced-node", "3", "1");
     cluster.wait_for_status("the loss is counted", |status| {
         status.reports("storage-1 is unreachable") && status.reports("6 blobs lack shards")
     });
@@ -21,24 +21,33 @@ fn replaced_node_is_a_problem_until_no_data_depends_on_it() {
         refused.message.contains("storage.replace_lost"),
         "{refused}"
     );
-    replace_and_rewrite(&cluster, &buckets);
+    start_with_replace_lost(&cluster);
+    wait_until_rebuilt(&cluster);
     cluster.finish(&[]);
 }
 
 #[test]
-fn replaced_disk_is_a_problem_until_no_data_depends_on_it() {
-    let (cluster, buckets) = cluster_without_first_disk("replaced-disk", "1", "3");
+fn missing_disk_is_replaced_by_the_command_or_at_a_start() {
+    let cluster = cluster_without_first_disk("replaced-disk", "1", "3");
     cluster.control("start", &["storage-1"]);
     cluster.wait_for_status("the empty directory is no replacement yet", |status| {
-        status.reports("is missing; 6 blobs lack shards") && status.reports("storage.replace_lost")
+        status.reports("is missing; 6 blobs lack shards") && status.reports("replace-disk")
     });
+    let directories = cluster.description().process("storage-1").data.clone();
+    let name = format!("storage-1:{}", directories[0].display());
+    cluster.admin_stdout(&["replace-disk", &name]);
+    wait_until_rebuilt(&cluster);
+
     cluster.control("stop", &["storage-1"]);
-    replace_and_rewrite(&cluster, &buckets);
+    fs::remove_dir_all(&directories[1]).unwrap();
+    start_with_replace_lost(&cluster);
+    wait_until_rebuilt(&cluster);
     cluster.finish(&["failed to open a disk"]);
 }
 
-/// Starts a cluster with three disks, writes the objects, kills `storage-1` and empties its first disk.
-fn cluster_without_first_disk(label: &str, nodes: &str, disks: &str) -> (Cluster, Vec<String>) {
+/// Starts a cluster with three disks, writes the objects, pauses repair, kills `storage-1` and empties its
+/// first disk.
+fn cluster_without_first_disk(label: &str, nodes: &str, disks: &str) -> Cluster {
     let size = [
         "--meta=1",
         "--gateways=1",
@@ -51,30 +60,25 @@ fn cluster_without_first_disk(label: &str, nodes: &str, disks: &str) -> (Cluster
     let cluster = Cluster::start(label, &size);
     let buckets = create_buckets(&runtime(), &cluster, label, 2);
     write_objects(&cluster, &buckets);
+    cluster.admin_stdout(&["repair", "pause"]);
     cluster.control("kill", &["storage-1"]);
     let disk = cluster.description().process("storage-1").data[0].clone();
     fs::remove_dir_all(&disk).unwrap();
     fs::create_dir(&disk).unwrap();
-    (cluster, buckets)
+    cluster
 }
 
-fn replace_and_rewrite(cluster: &Cluster, buckets: &[String]) {
+fn start_with_replace_lost(cluster: &Cluster) {
     let mut start = cluster.script(&["start", "storage-1"]);
-    assert!(
-        start
-            .env("CAIRN_STORAGE_REPLACE_LOST", "true")
-            .status()
-            .unwrap()
-            .success()
-    );
-    cluster.wait_for_status("the replaced disk is the only problem", |status| {
-        status.problems.len() == 1
-            && status.reports("of storage-1 was replaced")
-            && status.blobs_on_unavailable_disks == Some(OBJECTS)
+    let started = start.env("CAIRN_STORAGE_REPLACE_LOST", "true").status();
+    assert!(started.unwrap().success());
+}
+
+fn wait_until_rebuilt(cluster: &Cluster) {
+    cluster.admin_stdout(&["repair", "resume", "--wait", "--timeout=2m"]);
+    cluster.wait_for_status("only the new disk is left", |status| {
+        status.problems.is_empty() && (status.disks.len(), status.nodes_in("down")) == (3, 0)
     });
-    write_objects(cluster, buckets);
-    let status = cluster.wait_for_status("it is healthy", |status| status.problems.is_empty());
-    assert_eq!((status.disks.len(), status.nodes_in("down")), (3, 0));
 }
 
 fn write_objects(cluster: &Cluster, buckets: &[String]) {

@@ -1,5 +1,5 @@
 //! Lost and damaged disks. If the redundancy is sufficient, all data is read correctly. Otherwise, reads may
-//! fail, but never return wrong bytes.
+//! fail, but never return wrong bytes. The scrub finds damage, and repair heals it.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt as _;
@@ -20,6 +20,7 @@ use crate::fixture::{
 /// Log line after lost metadata replicas have been replaced.
 const REPLACED: &str = "added the new metadata replicas as voters";
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
+const HEAL_TIMEOUT: Duration = Duration::from_mins(1);
 /// Maximum length of an inline object.
 const INLINE_BYTES: u64 = 16 * KIB;
 /// Minimum size of a segment file. Smaller files are labels or locks.
@@ -33,6 +34,7 @@ fn all_objects_are_readable_with_two_of_six_directories_lost() {
         let (runtime, test_objects) = (runtime(), test_objects());
         let server = Server::start(&options);
         runtime.block_on(write_all(&server.client(), &test_objects));
+        admin(&server, &["repair", "pause"], 0);
         assert!(server.terminate(EXIT_TIMEOUT).success());
         for at in lost {
             fs::remove_dir_all(&options.disks[at]).unwrap();
@@ -133,10 +135,14 @@ fn damaged_data_header_and_hashes_each_cost_one_shard() {
     let mut objects = test_objects();
     objects.retain(|object| object.pattern.len_bytes() == 100 * KIB);
     runtime.block_on(write_all(&server.client(), &objects));
+    admin(&server, &["repair", "pause"], 0);
 
     // A record has a header of 64 bytes, then 16 bytes of hash for each frame, then the data.
     for (disk, offset) in [(0, 1_000), (1, 24)] {
-        assert_eq!(flip_in_records(&options.disks[disk], offset), objects.len());
+        assert_eq!(
+            flip_in_records(&options.disks[disk], None, offset),
+            objects.len()
+        );
         runtime.block_on(check_all(&server.client(), &objects));
     }
     let is_reported = || {
@@ -149,7 +155,7 @@ fn damaged_data_header_and_hashes_each_cost_one_shard() {
         server.admin_status()
     );
 
-    flip_in_records(&options.disks[2], 64);
+    flip_in_records(&options.disks[2], None, 64);
     let get = runtime.block_on(server.client().get(BUCKET, &objects[0].key));
     let get = get.unwrap();
     assert_eq!(
@@ -158,13 +164,88 @@ fn damaged_data_header_and_hashes_each_cost_one_shard() {
     );
 }
 
-/// Flips a bit at this offset of each record on a disk. Returns the number of records.
-fn flip_in_records(disk: &Path, offset: u64) -> usize {
+#[test]
+fn scrub_finds_damage_that_no_read_touches_and_repair_heals_it() {
+    let (_scratch, options) = six_disks("scrubbed");
+    let (runtime, server) = (runtime(), Server::start(&options));
+    let mut objects = test_objects();
+    objects.retain(|object| object.pattern.len_bytes() == MIB);
+    runtime.block_on(write_all(&server.client(), &objects));
+    let count = objects.len() as u64;
+    let flip_in_shard = |shard, offset| {
+        for disk in &options.disks {
+            flip_in_records(disk, Some(shard), offset);
+        }
+    };
+    let found = |server: &Server, cause| {
+        let labels = [("finder", "scrub"), ("cause", cause)];
+        server
+            .scrape()
+            .count("cairn_disk_damage_found_total", &labels)
+    };
+    let await_healed = |server: &Server| {
+        let is_healed = || server.admin(&["scrub"]).status.success();
+        assert!(until(HEAL_TIMEOUT, is_healed), "{}", server.admin_status());
+    };
+    assert_eq!(
+        server
+            .scrape()
+            .count("cairn_disk_scrubbed_bytes_total", &[]),
+        0
+    );
+    admin(&server, &["scrub", "start", "--wait"], 0);
+
+    // The last frame of a data cell, and the first of a parity cell.
+    flip_in_shard(0, 256 * KIB);
+    flip_in_shard(5, 1_000);
+    admin(&server, &["scrub", "start", "--wait"], 2);
+    assert_eq!(found(&server, "data"), 2 * count);
+    await_healed(&server);
+
+    // A frame hash and a header, found by the periodic scrub.
+    flip_in_shard(1, 64);
+    flip_in_shard(4, 24);
+    admin(&server, &["scrub", "period", "0"], 1);
+    admin(&server, &["scrub", "period", "1s"], 0);
+    assert!(until(HEAL_TIMEOUT, || found(&server, "header") == 2 * count));
+    await_healed(&server);
+    admin(&server, &["scrub", "period", "default"], 0);
+
+    assert!(server.terminate(EXIT_TIMEOUT).success());
+    for segment in segments(&options.disks[5].join("disk/segments")) {
+        fs::remove_file(segment).unwrap();
+    }
+    let server = Server::start(&options);
+    admin(&server, &["scrub", "start", "--wait"], 2);
+    assert_eq!(found(&server, "missing"), count);
+    await_healed(&server);
+
+    admin(&server, &["scrub", "start", "--wait"], 0);
+    runtime.block_on(check_all(&server.client(), &objects));
+    assert_eq!(
+        server.scrape().count("cairn_disk_damaged_cells_total", &[]),
+        0
+    );
+    assert_healthy(&server);
+}
+
+/// Runs `cairn admin`, and checks its exit code.
+#[track_caller]
+fn admin(server: &Server, arguments: &[&str], code: i32) {
+    let output = server.admin(arguments);
+    let (stdout, stderr) = (&output.stdout, &output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{stdout}{stderr}");
+}
+
+/// Flips a bit at this offset of each cell on a disk, or of each with this shard index. Returns their number.
+pub(crate) fn flip_in_records(disk: &Path, shard: Option<u8>, offset: u64) -> usize {
     let mut count = 0;
     for segment in segments(&disk.join("disk/segments")) {
         let bytes = fs::read(&segment).unwrap();
         for (start, block) in (0..).step_by(64).zip(bytes.chunks(64)) {
-            if block.starts_with(b"CRec") {
+            // Bytes 5 and 6 of a header are the kind of the record and the shard index.
+            let is_cell = block.starts_with(b"CRec") && matches!(block[5], 1 | 2);
+            if is_cell && shard.is_none_or(|shard| block[6] == shard) {
                 flip(&segment, start + offset, 1);
                 count += 1;
             }

@@ -1,21 +1,24 @@
 //! `cairn storage`: a storage node with its disks.
 
-use std::path::PathBuf;
+mod directories;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::Readiness;
 use cairn_client::{MetaClient, Peers, ShardClient, TopologyCache};
-use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
+use cairn_rpc::identity::{
+    COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
+};
 use cairn_rpc::socket::Incoming;
 use cairn_runtime::{LowPriorityPool, Tasks, random};
-use cairn_storage::{Compute, DiskInfo, Storage, StorageConfig, identify, identify_all};
+use cairn_storage::{Compute, DiskInfo, Repair, Storage, identify_all};
 use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
-use futures::future::join_all;
 use tonic::service::interceptor::InterceptedService;
 
+use self::directories::{DirectoryContents, RegisteredDisks};
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::clients;
@@ -37,7 +40,10 @@ const OPENING_INTERVAL: Duration = Duration::from_millis(100);
 struct RegisteredStorage {
     storage: Arc<Storage>,
     client: MetaClient,
+    topology: TopologyCache,
     row: StorageNode,
+    /// Disks of the last registration that the cluster accepted.
+    accepted_disks: Vec<DiskId>,
     /// Disks that were sent in the last registration, whether or not the cluster accepted it.
     registered_disks: Vec<DiskInfo>,
 }
@@ -132,11 +138,12 @@ async fn start(
         );
     }
     let storage = open(process, &topology, cluster, node, services).await?;
+    storage.watch(&topology);
     let peers = Peers::new(caller.clone(), dialer.clone(), []);
     serve_grpc(
-        (&storage, compute(process, peers, &topology)),
+        (&storage, peer_work(process, peers, &topology)),
         turns,
-        (cluster, node),
+        (cluster, node, &topology),
         incoming,
         process,
         services,
@@ -144,7 +151,9 @@ async fn start(
     let mut running = RegisteredStorage {
         storage: Arc::new(storage),
         client,
+        topology: topology.clone(),
         row,
+        accepted_disks: Vec::new(),
         registered_disks: Vec::new(),
     };
     running.register().await?;
@@ -172,42 +181,19 @@ async fn open(
     tasks: &Tasks,
 ) -> Result<Storage> {
     let section = &process.config.storage;
-    let mut config = StorageConfig::new(section.directories.clone());
+    let contents = DirectoryContents::read(&section.directories, LABEL_TIMEOUT).await;
+    let registered = RegisteredDisks::of(&topology.current(), node);
+    let mut config = contents.select(&section.directories, &registered, section.replace_lost);
     config.read_grace = Duration::from_millis(section.read_grace_ms);
+    config.scrub_period = section.scrub_period.get();
     config.node_name.clone_from(&process.config.node.name);
     config.opens_in_background = true;
     config.label_timeout = LABEL_TIMEOUT;
-    let layout = topology.current();
-    let disks = &layout.topology().disks;
-    let registered: Vec<DiskId> = disks
-        .iter()
-        .filter(|disk| disk.node == node)
-        .map(|disk| disk.id)
-        .collect();
-    if !section.replace_lost {
-        let present = present(&section.directories, LABEL_TIMEOUT).await;
-        if registered.iter().any(|disk| !present.contains(disk)) {
-            // A registered disk is missing, and an unlabelled directory may be its empty mount point. So no
-            // directory is labelled as a new disk.
-            config.label_new.clear();
-        }
-    }
     let clock = Arc::clone(&process.context.clock);
     let (tasks, metrics) = (tasks.clone(), process.context.metrics.clone());
     let opening =
         blocking(move || Storage::open(&config, node, cluster, clock, &tasks, &metrics)).await;
     Ok(opening??)
-}
-
-/// Returns the disks whose labels can be read within `timeout`. A disk that hangs does not delay the others.
-async fn present(paths: &[PathBuf], timeout: Duration) -> Vec<DiskId> {
-    let reading = paths.iter().cloned().map(|path| {
-        let identifying = tokio::task::spawn_blocking(move || identify(&path));
-        tokio::time::timeout(timeout, identifying)
-    });
-    let labels = join_all(reading).await.into_iter();
-    let labels = labels.filter_map(|label| label.ok()?.ok()?.ok()?);
-    labels.map(|(_, _, disk)| disk).collect()
 }
 
 /// Whether disks of a node with this name are registered.
@@ -227,16 +213,40 @@ impl RegisteredStorage {
         });
         let row = self.row.clone();
         let registered = registration::register_storage(&self.client, row, disks.collect()).await;
+        if registered.is_ok() {
+            self.accepted_disks = labelled.iter().map(|disk| disk.id).collect();
+        }
         // The disks are recorded even if they were rejected, because a retry would be rejected too.
         self.registered_disks = labelled;
         registered
     }
 
-    /// Registers the disks again if they have changed since the last registration.
+    /// Closes the disks that were removed from the cluster, and registers the others again if they have
+    /// changed since the last registration.
     ///
     /// # Errors
     /// When the cluster rejects the registration permanently.
     async fn register_changes(&mut self) -> Result<()> {
+        let cached = self.topology.current();
+        let mut accepted = self.accepted_disks.iter();
+        let are_all_known = accepted.all(|disk| cached.disk(*disk).is_some());
+        if are_all_known && self.storage.disks() == self.registered_disks {
+            return Ok(());
+        }
+        // Only a topology from after the registration shows that a disk was removed. Without one, the next
+        // call tries again.
+        let Ok(layout) = self.topology.refresh().await else {
+            return Ok(());
+        };
+        let is_removed = |disk: &mut DiskId| layout.disk(*disk).is_none();
+        let removed: Vec<DiskId> = self.accepted_disks.extract_if(.., is_removed).collect();
+        // A node that was removed as a whole keeps its disks, and joins again at its next start.
+        if layout.node(self.row.id).is_some() {
+            for disk in removed {
+                self.storage.retire(disk).await;
+                self.registered_disks.retain(|info| info.id != disk);
+            }
+        }
         if self.storage.disks() == self.registered_disks {
             return Ok(());
         }
@@ -244,7 +254,7 @@ impl RegisteredStorage {
     }
 }
 
-/// Registers disks whose labels are read after the start. Runs forever.
+/// Registers disks that respond late or are added, and closes removed ones. Runs forever.
 async fn keep_registered(mut running: RegisteredStorage) {
     loop {
         tokio::time::sleep(registration::TOPOLOGY_CHECK_INTERVAL).await;
@@ -269,29 +279,45 @@ fn own_row(process: &Process, node: NodeId) -> StorageNode {
     }
 }
 
-/// Creates the resources for reductions. Connections to other storage nodes are opened on first use.
-fn compute(process: &Process, peers: Peers, topology: &TopologyCache) -> Compute {
+/// Creates the resources for reductions and rebuilds. Connections to other storage nodes are opened on first
+/// use.
+fn peer_work(process: &Process, peers: Peers, topology: &TopologyCache) -> (Compute, Repair) {
     let (context, limits) = (&process.context, process.config.reduce_limits());
     let peers = ShardClient::new(peers, topology.clone(), Arc::clone(&context.clock));
     let pool = LowPriorityPool::new("reduce", limits.threads);
-    Compute::new(pool, limits.memory_bytes, Some(peers), &context.metrics)
+    let topology = topology.clone();
+    let share = move || topology.current().controls().repair_share_percent;
+    let repair = Repair::new(Some(peers.clone()), share, &context.metrics);
+    let compute = Compute::new(pool, limits.memory_bytes, Some(peers), &context.metrics);
+    (compute, repair)
 }
 
 fn serve_grpc(
-    (storage, compute): (&Storage, Compute),
+    (storage, (compute, repair)): (&Storage, (Compute, Repair)),
     turns: &TurnsService,
-    (cluster, node): (ClusterId, NodeId),
+    (cluster, node, topology): (ClusterId, NodeId, &TopologyCache),
     incoming: Incoming,
     process: &Process,
     tasks: &Tasks,
 ) {
-    let check = CallerCheck::new(cluster, node, STORAGE_CALLERS);
+    let check_of = |callers| {
+        let check = CallerCheck::new(cluster, node, callers);
+        super::restore::refusing_superseded(check, topology.clone())
+    };
+    let check = check_of(STORAGE_CALLERS);
     let shards = InterceptedService::new(storage.service(), turns.gateway_watch());
     let neighbor_check = CallerCheck::new(cluster, node, &[Role::Storage]);
     let compute_check = CallerCheck::new(cluster, node, COMPUTE_CALLERS);
     let compute = InterceptedService::new(storage.compute_service(compute), turns.gateway_watch());
     let peer_reads = InterceptedService::new(storage.peer_service(), neighbor_check.clone());
+    let repair_check = check_of(REPAIR_CALLERS);
+    let repair = InterceptedService::new(storage.repair_service(repair), repair_check);
     let router = cairn_rpc::server::builder(&process.context.metrics)
+        .add_service(repair)
+        .add_service(InterceptedService::new(
+            storage.disks_service(),
+            check.clone(),
+        ))
         .add_service(InterceptedService::new(shards, check))
         .add_service(InterceptedService::new(compute, compute_check))
         .add_service(peer_reads)
@@ -312,11 +338,9 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 
 #[cfg(test)]
 mod tests {
-    use std::fs::{self, OpenOptions};
-    use std::process::Command;
-
     use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
     use cairn_runtime::{Metrics, SystemClock};
+    use cairn_storage::StorageConfig;
     use cairn_types::id::{Epoch, PoolId};
 
     use super::*;
@@ -361,7 +385,9 @@ mod tests {
         };
         let mut running = RegisteredStorage {
             storage: Arc::new(opening.await.unwrap().unwrap()),
+            topology: TopologyCache::load(client.clone()).await.unwrap(),
             client,
+            accepted_disks: Vec::new(),
             row: row(7, "storage-7", 2),
             registered_disks: Vec::new(),
         };
@@ -377,23 +403,6 @@ mod tests {
         assert!(tasks.stop_and_join(Duration::from_secs(10)).await);
         running.storage.close().await;
         replicas.close().await;
-    }
-
-    #[tokio::test]
-    async fn disk_that_hangs_does_not_delay_the_others() {
-        let root = tempfile::tempdir().unwrap();
-        let hung = root.path().join("hung");
-        fs::create_dir(&hung).unwrap();
-        // Reading a pipe without a writer blocks, like reading from a disk that hangs.
-        let pipe = hung.join("label");
-        let made = Command::new("mkfifo").arg(&pipe).status().unwrap();
-        assert!(made.success());
-        let empty = root.path().join("empty");
-        fs::create_dir(&empty).unwrap();
-        let disks = present(&[hung, empty], Duration::from_millis(100)).await;
-        // Unblocks the reading thread, or the test would not end.
-        drop(OpenOptions::new().write(true).open(&pipe).unwrap());
-        assert_eq!(disks, []);
     }
 
     #[test]
@@ -412,6 +421,7 @@ mod tests {
             placement_groups: Vec::new(),
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(0),
+            maintenance: cairn_types::cluster::Maintenance::default(),
         };
         assert!(has_disks(&topology, "with"));
         assert!(!has_disks(&topology, "without"));

@@ -309,7 +309,7 @@ impl Disk for PosixDisk {
         // Some file systems skip a write that changes nothing.
         let pattern = cairn_runtime::random::u128().to_le_bytes();
         write_parts(&file, 0, &[&pattern.repeat(BLOCK_LEN / pattern.len())])?;
-        Ok(rustix::fs::fdatasync(&file)?)
+        file.sync_data()
     }
 
     fn probe_read(&self) -> io::Result<()> {

@@ -1,0 +1,49 @@
+//! `cairn admin add-disk` and `cairn admin replace-disk`.
+
+use anyhow::Result;
+use cairn_admin::command::AdminClient;
+use cairn_admin::disks::{ADD_PATH, AddDisk, DiskChange, REPLACE_PATH, ReplaceDisk};
+use clap::Args;
+
+use super::{print, request};
+
+/// Arguments of `cairn admin add-disk`.
+#[derive(Debug, Args)]
+pub(crate) struct AddDiskArguments {
+    /// Name or id of the storage node.
+    node: String,
+    /// Absolute path of an empty directory on that node, usually the mount point of the disk.
+    path: String,
+}
+
+/// Arguments of `cairn admin replace-disk`.
+#[derive(Debug, Args)]
+pub(crate) struct ReplaceDiskArguments {
+    /// The old disk: its id from `cairn admin disks`, the beginning of the id, or NODE:PATH.
+    disk: String,
+    /// Empty directory of the new disk [default: the directory of the old disk].
+    #[arg(long)]
+    path: Option<String>,
+}
+
+pub(super) fn add(target: &AdminClient, json: bool, arguments: &AddDiskArguments) -> Result<()> {
+    let body = AddDisk {
+        node: arguments.node.clone(),
+        path: arguments.path.clone(),
+    };
+    let change: DiskChange = request(async |now| target.post(ADD_PATH, &body, now).await)?;
+    print(json, &change, || change.done.clone())
+}
+
+pub(super) fn replace(
+    target: &AdminClient,
+    json: bool,
+    arguments: &ReplaceDiskArguments,
+) -> Result<()> {
+    let body = ReplaceDisk {
+        disk: arguments.disk.clone(),
+        path: arguments.path.clone(),
+    };
+    let change: DiskChange = request(async |now| target.post(REPLACE_PATH, &body, now).await)?;
+    print(json, &change, || change.done.clone())
+}

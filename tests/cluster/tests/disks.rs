@@ -1,0 +1,132 @@
+//! Disks are added, replaced and removed while their nodes run.
+
+use std::fs;
+use std::path::Path;
+
+use cairn_cluster_tests::cluster::Cluster;
+use cairn_dev_tests::wait::until;
+use serde_json::Value;
+
+use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime};
+
+const OBJECTS: u8 = 6;
+
+/// Returns the rows of `cairn admin disks` for one node.
+pub(crate) fn disks_of(cluster: &Cluster, node: &str) -> Vec<Value> {
+    let disks = serde_json::from_slice(&cluster.admin(&["disks", "--json"]).stdout);
+    let mut disks: Vec<Value> = disks.unwrap_or_default();
+    disks.retain(|disk| disk["node"] == node);
+    disks
+}
+
+/// Waits until the disks of a node are in these conditions, and those that are `in` are in service.
+#[track_caller]
+pub(crate) fn wait_for_conditions(cluster: &Cluster, node: &str, conditions: &[&str]) {
+    let holds = || {
+        let disks = disks_of(cluster, node);
+        let is_settled = |disk: &Value| disk["condition"] != "in" || disk["state"] == "in service";
+        let actual = disks.iter().map(|disk| &disk["condition"]);
+        actual.eq(conditions) && disks.iter().all(is_settled)
+    };
+    assert!(until(TIMEOUT, holds), "{:#?}", disks_of(cluster, node));
+}
+
+#[track_caller]
+fn assert_refused(cluster: &Cluster, arguments: &[&str], reason: &str) {
+    let output = cluster.admin(arguments);
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{arguments:?}: {message}");
+    assert!(message.contains(reason), "{arguments:?}: {message}");
+}
+
+fn start(label: &str) -> Cluster {
+    let size = ["--meta=1", "--gateways=1", "--storage=3", "--profile=2+1"];
+    Cluster::start(label, &size)
+}
+
+fn restart(cluster: &Cluster, node: &str) {
+    cluster.control("stop", &[node]);
+    cluster.control("start", &[node]);
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
+}
+
+#[test]
+fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
+    let cluster = start("add-disk");
+    let own = cluster.description().process("storage-1").data[0].clone();
+    let foreign = cluster.description().process("storage-2").data[0].clone();
+    let new = own.with_file_name("new-disk");
+    let add = ["add-disk", "storage-1", text(&new), "--json"];
+    assert_refused(&cluster, &add, "does not exist");
+    fs::create_dir(&new).unwrap();
+    fs::write(new.join("notes"), "").unwrap();
+    assert_refused(&cluster, &add, "contains \"notes\"");
+    fs::remove_file(new.join("notes")).unwrap();
+    fs::copy(foreign.join("label"), new.join("label")).unwrap();
+    assert_refused(&cluster, &add, "belongs to node");
+    fs::remove_file(new.join("label")).unwrap();
+    assert_refused(&cluster, &["add-disk", "storage-1", "disk"], "absolute");
+    let nested = own.join("segments");
+    assert_refused(
+        &cluster,
+        &["add-disk", "storage-1", text(&nested)],
+        "inside",
+    );
+
+    let add = || serde_json::from_str::<Value>(&cluster.admin_stdout(&add)).unwrap();
+    let (first, second) = (add(), add());
+    assert!(first["is_new"] == true && second["is_new"] == false);
+    assert_eq!(first["disk"], second["disk"]);
+    restart(&cluster, "storage-1");
+    wait_for_conditions(&cluster, "storage-1", &["in", "in"]);
+
+    let own_name = format!("storage-1:{}", text(&own));
+    cluster.admin_stdout(&["remove-disk", &own_name, "--wait", "--timeout=2m"]);
+    let is_closed = || {
+        cluster
+            .log_of("storage-1")
+            .contains("closed a disk that was removed")
+    };
+    assert!(until(TIMEOUT, is_closed));
+    restart(&cluster, "storage-1");
+    wait_for_conditions(&cluster, "storage-1", &["in"]);
+    assert_eq!(disks_of(&cluster, "storage-1")[0]["disk"], first["disk"]);
+    cluster.finish(&[]);
+}
+
+#[test]
+fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
+    let cluster = start("replace-disk");
+    let (runtime, client) = (runtime(), first_client(&cluster));
+    let bucket = &create_buckets(&runtime, &cluster, "replace", 1)[0];
+    for number in 0..OBJECTS {
+        let put =
+            runtime.block_on(client.put(bucket, &number.to_string(), vec![number; 50_000].into()));
+        assert_eq!(put.unwrap().status, 200);
+    }
+    let directory = cluster.description().process("storage-1").data[0].clone();
+    let name = format!("storage-1:{}", text(&directory));
+    let replace = ["replace-disk", &name];
+    assert_refused(&cluster, &replace, "still in service");
+
+    fs::remove_file(directory.join("label")).unwrap();
+    wait_for_conditions(&cluster, "storage-1", &["gone"]);
+    assert_refused(&cluster, &replace, "use an empty directory");
+    fs::remove_dir_all(&directory).unwrap();
+    fs::create_dir(&directory).unwrap();
+    cluster.admin_stdout(&replace);
+    cluster.admin_stdout(&["repair", "--wait", "--timeout=2m"]);
+    wait_for_conditions(&cluster, "storage-1", &["in"]);
+    assert_refused(&cluster, &replace, "still in service");
+
+    // Without a second node, every read needs the rebuilt shard.
+    cluster.control("kill", &["storage-2"]);
+    for number in 0..OBJECTS {
+        let get = runtime.block_on(client.get(bucket, &number.to_string()));
+        assert_eq!(get.unwrap().body, vec![number; 50_000]);
+    }
+    cluster.finish(&["disk failed and is out of service"]);
+}
