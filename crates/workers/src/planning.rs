@@ -247,6 +247,7 @@ mod tests {
             }],
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),
+            maintenance: cairn_types::cluster::Maintenance::default(),
         })
     }
 

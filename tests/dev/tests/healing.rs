@@ -1,0 +1,97 @@
+//! `cairn dev` restores the shards of replaced directories and damaged cells by itself.
+
+use std::fs;
+use std::time::Duration;
+
+use cairn_dev_tests::scratch::Scratch;
+use cairn_dev_tests::server::{Options, Server};
+use cairn_dev_tests::wait;
+use serde_json::Value;
+
+use crate::damage::flip_in_records;
+use crate::fixture::{
+    KIB, MIB, TestObject, check_all, runtime, six_disks, test_objects, write_all,
+};
+
+const TIMEOUT: Duration = Duration::from_mins(1);
+
+#[test]
+fn replaced_directories_are_filled_and_leave_the_status() {
+    let (_scratch, options) = six_disks("healing-replaced");
+    let (server, objects) = start_with_objects(&options, MIB);
+    let server = replace(server, &options, [0, 5]);
+    wait_until_healed(&server, 6);
+
+    // Every read now needs both new disks.
+    let server = replace(server, &options, [1, 2]);
+    runtime().block_on(check_all(&server.client(), &objects));
+}
+
+#[test]
+fn cells_that_reads_find_damaged_are_rewritten() {
+    let (_scratch, options) = six_disks("healing-damaged");
+    let (server, objects) = start_with_objects(&options, 100 * KIB);
+    assert_eq!(
+        flip_in_records(&options.disks[0], None, 1_000),
+        objects.len()
+    );
+    runtime().block_on(check_all(&server.client(), &objects));
+    let count = |name, labels| server.scrape().count(name, labels);
+    let are_rewritten = || {
+        count("cairn_repair_rebuilt_shards_total", &[("cause", "damaged")]) > 0
+            && count("cairn_disk_known_damaged_cells", &[]) == 0
+    };
+    assert!(wait::until(TIMEOUT, are_rewritten), "{}", server.log_tail());
+    wait_until_healed(&server, 6);
+
+    // The same reads find no damage again.
+    let failed_reads = count("cairn_disk_damaged_cells_total", &[]);
+    runtime().block_on(check_all(&server.client(), &objects));
+    assert_eq!(count("cairn_disk_damaged_cells_total", &[]), failed_reads);
+}
+
+/// Three directories have no place for the fourth member of the old 2+2 groups.
+#[test]
+fn empty_groups_of_an_older_profile_do_not_keep_a_disk_registered() {
+    let scratch = Scratch::new("healing-empty");
+    let mut options = Options::new(&scratch, scratch.disks(4));
+    assert!(Server::start(&options).terminate(TIMEOUT).success());
+    options.disks.pop();
+    let (server, objects) = start_with_objects(&options, 100 * KIB);
+
+    let is_retired = || server.log().contains("retired a replaced disk");
+    assert!(wait::until(TIMEOUT, is_retired), "{}", server.log_tail());
+    wait_until_healed(&server, 3);
+    runtime().block_on(check_all(&server.client(), &objects));
+}
+
+/// Starts a server, and writes the test objects from 100 KiB to `len_max` bytes.
+fn start_with_objects(options: &Options, len_max: u64) -> (Server, Vec<TestObject>) {
+    let server = Server::start(options);
+    let mut objects = test_objects();
+    objects.retain(|object| (100 * KIB..=len_max).contains(&object.pattern.len_bytes()));
+    runtime().block_on(write_all(&server.client(), &objects));
+    (server, objects)
+}
+
+/// Restarts the server without the shards of two directories.
+fn replace(server: Server, options: &Options, lost: [usize; 2]) -> Server {
+    assert!(server.terminate(TIMEOUT).success());
+    for at in lost {
+        fs::remove_dir_all(options.disks[at].join("disk")).unwrap();
+    }
+    Server::start(options)
+}
+
+/// Waits until the status has no problem and this many disks, and has a fresh census confirm it.
+#[track_caller]
+fn wait_until_healed(server: &Server, disk_count: usize) {
+    let is_healed = wait::until(TIMEOUT, || {
+        let status: Value = serde_json::from_str(&server.admin_status()).unwrap();
+        status["problems"][0].is_null()
+            && status["disks"].as_array().map(Vec::len) == Some(disk_count)
+            && status["repair"]["open_moves"] == 0
+    });
+    assert!(is_healed, "{}", server.admin(&["status"]).stdout);
+    assert!(server.admin(&["census"]).status.success());
+}
