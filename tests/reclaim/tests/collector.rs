@@ -7,10 +7,10 @@ use cairn_client::{Blobs, MutateError};
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::rng::Rng;
 use cairn_engine::{Engine, ObjectMetadata, StagedBody};
-use cairn_types::cluster::DiskHealth;
-use cairn_types::id::BlobId;
+use cairn_types::cluster::{DiskHealth, Profile};
+use cairn_types::id::{BlobId, PoolId};
 use cairn_types::namespace::data::WriteCondition;
-use cairn_types::namespace::{Control, MaintenanceMutation, Refusal};
+use cairn_types::namespace::{Control, MaintenanceMutation, Refusal, RootMutation};
 use cairn_types::object::{Content, ObjectVersion};
 use futures::future::join_all;
 use tokio::time::sleep;
@@ -239,4 +239,43 @@ async fn removal_does_not_wait_for_a_gone_disk_and_reaches_it_when_it_is_back() 
         cluster.shard_count(old).await == 0
     })
     .await;
+}
+
+#[tokio::test]
+async fn blobs_of_a_removed_placement_group_are_forgotten_and_collected() {
+    let cluster = Cluster::start(0).await;
+    let (body, engine) = (Pattern::of("key", 0, LEN), cluster.engine(0));
+    let old = blob_of(&cluster.put(&engine, "key", &body).await.unwrap());
+    let inline = Pattern::of("key", 1, 10);
+    cluster.put(&engine, "key", &inline).await.unwrap();
+    // Groups of the write pool cannot be removed.
+    let pool = PoolId::new(2);
+    let create = RootMutation::CreatePool {
+        id: pool,
+        name: "next".to_owned(),
+        profile: Profile::new(1, 1).unwrap(),
+        cell_len: 64 << 10,
+        is_fallback: false,
+    };
+    for mutation in [create, RootMutation::SetWritePool { pool }] {
+        cluster.meta.mutate_root(mutation).await.unwrap();
+    }
+    let group = old.placement_group();
+    let epoch = cluster
+        .topology
+        .current()
+        .placement_group(group)
+        .unwrap()
+        .epoch;
+    cluster
+        .maintain(MaintenanceMutation::RemovePlacementGroup { group, epoch })
+        .await;
+
+    cluster.start_workers(0, Duration::ZERO);
+
+    until("the blob is forgotten", async || {
+        cluster.group_status().await.freed_blobs == 0
+    })
+    .await;
+    until("its shards are removed", async || cluster.is_empty().await).await;
 }

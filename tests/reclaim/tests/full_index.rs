@@ -62,15 +62,18 @@ async fn index_that_ran_out_of_space_resumes_without_a_restart_and_loses_nothing
         // The attempt to resume fails too, and must leave the index readable.
         shards.collect().await.unwrap();
         assert_eq!(write(&shards, next + 1).await, Err(WriteError::Full));
-        assert_eq!(live_blobs(&shards).await, Vec::from_iter(0..next));
+        assert_eq!(live_blobs(&shards).await, (0..next).collect::<Vec<_>>());
 
         small.remove_filler();
         shards.collect().await.unwrap();
         next += 1;
     }
     shards.remove(vec![BlobId::from_bits(0)]).await.unwrap();
-    assert_eq!(live_blobs(&shards).await, Vec::from_iter(1..next));
+    assert_eq!(live_blobs(&shards).await, (1..next).collect::<Vec<_>>());
     shards.close();
     drop(shards);
-    assert_eq!(live_blobs(&open(&disk)).await, Vec::from_iter(1..next));
+    assert_eq!(
+        live_blobs(&open(&disk)).await,
+        (1..next).collect::<Vec<_>>()
+    );
 }

@@ -97,7 +97,7 @@ async fn check_live(store: &Store, expected: &[TestShard]) {
     let list = store.list().await;
     let live = list.iter().filter(|one| !one.removed).map(|one| one.blob);
     let blobs = expected.iter().map(|shard| shard.blob);
-    assert_eq!(Vec::from_iter(live), Vec::from_iter(blobs));
+    assert_eq!(live.collect::<Vec<_>>(), blobs.collect::<Vec<_>>());
     for shard in expected {
         assert!(store.has(shard).await, "{} is damaged", shard.blob);
     }
