@@ -3,6 +3,7 @@
 
 mod blob;
 mod digest;
+pub(crate) mod recode;
 mod shard_uploads;
 pub(crate) mod stragglers;
 mod stripe;
@@ -23,6 +24,7 @@ use cairn_types::time::Timestamp;
 use crate::abandoned::UncommittedBlobs;
 use crate::engine::{Engine, SharedEngine, Target};
 use crate::error::StageError;
+use crate::fallback::is_cluster_full;
 use crate::source::{Body, BodyLength, DeclaredChecksums, Source};
 use digest::Md5Digest;
 use stripe::BlobLength;
@@ -97,7 +99,12 @@ impl Engine {
         source: S,
     ) -> Result<StagedBody, StageError<S::Error>> {
         // Boxed because this future is large, and would otherwise be part of the future of every caller.
-        Box::pin(self.store(target.group(), len.into(), source)).await
+        match Box::pin(self.store(target.group(), len.into(), source)).await {
+            Err(StageError::Unavailable { reason }) if is_cluster_full(&self.shared) => {
+                Err(StageError::Full { reason })
+            }
+            staged => staged,
+        }
     }
 
     /// Commits a staged body as the newest version of `target`, if `condition` holds.

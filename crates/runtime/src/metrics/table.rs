@@ -66,6 +66,41 @@ pub const TABLE: &[MetricRow] = &[
         "Blobs with more shards on unavailable disks than their profile has parity shards",
     ),
     row(
+        "cairn_cluster_under_replicated_versions",
+        MetricKind::Gauge,
+        "Versions that have lost at least one shard, by the last census",
+    ),
+    row(
+        "cairn_cluster_unreadable_versions",
+        MetricKind::Gauge,
+        "Versions that have lost more shards than they have parity shards, by the last census",
+    ),
+    row(
+        "cairn_cluster_census_time_seconds",
+        MetricKind::Gauge,
+        "End of the last recorded census, in seconds since 1970",
+    ),
+    row(
+        "cairn_cluster_repair_pending_shards",
+        MetricKind::Gauge,
+        "Shards that repair and moves still have to rebuild or copy",
+    ),
+    row(
+        "cairn_cluster_repair_pending_bytes",
+        MetricKind::Gauge,
+        "Bytes that repair and moves still have to rebuild or copy",
+    ),
+    row(
+        "cairn_cluster_open_moves",
+        MetricKind::Gauge,
+        "Members of placement groups that are moving to another disk",
+    ),
+    row(
+        "cairn_cluster_disks",
+        MetricKind::Gauge,
+        "Disks, by state: in, slow, full, readonly, failed, draining or gone",
+    ),
+    row(
         "cairn_tls_certificate_expiry_time_seconds",
         MetricKind::Gauge,
         "Expiry time of the S3 endpoint's TLS certificate, in seconds since 1970",
@@ -113,7 +148,47 @@ pub const TABLE: &[MetricRow] = &[
     row(
         "cairn_disk_known_damaged_cells",
         MetricKind::Gauge,
-        "Stored cells that reads have found damaged (each counts once, up to 10,000), by disk",
+        "Stored cells that are known to be damaged and not repaired yet (up to 10,000), by disk",
+    ),
+    row(
+        "cairn_disk_damage_found_total",
+        MetricKind::Counter,
+        "Cells that were newly found damaged, by disk, finder (read, scrub) and cause (data, header, missing, unreadable)",
+    ),
+    row(
+        "cairn_disk_scrubbed_bytes_total",
+        MetricKind::Counter,
+        "Bytes that the scrub has read and verified, by disk",
+    ),
+    row(
+        "cairn_disk_scrub_overdue",
+        MetricKind::Gauge,
+        "1 if the running pass of the scrub has taken longer than the scrub period, 0 if not, by disk",
+    ),
+    row(
+        "cairn_disk_probe_microseconds",
+        MetricKind::Gauge,
+        "Time of one operation in the latest probe of a disk, by disk and operation (read, sync)",
+    ),
+    row(
+        "cairn_repair_read_bytes_total",
+        MetricKind::Counter,
+        "Bytes of cells that this node has read, from any disk, to rebuild or move shards",
+    ),
+    row(
+        "cairn_repair_written_bytes_total",
+        MetricKind::Counter,
+        "Bytes of cells that this node has written to rebuild or move shards",
+    ),
+    row(
+        "cairn_repair_rebuilt_shards_total",
+        MetricKind::Counter,
+        "Shards that this node has rebuilt, by cause (missing, damaged, different, moved)",
+    ),
+    row(
+        "cairn_converted_bytes_total",
+        MetricKind::Counter,
+        "Object bytes that this process has re-encoded to the write pool",
     ),
     row(
         "cairn_disk_syncs_total",
@@ -144,6 +219,11 @@ pub const TABLE: &[MetricRow] = &[
         "cairn_disk_removed_bytes",
         MetricKind::Gauge,
         "Bytes of removed, replaced or abandoned shards whose space is not freed yet, by disk",
+    ),
+    row(
+        "cairn_disk_compacted_bytes_total",
+        MetricKind::Counter,
+        "Bytes of live shards that compaction has copied, by disk",
     ),
     row(
         "cairn_disk_available_bytes",
@@ -199,6 +279,41 @@ pub const TABLE: &[MetricRow] = &[
         "cairn_meta_disk_full",
         MetricKind::Gauge,
         "1 if less than the reserve is available for metadata, 0 if not, by node",
+    ),
+    row(
+        "cairn_meta_scrub_read_bytes_total",
+        MetricKind::Counter,
+        "Bytes of metadata files that the scrub has verified",
+    ),
+    row(
+        "cairn_meta_scrub_damaged_files",
+        MetricKind::Gauge,
+        "Damaged files that the scrub has ever found in the node's directory, by node and cause: table, value, log, manifest or label",
+    ),
+    row(
+        "cairn_meta_scrub_finished_time_seconds",
+        MetricKind::Gauge,
+        "End of the last whole scrub of the metadata, in seconds since 1970 (0 before the first), by node",
+    ),
+    row(
+        "cairn_backup_restorable_time_seconds",
+        MetricKind::Gauge,
+        "Time up to which the backup can restore the metadata, in seconds since 1970; 0 on nodes that do not write it",
+    ),
+    row(
+        "cairn_backup_verified_time_seconds",
+        MetricKind::Gauge,
+        "Time of the last successful trial restore of the newest snapshot, in seconds since 1970; 0 on nodes that do not write the backup",
+    ),
+    row(
+        "cairn_backup_written_bytes_total",
+        MetricKind::Counter,
+        "Bytes written to the backup, by kind: log or snapshot",
+    ),
+    row(
+        "cairn_backup_failures_total",
+        MetricKind::Counter,
+        "Failed attempts to reach, write or verify the backup, by kind: log or snapshot",
     ),
     row(
         "cairn_meta_gets_total",
@@ -359,5 +474,10 @@ pub const TABLE: &[MetricRow] = &[
         "cairn_worker_condemned_blobs_total",
         MetricKind::Counter,
         "Orphaned blobs (not referenced by any object) that were condemned",
+    ),
+    row(
+        "cairn_worker_aborted_uploads_total",
+        MetricKind::Counter,
+        "Multipart uploads that were aborted because of `cluster.abort_uploads_after`",
     ),
 ];

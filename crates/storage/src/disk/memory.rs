@@ -88,6 +88,10 @@ impl Disk for MemoryDisk {
         Ok(self.segment(segment)?.file.metadata()?.len())
     }
 
+    fn allocated_bytes(&self, segment: u32) -> io::Result<u64> {
+        Ok(self.segment(segment)?.file.metadata()?.blocks() * STAT_BLOCK_LEN)
+    }
+
     fn read(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         read_at(&self.segment(segment)?.file, offset, len)
     }

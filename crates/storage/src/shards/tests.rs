@@ -59,7 +59,7 @@ async fn busy_disk_is_in_service_and_hanging_disk_is_not() {
 }
 
 #[tokio::test]
-async fn disk_stays_readable_when_index_has_no_space() {
+async fn disk_stays_readable_while_index_has_no_space_and_then_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());
     let blob = BlobId::from_bits(7);
@@ -75,12 +75,11 @@ async fn disk_stays_readable_when_index_has_no_space() {
     let mut open = begin().unwrap();
     open.write_cell(0, cell.clone(), hashes).await.unwrap();
 
-    shards.core.stop_writes("no room".to_owned());
+    shards.core.ledger.stall();
 
     assert_eq!(begin().err(), Some(WriteError::Full));
     assert_eq!(open.finish().await, Err(WriteError::Full));
     assert_eq!(shards.remove(vec![blob]).await, Err(WriteError::Full));
-    assert_eq!(shards.collect().await, Ok(0));
     let located = shards.locate(blob, 0).await.unwrap();
     let slice = CellSlice {
         stripe: 0,
@@ -90,5 +89,9 @@ async fn disk_stays_readable_when_index_has_no_space() {
     assert_eq!(shards.read(located, slice).await.unwrap().data, cell);
     assert_eq!(shards.status().await.unwrap().space.available_bytes, 0);
     assert_eq!(shards.out_of_service(), None);
+
+    assert_eq!(shards.collect().await, Ok(0));
+    assert_eq!(shards.remove(vec![blob]).await, Ok(()));
+    assert!(begin().is_ok());
     shards.close();
 }
