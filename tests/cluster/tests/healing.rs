@@ -198,7 +198,8 @@ fn status(cluster: &Cluster) -> Value {
 /// Waits until the output of `cairn admin status --json` fulfils a condition, and returns it.
 #[track_caller]
 fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-    let found = wait::poll(TIMEOUT, || Some(status(cluster)).filter(&holds));
+    // A blob of 16,384 stripes takes long to write and to copy on a busy machine.
+    let found = wait::poll(3 * TIMEOUT, || Some(status(cluster)).filter(&holds));
     found.unwrap_or_else(|| panic!("not fulfilled: {what}; {:#}", status(cluster)))
 }
 
