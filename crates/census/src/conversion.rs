@@ -240,17 +240,17 @@ pub fn obstacle(layout: &Layout, shards: &ShardClient) -> Option<String> {
 /// Returns the advice to convert, if the census has found blobs of an earlier write pool that can be
 /// converted.
 pub fn offer(layout: &Layout, census: &Census) -> Option<String> {
-    let wanted = layout.pool(layout.topology().write_pool)?.profile;
+    let profile = layout.pool(layout.topology().write_pool)?.profile;
     let used = census.placement_groups.iter().filter(|one| one.blobs > 0);
     let mut groups =
         used.filter_map(|one| layout.placement_group(PlacementGroupId::new(one.group)));
     let earlier = groups.find_map(|group| {
         let pool = layout.pool(group.pool)?;
-        let is_due = !pool.is_fallback && pool.profile != wanted && is_convertible(layout, group);
+        let is_due = !pool.is_fallback && pool.profile != profile && is_convertible(layout, group);
         is_due.then_some(pool.profile)
     })?;
     Some(format!(
-        "new objects are stored as {wanted}, some older ones as {earlier}: `cairn admin convert --all` re-encodes them"
+        "new objects are stored as {profile}, some older ones as {earlier}: `cairn admin convert --all` re-encodes them"
     ))
 }
 

@@ -67,7 +67,7 @@ enum RoundError {
     Store(#[from] MutateError),
 }
 
-/// Result of a round.
+/// Outcome of a round, which determines the pause before the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RoundResult {
     /// There is nothing to do now.

@@ -57,20 +57,7 @@ fn bucket_of_a_grown_cluster_is_converted_by_the_next_leader_and_survives_two_lo
     assert_eq!(missing.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&missing.stderr).contains("does not exist"));
     assert_eq!(due_blobs(&cluster, LOCKED), OBJECTS + 4);
-    cluster.admin_stdout(&["repair", "pause"]);
-    convert(&cluster, &[&other]);
-    assert_eq!(
-        convert(&cluster, &[&other, "--cancel"])[0]["state"],
-        "cancelled"
-    );
-    let id = convert(&cluster, &[LOCKED])[0]["id"].clone();
-    assert_eq!(convert(&cluster, &[LOCKED])[0]["id"], id);
-    let is_held = wait::until(TIMEOUT, || {
-        convert(&cluster, &[])[0]["note"] == "repair is paused"
-    });
-    assert!(is_held, "{:#}", convert(&cluster, &[]));
-    let timed_out = cluster.admin(&["convert", LOCKED, "--wait", "--timeout=3s"]);
-    assert_eq!(timed_out.status.code(), Some(2));
+    let id = start_while_paused(&cluster, &other);
     assert_eq!(due_blobs(&cluster, LOCKED), OBJECTS + 4);
 
     cluster.admin_stdout(&["transfer-leader", "0"]);
@@ -125,6 +112,25 @@ fn objects_of_a_fallback_pool_move_to_the_write_pool_once_it_is_whole() {
     cluster.kill(&holders);
     check_all(&runtime, &client, &bucket);
     cluster.finish(&[]);
+}
+
+/// Pauses repair, starts and cancels the conversion of `other`, and starts that of `LOCKED`. Returns its id.
+fn start_while_paused(cluster: &Cluster, other: &str) -> Value {
+    cluster.admin_stdout(&["repair", "pause"]);
+    convert(cluster, &[other]);
+    assert_eq!(
+        convert(cluster, &[other, "--cancel"])[0]["state"],
+        "cancelled"
+    );
+    let id = convert(cluster, &[LOCKED])[0]["id"].clone();
+    assert_eq!(convert(cluster, &[LOCKED])[0]["id"], id);
+    let is_held = wait::until(TIMEOUT, || {
+        convert(cluster, &[])[0]["note"] == "repair is paused"
+    });
+    assert!(is_held, "{:#}", convert(cluster, &[]));
+    let timed_out = cluster.admin(&["convert", LOCKED, "--wait", "--timeout=3s"]);
+    assert_eq!(timed_out.status.code(), Some(2));
+    id
 }
 
 /// Runs `cairn admin convert`, and returns the conversions that it reports.
