@@ -37,6 +37,7 @@ pub use copy::{CopyFrom, CopySource};
 pub use engine::{Config, Dependencies, Engine, Target};
 pub use error::{ReadError, StageError};
 pub use get::Download;
+pub use put::recode::{RecodeError, Recoded};
 pub use put::stragglers::StragglerLimits;
 pub use put::{CommittedPart, ObjectMetadata, StagedBody};
 pub use reduce::{ReduceCost, ReduceError, ReduceLimits, ReduceRequest, Reduced};

@@ -220,6 +220,7 @@ mod tests {
             placement_groups: Vec::new(),
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(0),
+            maintenance: cairn_types::cluster::Maintenance::default(),
         });
         let dialer = Dialer::new(&metrics);
         let start = |node: StorageNode| {
