@@ -292,6 +292,12 @@ class Scripts(Case):
         added = {f"cairn-storage-main-tls/cairn-storage-main-4.{kind}" for kind in ("crt", "key")}
         self.assertEqual(self.changed_since(before), added)
 
+        # The certificate of a pod that was scaled away may have expired.
+        self.api.objects["statefulsets"]["cairn-storage-main"]["spec"]["replicas"] = 4
+        before = self.secrets()
+        self.store.install(render(storage(main=5)))
+        self.assertEqual(self.changed_since(before), added)
+
     def test_renewal_replaces_all_certificates_and_nothing_else(self) -> None:
         self.store.install(self.release)
         before = self.secrets()

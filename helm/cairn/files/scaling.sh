@@ -50,8 +50,8 @@ remove_pods() {
     0) ;;
     2) fail "${pods[*]} still hold data, and the drain goes on. Upgrade again when 'cairn admin drain --wait" \
         "${pods[*]}' has ended, or undo it with 'cairn admin drain --cancel ${pods[*]}'." ;;
-    *) fail "${pods[*]} would stop, but cannot be drained for the reason above. Keep the pods, or add others in" \
-        "an upgrade of its own first." ;;
+    *) fail "${pods[*]} would stop, but cannot be drained for the reason above. Keep the pods. To add other" \
+        "pods or to change the image, do that in an upgrade of its own first." ;;
     esac
     for pod in "${pods[@]}"; do
         admin remove-node "$pod"

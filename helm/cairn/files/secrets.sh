@@ -10,6 +10,8 @@
 . "$(dirname "${BASH_SOURCE[0]}")/api.sh"
 
 secrets=/api/v1/namespaces/$NAMESPACE/secrets
+# Replicas of the existing StatefulSets by name, if the caller fills them in.
+declare -A installed_replicas=()
 umask 077
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -80,7 +82,8 @@ certify_workload() {
         issue "$role" "$workload-*" "$files/tls"
     fi
     for ((ordinal = 0; ordinal < replicas; ordinal++)); do
-        if [ -z "$(field data "$workload-$ordinal.crt")" ]; then
+        # The certificate of a pod that was scaled away has not been renewed since.
+        if [ -z "$(field data "$workload-$ordinal.crt")" ] || ((ordinal >= ${installed_replicas[$workload]:-0})); then
             issue "$role" "$workload-$ordinal" "$files/$workload-$ordinal"
         fi
     done

@@ -22,7 +22,6 @@ shopt -s inherit_errexit
 
 statefulsets=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets
 is_running=false
-declare -A installed_replicas=()
 leaving_pods=()
 
 # Usage: check_statefulset NAME
