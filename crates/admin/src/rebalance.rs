@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_census::placement::balance;
+use cairn_census::placement::{balance, is_working};
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::DiskCondition;
@@ -46,7 +46,7 @@ pub struct WeightChange {
 /// State of rebalancing, in the format of `cairn admin rebalance --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Balance {
-    /// Whether no move is open or planned.
+    /// Whether no move is open or planned, and no member is unavailable or draining.
     pub is_balanced: bool,
     /// Whether rebalancing, or repair as a whole, is paused.
     pub is_paused: bool,
@@ -164,7 +164,7 @@ fn is_census_outdated(Outlook { layout, usage, .. }: &Outlook) -> bool {
 fn obstacles(outlook: &Outlook) -> Vec<Obstacle> {
     let groups = outlook.layout.topology().placement_groups.iter();
     let mut members = groups.flat_map(|group| &group.members);
-    let absent = members.find(|disk| !outlook.usage.disks.contains_key(disk));
+    let absent = members.find(|disk| !is_working(&outlook.layout, &outlook.usage, **disk));
     let absent = absent.map(|disk| Obstacle {
         reason: format!(
             "rebalancing waits, because disk {disk} of {} is unavailable",
@@ -197,7 +197,16 @@ fn forecast(outlook: &Outlook) -> Balance {
         .collect();
     disks.sort_by_key(|disk| (disk.node.len(), disk.node.clone()));
     let count = (open.len() + planned.len()) as u64;
+    let mut members = topology
+        .placement_groups
+        .iter()
+        .flat_map(|group| &group.members);
+    let is_settled = members
+        .all(|disk| is_working(layout, usage, *disk) && !layout.condition(*disk).is_draining());
     let work = match count {
+        0 if !is_settled => {
+            "no move can be planned while a member is unavailable or draining".to_owned()
+        }
         0 => "nothing to move".to_owned(),
         _ => format!(
             "{} with about {} to go",
@@ -213,7 +222,7 @@ fn forecast(outlook: &Outlook) -> Balance {
         work
     };
     Balance {
-        is_balanced: count == 0,
+        is_balanced: count == 0 && is_settled,
         is_paused: controls.is_repair_paused || controls.is_rebalancing_paused,
         is_census_outdated: is_census_outdated(outlook),
         open_moves: open.len() as u64,

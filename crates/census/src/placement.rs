@@ -206,7 +206,7 @@ pub fn weakened_groups(layout: &Layout, moves: &[PlannedMove]) -> [u64; 2] {
 }
 
 /// Whether a disk is in service and can stay a member.
-fn is_working(layout: &Layout, usage: &Usage, disk: DiskId) -> bool {
+pub fn is_working(layout: &Layout, usage: &Usage, disk: DiskId) -> bool {
     let health = layout.condition(disk).health;
     usage.disks.contains_key(&disk)
         && matches!(health, DiskHealth::In | DiskHealth::Slow | DiskHealth::Full)

@@ -13,6 +13,9 @@ use clap::{Args, Subcommand};
 use super::progress::{Progress, Unit, WaitArguments, Waited, delay_note, request};
 use super::{parse_percent, print};
 
+/// Number of polls between two counts while the coordinator has work.
+const POLLS_BETWEEN_COUNTS: u32 = 20;
+
 /// Arguments of `cairn admin repair`.
 #[derive(Debug, Args)]
 pub(crate) struct RepairArguments {
@@ -41,7 +44,7 @@ enum RepairCommand {
 /// Result of one poll of `--wait`.
 struct RepairPoll {
     status: RepairStatus,
-    /// Result of the last census since the coordinator ran out of work: versions and parts that lack shards.
+    /// Result of the last census of this command: versions and parts that lack shards.
     short: Option<u64>,
 }
 
@@ -73,20 +76,20 @@ pub(super) fn run(
     Ok(waited.exit_code())
 }
 
-/// Waits until the coordinator has no work and a census that has begun since then finds all shards. The
-/// coordinator's report alone may be from before a loss.
+/// Waits until a census that has begun since the start of the command finds all shards. The coordinator's
+/// report may be from before a loss, and also counts moves that leave every object whole.
 fn follow(target: &AdminClient, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
-    let new_count = || Count::new(Scope::default(), 0);
-    let (mut count, mut short) = (new_count(), None);
+    let mut count = Count::new(Scope::default(), 0);
+    let (mut short, mut polls_to_skip) = (None, 0);
     let poll = async |now| {
-        let status: RepairStatus = target
-            .post(repair::PATH, &RepairRequest::default(), now)
-            .await?;
-        if status.report.pending_shards > 0 || status.report.open_moves > 0 {
-            (count, short) = (new_count(), None);
+        let body = RepairRequest::default();
+        let status: RepairStatus = target.post(repair::PATH, &body, now).await?;
+        if polls_to_skip > 0 && status.report.pending_shards > 0 {
+            polls_to_skip -= 1;
         } else if let CountState::Finished(census, _) = count.step(target, now).await? {
             let counts = census.counts;
             short = Some(counts.under_replicated_versions + counts.under_replicated_parts);
+            polls_to_skip = POLLS_BETWEEN_COUNTS;
         }
         Ok(RepairPoll { status, short })
     };
@@ -98,7 +101,6 @@ fn follow(target: &AdminClient, wait: WaitArguments) -> Result<Waited<RepairPoll
                 Some(short) => format!(
                     "{short} versions and parts lack shards; `cairn admin status` has the cause"
                 ),
-                None if report.open_moves > 0 => format!("{} open moves", report.open_moves),
                 None => "counting the shards".to_owned(),
             };
         }
@@ -134,6 +136,7 @@ fn describe(status: &RepairStatus, short: Option<u64>) -> String {
             Size(report.done_bytes),
             Size(report.bytes_per_second)
         ));
+        lines.extend((short == Some(0)).then(|| "a census has found all shards".to_owned()));
     } else {
         lines.push(match short {
             None => "no work is under way; `cairn admin census` shows whether all shards are there"
