@@ -1,14 +1,24 @@
 //! Thread pool for work that has less right to the processor than the rest of the process.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, oneshot};
+use tokio::time::Instant;
 
-/// Nice value of the threads. It gives a thread about 3% of a processor that a normal thread also needs.
+use crate::timer_now;
+
+/// Nice value of `Priority::Nice`. It gives a thread about 3% of a processor that a normal thread also needs.
 const NICE: i32 = 15;
+
+/// Time after which an unfinished job counts as starved.
+const STARVATION_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Time for which jobs run at `Priority::Nice` after one has starved.
+const STARVATION_MEMORY: Duration = Duration::from_mins(1);
 
 /// Time without a job after which a thread ends.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +32,24 @@ const DIRECT_LEN_MAX: u64 = 32 * 1024;
 
 type Job = Box<dyn FnOnce() + Send>;
 
+thread_local! {
+    /// Whether this thread has `Priority::Idle`.
+    static HAS_IDLE_PRIORITY: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Priority of a thread. Without privileges it cannot be raised again, so each has threads of its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Priority {
+    /// Linux's `SCHED_IDLE`. Other threads interrupt such a thread at once, so it hardly delays them. But on a
+    /// busy machine it gets next to no time.
+    Idle,
+    /// The nice value `NICE`.
+    Nice,
+}
+
 /// Threads of low priority, which run jobs in the order of their arrival. Clones share the threads.
+///
+/// Jobs use only time in which a processor is idle, unless the machine is so busy that they would starve.
 ///
 /// Threads start when there is work and end when there is none, so an unused pool costs nothing.
 ///
@@ -30,13 +57,17 @@ type Job = Box<dyn FnOnce() + Send>;
 /// caller must not keep, anything that urgent work needs.
 #[derive(Clone)]
 pub struct LowPriorityPool {
-    shared: Arc<SharedPool>,
+    idle: Arc<Threads>,
+    nice: Arc<Threads>,
+    starved_at: Arc<Mutex<Option<Instant>>>,
     permits: Arc<Semaphore>,
 }
 
-struct SharedPool {
+/// Threads of one priority, and their queue.
+struct Threads {
     name: &'static str,
-    threads_max: usize,
+    priority: Priority,
+    count_max: usize,
     queue: Mutex<JobQueue>,
     job_added: Condvar,
 }
@@ -45,30 +76,36 @@ struct SharedPool {
 struct JobQueue {
     jobs: VecDeque<Job>,
     threads: usize,
-    idle_threads: usize,
+    waiting_threads: usize,
 }
 
 impl LowPriorityPool {
-    /// Creates a pool of at most `threads` threads with this name; 0 means one per CPU.
+    /// Creates a pool of at most `threads` threads per priority, with this name; 0 means one per CPU.
     pub fn new(name: &'static str, threads: usize) -> Self {
-        let threads_max = match threads {
+        let count_max = match threads {
             0 => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
             threads => threads,
         };
-        Self {
-            shared: Arc::new(SharedPool {
+        let threads = |priority| {
+            Arc::new(Threads {
                 name,
-                threads_max,
+                priority,
+                count_max,
                 queue: Mutex::default(),
                 job_added: Condvar::new(),
-            }),
-            permits: Arc::new(Semaphore::new(threads_max * JOBS_PER_THREAD)),
+            })
+        };
+        Self {
+            idle: threads(Priority::Idle),
+            nice: threads(Priority::Nice),
+            starved_at: Arc::default(),
+            permits: Arc::new(Semaphore::new(count_max * JOBS_PER_THREAD)),
         }
     }
 
     /// Returns the maximum number of threads.
     pub fn threads(&self) -> usize {
-        self.shared.threads_max
+        self.idle.count_max
     }
 
     /// Runs `job` on the pool and returns its result. If the caller is cancelled before the job starts, the
@@ -82,18 +119,46 @@ impl LowPriorityPool {
     {
         let permit = Arc::clone(&self.permits).acquire_owned().await;
         let permit = permit.expect("the semaphore is never closed");
-        let (reply, result) = oneshot::channel();
-        self.shared.add(Box::new(move || {
+        let (reply, mut result) = oneshot::channel();
+        self.threads_in_use().add(Box::new(move || {
             let _permit = permit;
             if !reply.is_closed() {
                 // The caller may have been cancelled meanwhile; then the result is dropped.
                 let _ = reply.send(catch_unwind(AssertUnwindSafe(job)));
             }
         }));
-        match result.await.expect("a job with a caller always sends") {
+        let in_time = tokio::time::timeout(STARVATION_TIMEOUT, &mut result).await;
+        let result = if let Ok(result) = in_time {
+            result
+        } else {
+            self.record_starvation();
+            result.await
+        };
+        match result.expect("a job with a caller always sends") {
             Ok(value) => value,
             Err(panic) => resume_unwind(panic),
         }
+    }
+
+    fn threads_in_use(&self) -> &Arc<Threads> {
+        match *self.starved_at() {
+            Some(starved_at) if timer_now() < starved_at + STARVATION_MEMORY => &self.nice,
+            Some(_) | None => &self.idle,
+        }
+    }
+
+    /// Gives the queued jobs, and those of the near future, a priority at which they make progress.
+    fn record_starvation(&self) {
+        *self.starved_at() = Some(timer_now());
+        let queued = std::mem::take(&mut self.idle.lock().jobs);
+        for job in queued {
+            self.nice.add(job);
+        }
+    }
+
+    fn starved_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        let starved_at = self.starved_at.lock();
+        starved_at.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Like `run`, for a job that processes `len` bytes and does not block. Runs a very short job at once, on
@@ -115,24 +180,26 @@ impl LowPriorityPool {
     /// A nice value alone is not enough: Linux lets a running thread finish its time slice of some
     /// milliseconds, which is longer than a whole small request.
     pub fn give_way() {
-        std::thread::yield_now();
+        if !HAS_IDLE_PRIORITY.get() {
+            std::thread::yield_now();
+        }
     }
 }
 
 impl std::fmt::Debug for LowPriorityPool {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("LowPriorityPool")
-            .field("name", &self.shared.name)
+            .field("name", &self.idle.name)
             .finish_non_exhaustive()
     }
 }
 
-impl SharedPool {
-    /// Queues a job, and starts a thread if the idle ones are too few.
+impl Threads {
+    /// Queues a job, and starts a thread if the waiting ones are too few.
     fn add(self: &Arc<Self>, job: Job) {
         let mut queue = self.lock();
         queue.jobs.push_back(job);
-        if queue.jobs.len() > queue.idle_threads && queue.threads < self.threads_max {
+        if queue.jobs.len() > queue.waiting_threads && queue.threads < self.count_max {
             let pool = Arc::clone(self);
             let thread = std::thread::Builder::new().name(self.name.to_owned());
             match thread.spawn(move || pool.work()) {
@@ -145,12 +212,7 @@ impl SharedPool {
     }
 
     fn work(&self) {
-        // On Linux, each thread has a nice value of its own. Elsewhere the call would slow the whole process.
-        if cfg!(target_os = "linux")
-            && let Err(error) = rustix::process::nice(NICE)
-        {
-            tracing::debug!(%error, "failed to lower the priority of a thread");
-        }
+        self.priority.apply();
         while let Some(job) = self.next_job() {
             job();
             LowPriorityPool::give_way();
@@ -160,13 +222,13 @@ impl SharedPool {
     /// Waits for a job. Returns `None` if the thread must end.
     fn next_job(&self) -> Option<Job> {
         let mut queue = self.lock();
-        queue.idle_threads += 1;
+        queue.waiting_threads += 1;
         let is_empty = |queue: &mut JobQueue| queue.jobs.is_empty();
         let waited = self
             .job_added
             .wait_timeout_while(queue, IDLE_TIMEOUT, is_empty);
         let (mut queue, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        queue.idle_threads -= 1;
+        queue.waiting_threads -= 1;
         let job = queue.jobs.pop_front();
         if job.is_none() {
             queue.threads -= 1;
@@ -177,6 +239,29 @@ impl SharedPool {
     fn lock(&self) -> MutexGuard<'_, JobQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+impl Priority {
+    /// Lowers the priority of the calling thread. Where `SCHED_IDLE` is forbidden, the nice value is used.
+    #[cfg(target_os = "linux")]
+    fn apply(self) {
+        use thread_priority::{NormalThreadSchedulePolicy, ThreadPriority, ThreadSchedulePolicy};
+
+        let idle = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
+        let thread = thread_priority::thread_native_id();
+        if self == Self::Idle
+            && thread_priority::set_thread_priority_and_policy(thread, ThreadPriority::Min, idle)
+                .is_ok()
+        {
+            HAS_IDLE_PRIORITY.set(true);
+        } else if let Err(error) = rustix::process::nice(NICE) {
+            tracing::debug!(%error, "failed to lower the priority of a thread");
+        }
+    }
+
+    /// Does nothing: only on Linux does each thread have a nice value of its own.
+    #[cfg(not(target_os = "linux"))]
+    fn apply(self) {}
 }
 
 #[cfg(test)]
@@ -190,18 +275,42 @@ mod tests {
         rustix::process::getpriority_process(None).unwrap()
     }
 
+    /// Returns whether the kernel reports `SCHED_IDLE` for this thread. Source: `proc_pid_stat(5)`, field 41.
+    fn is_idle() -> bool {
+        let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+        let mut fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
+        fields.nth(38) == Some("5")
+    }
+
     #[tokio::test]
     async fn threads_start_on_demand_and_only_they_have_low_priority() {
         let (pool, before) = (LowPriorityPool::new("test", 2), own_nice());
-        assert_eq!(pool.shared.lock().threads, 0);
+        assert_eq!(pool.idle.lock().threads + pool.nice.lock().threads, 0);
         let barrier = Arc::new(Barrier::new(2));
         let meet = || {
             let barrier = Arc::clone(&barrier);
-            pool.run(move || (barrier.wait(), own_nice()).1)
+            pool.run(move || {
+                barrier.wait();
+                is_idle() || own_nice() == (before + NICE).min(19)
+            })
         };
-        let low = (before + NICE).min(19);
-        assert_eq!(tokio::join!(meet(), meet()), (low, low));
-        assert_eq!(own_nice(), before);
+        assert_eq!(tokio::join!(meet(), meet()), (true, true));
+        assert_eq!((own_nice(), is_idle()), (before, false));
+    }
+
+    #[tokio::test]
+    async fn starved_job_moves_to_a_thread_with_a_nice_value() {
+        let pool = LowPriorityPool::new("test", 1);
+        let (release, released) = std::sync::mpsc::channel();
+        let (started, has_started) = std::sync::mpsc::channel();
+        pool.idle.add(Box::new(move || {
+            started.send(is_idle()).unwrap();
+            released.recv().unwrap();
+        }));
+        assert!(has_started.recv().unwrap());
+        let priority = pool.run(|| (own_nice(), is_idle())).await;
+        assert_eq!(priority, ((own_nice() + NICE).min(19), false));
+        release.send(()).unwrap();
     }
 
     #[tokio::test]
