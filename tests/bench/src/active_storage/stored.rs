@@ -49,6 +49,8 @@ impl StoredArray {
         for (key, body) in [(ARRAY_KEY, array.bytes.clone()), (SMALL_KEY, small)] {
             expect(client.put(&bucket, key, body).await, 200).map_err(failed)?;
         }
+        // A write leaves out a disk that is late. Until its shard is rebuilt, a sum would have to decode it.
+        cluster.admin_stdout(&["census", "--wait"]);
         let stored = Self {
             client,
             bucket,
