@@ -22,7 +22,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
-.PHONY: active-storage
+.PHONY: active-storage faults
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -63,6 +63,9 @@ races: build ## test concurrent clients that write the same key of a cluster (RO
 
 endurance: build ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
 	$(CARGO) test --release $$LOCKED -p cairn-cluster-tests --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
+
+faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load; takes about an hour (ARGS=--help)
+	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/faults/run $(ARGS)
 
 fuzz: setup ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
 	. .ci/environment; tests/fuzz/run $(or $(TARGET),all) $(or $(SECONDS),60)

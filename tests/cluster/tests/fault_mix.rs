@@ -1,0 +1,24 @@
+//! The short mix of faults of `tests/faults`.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use cairn_dev_tests::rng::Rng;
+use cairn_dev_tests::server::binary;
+use cairn_dev_tests::tool;
+
+const SCRIPT_TIMEOUT: Duration = Duration::from_mins(15);
+
+#[test]
+fn a_minute_of_mixed_faults_loses_nothing_and_heals() {
+    let seed = Rng::from_environment("fault mix").below(u64::from(u32::MAX));
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../faults/run");
+    let configure = |command: &mut Command| {
+        command.arg(script).arg("mix").arg(format!("--seed={seed}"));
+        command.env("CAIRN_BIN", binary().unwrap());
+    };
+    let output = tool::run(&tool::python(), configure, SCRIPT_TIMEOUT);
+    print!("{}", output.stdout);
+    assert!(output.status.success(), "{}", output.stderr);
+}

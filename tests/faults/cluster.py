@@ -1,0 +1,189 @@
+"""Cluster of processes that `deploy/local/cluster` creates, and that the scenarios kill and restart."""
+
+import contextlib
+import json
+import os
+import re
+import signal
+import subprocess
+import urllib.request
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from disks import Disk
+from s3 import GIB, Gateway
+from waiting import wait_until
+
+SCRIPT = Path(__file__).resolve().parents[2] / "deploy/local/cluster"
+META_DISK_BYTES = 2 * GIB
+HEALING_TIMEOUT_SECONDS = 900
+
+
+@dataclass(frozen=True)
+class Shape:
+    """Size and settings of a cluster. All have three metadata nodes, two gateways and the profile 4+2."""
+
+    nodes: int = 6
+    disks_per_node: int = 1
+    disk_bytes: int = 8 * GIB
+    settings: dict[str, object] = field(default_factory=dict)
+
+
+class Cluster:
+    """Cluster under `directory`. `close` must be called even if `create` fails."""
+
+    def __init__(self, directory: Path, shape: Shape) -> None:
+        self.directory, self.shape = directory, shape
+        self.binary = os.environ["CAIRN_BIN"]
+        self.disks: dict[str, list[Disk]] = {}
+        self.processes: dict[str, dict[str, Any]] = {}
+        self.state: dict[str, Any] = {}
+        # Processes that `names` leaves out, so that they get no further faults.
+        self.spared: set[str] = set()
+        self.children: dict[str, subprocess.Popen[bytes]] = {}
+
+    def create(self) -> None:
+        for name in (f"meta-{number}" for number in (1, 2, 3)):
+            self.disks[name] = [Disk(self.directory / name, META_DISK_BYTES)]
+        for _ in range(self.shape.nodes):
+            self.add_disks()
+        size = [f"--storage={self.shape.nodes}", f"--disks={self.shape.disks_per_node}", "--profile=4+2"]
+        self.script("up", *size, *(f"--set={key}={value}" for key, value in self.shape.settings.items()))
+        create = self.gateways()[0].request
+        wait_until(lambda: create("PUT").status in (200, 409), "the bucket exists", timeout_seconds=60)
+
+    def close(self) -> None:
+        self.kill(self.processes)
+        for disks in self.disks.values():
+            for disk in disks:
+                disk.unmount()
+
+    def add_disks(self) -> str:
+        """Creates the disks of one more storage node, and returns its name."""
+        name = f"storage-{sum(name.startswith('storage') for name in self.disks) + 1}"
+        paths = (self.directory / name / f"disk-{number + 1}" for number in range(self.shape.disks_per_node))
+        self.disks[name] = [Disk(path, self.shape.disk_bytes) for path in paths]
+        return name
+
+    def add_node(self) -> str:
+        name = self.add_disks()
+        self.script("add", "storage", f"--disks={self.shape.disks_per_node}")
+        return name
+
+    def script(self, *arguments: str) -> None:
+        result = subprocess.run([SCRIPT, "--dir", self.directory, *arguments], capture_output=True, check=False)
+        assert result.returncode == 0, result.stderr.decode()
+        self.state = json.loads((self.directory / "cluster.json").read_text())
+        self.processes = {process["name"]: process for process in self.state["processes"]} | self.processes
+
+    def gateways(self) -> list[Gateway]:
+        keys = self.state["access_key"], self.state["secret_key"]
+        return [Gateway(self.processes[name]["address"], *keys) for name in self.names("gateway")]
+
+    def names(self, role: str = "") -> list[str]:
+        return sorted(name for name in self.processes if name.startswith(role) and name not in self.spared)
+
+    # --- processes
+
+    def is_running(self, name: str) -> bool:
+        if name in self.children:
+            return self.children[name].poll() is None
+        try:
+            fields = Path(f"/proc/{self.processes[name]['pid']}/stat").read_text().rpartition(")")[2].split()
+        except (FileNotFoundError, ProcessLookupError):
+            return False
+        # The first thread is a zombie while the others still hold files and sockets.
+        return fields[0] != "Z" or int(fields[17]) > 1
+
+    def send(self, names: Iterable[str], number: signal.Signals) -> None:
+        for name in filter(self.is_running, names):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.processes[name]["pid"], number)
+
+    def kill(self, names: Iterable[str], number: signal.Signals = signal.SIGKILL) -> None:
+        names = list(names)
+        self.send(names, number)
+        wait_until(
+            lambda: not any(map(self.is_running, names)), f"{names} ended", timeout_seconds=90, interval_seconds=0.005
+        )
+
+    def environment(self) -> dict[str, str]:
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("CAIRN_")}
+        keys = {"CAIRN_ROOT_ACCESS_KEY": self.state["access_key"], "CAIRN_ROOT_SECRET_KEY": self.state["secret_key"]}
+        return inherited | keys
+
+    def start(self, names: Iterable[str]) -> None:
+        """Starts those that do not run. Unlike the script, it neither waits nor needs time of its own."""
+        for name in names:
+            if not self.is_running(name):
+                process = self.processes[name]
+                with self.log(name).open("ab") as log:
+                    command = [self.binary, process["role"], "--config", process["config"]]
+                    self.children[name] = subprocess.Popen(command, stdout=log, stderr=log, env=self.environment())
+                process["pid"] = self.children[name].pid
+
+    def wait_until_ready(self, names: Iterable[str]) -> None:
+        def is_ready(name: str) -> bool:
+            assert self.is_running(name), f"{name} has ended by itself:\n{self.log(name).read_text()[-1500:]}"
+            return bool(self.console(name, "/-/ready"))
+
+        for name in names:
+            wait_until(lambda name=name: is_ready(name), f"{name} is ready", timeout_seconds=120)
+
+    def log(self, name: str) -> Path:
+        return self.directory / "logs" / f"{name}.log"
+
+    # --- what operators see
+
+    def console(self, name: str, path: str) -> str:
+        """Returns the body of a successful response, or an empty text."""
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with (
+            contextlib.suppress(OSError),
+            opener.open(f"http://{self.processes[name]['admin']}{path}", timeout=5) as page,
+        ):
+            return page.read().decode()
+        return ""
+
+    def metric(self, names: Iterable[str], metric: str, label: str = "") -> float:
+        """Returns the sum of the series that have `label`, such as `group="1"`, in these processes."""
+        pattern = re.compile(rf"^{metric}(\{{.*\}})? (\S+)$", re.MULTILINE)
+        series = (match for name in names for match in pattern.findall(self.console(name, "/metrics")))
+        return sum(float(value) for labels, value in series if label in labels)
+
+    def leader(self, group: int) -> str:
+        def leaders() -> list[str]:
+            return [
+                name for name in self.names("meta") if self.metric([name], "cairn_raft_is_leader", f'group="{group}"')
+            ]
+
+        return wait_until(leaders, f"group {group} has a leader", timeout_seconds=60)[0]
+
+    def try_admin(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        command = [self.binary, "admin", "--cluster", self.directory / "cluster.json", *arguments]
+        return subprocess.run(command, capture_output=True, text=True, check=False, timeout=HEALING_TIMEOUT_SECONDS)
+
+    def admin(self, *arguments: str, exit_codes: tuple[int, ...] = (0,)) -> Any:
+        result = self.try_admin("--json", *arguments)
+        assert result.returncode in exit_codes, f"{arguments}: {result.stderr[-1500:]}{result.stdout[-1500:]}"
+        return json.loads(result.stdout)
+
+    def census(self) -> dict[str, Any]:
+        return self.admin("census", exit_codes=(0, 2))
+
+    def wait_until_whole(self) -> None:
+        """Waits until a census finds every shard of every version."""
+
+        def is_whole() -> bool:
+            result = self.try_admin("--json", "census")
+            return result.returncode == 0 and json.loads(result.stdout)["under_replicated_versions"] == 0
+
+        wait_until(is_whole, "the census is whole", timeout_seconds=HEALING_TIMEOUT_SECONDS, interval_seconds=1)
+
+    def wait_until_healthy(self) -> None:
+        try:
+            wait_until(lambda: self.try_admin("status").returncode == 0, "", timeout_seconds=180, interval_seconds=1)
+        except AssertionError:
+            raise AssertionError(f"the status stays unhealthy:\n{self.try_admin('status').stdout}") from None

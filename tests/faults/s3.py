@@ -1,0 +1,95 @@
+"""S3 client without retries, and object bodies that describe themselves."""
+
+import http.client
+import random
+import threading
+import urllib.parse
+import zlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from xml.etree import ElementTree
+
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
+
+KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
+BUCKET = "faults"
+TIMEOUT_SECONDS = 60
+BODY_BYTES_MAX = 16 * MIB
+# Bodies are slices of these bytes, which is much faster than generating each of them.
+NOISE = memoryview(random.Random(0).randbytes(2 * BODY_BYTES_MAX))
+
+
+def body(key: str, number: int, size: int) -> bytes:
+    """Returns the body of write `number` to `key`: a line that names it, and bytes that depend on that line."""
+    line = f"{key} {number} {size}\n".encode()
+    start = zlib.crc32(line) % BODY_BYTES_MAX
+    return line + NOISE[start : start + size - len(line)]
+
+
+def number_of(key: str, content: bytes) -> int | None:
+    """Returns the number of the write that `content` is from, or None unless every byte is right."""
+    words = content[:200].partition(b"\n")[0].split()
+    if len(words) != 3 or not words[1].isdigit():
+        return None
+    return int(words[1]) if content == body(key, int(words[1]), len(content)) else None
+
+
+@dataclass(frozen=True)
+class Response:
+    """Result of one request. The status is 0 if no complete response arrived."""
+
+    status: int
+    content: bytes = b""
+    reason: str = ""
+    is_refused: bool = False
+
+    @property
+    def outcome(self) -> str:
+        if 200 <= self.status < 300:
+            return "ok"
+        return "refused" if self.is_refused else "unknown"
+
+
+class Signer(S3SigV4Auth):
+    def payload(self, _request: AWSRequest) -> str:
+        return "UNSIGNED-PAYLOAD"
+
+
+class Gateway:
+    """Client of one gateway, with a connection for each thread."""
+
+    def __init__(self, address: str, access_key: str, secret_key: str) -> None:
+        self.address = address
+        self.signer = Signer(Credentials(access_key, secret_key), "s3", "us-east-1")
+        self.connections = threading.local()
+
+    def request(self, method: str, key: str = "", content: bytes = b"", query: str = "") -> Response:
+        path = f"/{BUCKET}/{key}{query}"
+        request = AWSRequest(method, f"http://{self.address}{path}")
+        self.signer.add_auth(request)
+        if not hasattr(self.connections, "own"):
+            self.connections.own = http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)
+        connection = self.connections.own
+        try:
+            connection.request(method, path, content, dict(request.headers))
+            response = connection.getresponse()
+            is_refused = 400 <= response.status < 500 or response.getheader("x-cairn-effect") == "none"
+            return Response(response.status, response.read(), response.getheader("x-cairn-reason", ""), is_refused)
+        except (OSError, http.client.HTTPException) as error:
+            connection.close()
+            return Response(0, reason=type(error).__name__, is_refused=isinstance(error, ConnectionRefusedError))
+
+    def listing(self) -> Iterator[tuple[str, int]]:
+        """Yields the key and size of every object."""
+        after = ""
+        while True:
+            response = self.request("GET", query=f"?list-type=2&start-after={urllib.parse.quote(after, safe='')}")
+            assert response.status == 200, f"the listing failed: {response}"
+            page = ElementTree.fromstring(response.content)
+            for entry in page.iterfind("{*}Contents"):
+                after = entry.findtext("{*}Key", "")
+                yield after, int(entry.findtext("{*}Size", ""))
+            if page.findtext("{*}IsTruncated") != "true":
+                return

@@ -1,0 +1,80 @@
+"""What all scenarios share: the seeded schedule, the count of faults, and the final check."""
+
+import contextlib
+import math
+import random
+import shutil
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from cluster import Cluster, Shape
+from history import History
+
+
+class Run:
+    """One run of a scenario. `scale` shrinks its rounds and amounts of data, but not its limits."""
+
+    def __init__(self, seed: int, scale: float) -> None:
+        self.seed, self.scale = seed, scale
+        self.chance = random.Random(seed)
+        self.fired: Counter[str] = Counter()
+        self.seen: list[str] = []
+        self.missed: list[str] = []
+        self.start = time.monotonic()
+
+    def scaled(self, amount: int) -> int:
+        return math.ceil(amount * self.scale)
+
+    def expect(self, *faults: str) -> None:
+        """Declares faults that must fire at least once."""
+        self.fired.update(dict.fromkeys(faults, 0))
+
+    def schedule(self, faults: list[str], rounds: int) -> list[str]:
+        """Returns the faults for `rounds` rounds in a random order, each of them at least once."""
+        self.expect(*faults)
+        schedule = (faults * math.ceil(rounds / len(faults)))[: max(rounds, len(faults))]
+        self.chance.shuffle(schedule)
+        return schedule
+
+    def fire(self, fault: str, detail: object = "") -> None:
+        self.fired[fault] += 1
+        print(f"  {time.monotonic() - self.start:6.1f} s  {fault} {detail}".rstrip(), flush=True)
+
+    def report(self, text: str, *, is_met: bool = True) -> None:
+        """Records a figure. A missed one fails the run, after the remaining checks."""
+        self.seen.append(text if is_met else f"**missed:** {text}")
+        if not is_met:
+            self.missed.append(text)
+
+    @contextlib.contextmanager
+    def cluster(self, shape: Shape) -> Iterator[tuple[Cluster, History]]:
+        """Starts a cluster. Afterwards checks that no process has panicked, and removes the cluster."""
+        directory = Path(tempfile.mkdtemp(prefix="cairn-faults-"))
+        cluster = Cluster(directory, shape)
+        try:
+            cluster.create()
+            history = History(cluster.gateways())
+            yield cluster, history
+            for name in cluster.processes:
+                assert "panicked" not in cluster.log(name).read_text(), f"{name} has panicked"
+            self.report(str(history))
+        except Exception:
+            with contextlib.suppress(OSError):
+                logs = shutil.copytree(directory / "logs", f"{directory}-logs")
+                print(f"  the logs of the cluster are in {logs}")
+            raise
+        finally:
+            cluster.close()
+            shutil.rmtree(directory, ignore_errors=True)
+
+
+def check_all(cluster: Cluster, history: History) -> None:
+    """Checks every acknowledged byte and the listings, and then waits for a whole census."""
+    history.verify()
+    cluster.wait_until_whole()
+
+
+Scenario = Callable[[Run], None]

@@ -1,0 +1,93 @@
+"""Disks that run full, and the space of deleted objects."""
+
+import contextlib
+import os
+import random
+import time
+from pathlib import Path
+
+from cluster import Shape
+from history import Key, in_parallel
+from s3 import GIB, KIB, MIB
+from scenario import Run, check_all
+from waiting import wait_until
+
+SMALL_CLUSTER = Shape(disk_bytes=512 * MIB)
+# Bytes on disks per byte of an object, at 4+2.
+OVERHEAD = 1.5
+CHURN_CLIENTS = 4
+# Bytes of the objects that each client keeps. Their shards fill about a third of the cluster.
+CHURN_LIVE_BYTES = 160 * MIB
+
+
+def fill_to_the_last_byte(path: Path) -> None:
+    with path.open("wb", buffering=0) as file:
+        for length in (MIB, 4 * KIB, 1):
+            with contextlib.suppress(OSError):
+                while True:
+                    file.write(bytes(length))
+                    os.fdatasync(file.fileno())
+
+
+def full_disks(run: Run) -> None:
+    """disks filled to the last byte, then deletes"""
+    with run.cluster(SMALL_CLUSTER) as (cluster, history):
+        disks = [disk for name in cluster.names("storage") for disk in cluster.disks[name]]
+        disks[0].require_file_system()
+        keys = [history.new_key()]
+        while history.write(keys[-1], 4 * MIB).status == 200:
+            keys.append(history.new_key())
+        for disk in disks:
+            fill_to_the_last_byte(disk.path / "other-program")
+            run.fire("fill-disk", disk.path.relative_to(cluster.directory))
+        refusals = [history.write(history.new_key(), 40 * KIB) for _ in range(5)]
+        answers = {f"{response.status} {response.reason}" for response in refusals}
+        is_clear = all(
+            response.status == 503 and response.is_refused and "full" in response.reason for response in refusals
+        )
+        run.report(f"after {len(keys) * 4} MiB: {', '.join(answers)}", is_met=is_clear)
+
+        start = time.monotonic()
+        deletions = in_parallel(lambda key: history.write(key, None), keys[:-1:2])
+        assert all(response.status == 204 for response in deletions), "a deletion failed"
+        wait_until(lambda: history.write(history.new_key(), 4 * MIB).status == 200, "a write", timeout_seconds=300)
+        seconds = time.monotonic() - start
+        run.report(f"writes again after {seconds:.0f} s (limit 60)", is_met=seconds <= 60)
+        check_all(cluster, history)
+
+
+def churn(run: Run) -> None:
+    """30 GiB written and deleted through a cluster of 3 GiB"""
+    with run.cluster(SMALL_CLUSTER) as (cluster, history):
+        disks = [disk for name in cluster.names("storage") for disk in cluster.disks[name]]
+        disks[0].require_file_system()
+
+        def client(number: int) -> tuple[int, int]:
+            """Returns the bytes that are live at the end, and the number of failed writes."""
+            chance = random.Random(f"{run.seed}/{number}")
+            live: list[tuple[Key, int]] = []
+            written = kept = failed = 0
+            while written < run.scaled(30 * GIB) / CHURN_CLIENTS:
+                is_large = chance.random() < 0.1
+                key, size = history.new_key(), chance.randint(*((MIB, 16 * MIB) if is_large else (17 * KIB, 200 * KIB)))
+                failed += history.write(key, size).status != 200
+                live.append((key, size))
+                written, kept = written + size, kept + size
+                while kept > CHURN_LIVE_BYTES:
+                    key, size = live.pop(chance.randrange(len(live)))
+                    failed += history.write(key, None).status != 204
+                    kept -= size
+            return kept, failed
+
+        results = in_parallel(client, range(CHURN_CLIENTS), CHURN_CLIENTS)
+        live, failed = (sum(column) for column in zip(*results, strict=True))
+        run.fire("write-and-delete", f"{run.scaled(30 * GIB) / GIB:.1f} GiB")
+        run.report(f"{failed} requests failed", is_met=failed == 0)
+
+        def ratio() -> float:
+            return sum(disk.used_bytes() for disk in disks) / (live * OVERHEAD)
+
+        with contextlib.suppress(AssertionError):
+            wait_until(lambda: ratio() <= 1.3, "the space is free", timeout_seconds=180, interval_seconds=1)
+        run.report(f"`df` shows {ratio():.2f} times the live shards (limit 1.3)", is_met=ratio() <= 1.3)
+        check_all(cluster, history)
