@@ -6,7 +6,7 @@ use cairn_client::meta::MetaBackup;
 use serde::{Deserialize, Serialize};
 
 use crate::Admin;
-use crate::collect::metadata::MetadataReport;
+use crate::collect::metadata::{MetaNodeReport, MetadataReport};
 use crate::collect::query_meta_nodes;
 use crate::manage::ChangeError;
 use crate::status::{Finding, FindingKind, Size};
@@ -87,7 +87,7 @@ impl Backup {
         let is_requested = view.requested_ms > view.served_ms;
         Self {
             location: Some(view.location.clone()),
-            node: metadata.nodes().get(index).map(|node| node.name()),
+            node: metadata.nodes().get(index).map(MetaNodeReport::name),
             now_ms: view.now_ms,
             restorable_ms: time(view.restorable_ms),
             snapshot_ms: time(view.snapshot_ms),
@@ -151,7 +151,7 @@ impl fmt::Display for Backup {
         match self.activity_text() {
             Some(activity) => writeln!(f, "now         {activity}")?,
             None if self.is_requested => {
-                writeln!(f, "now         requested work is about to begin")?
+                writeln!(f, "now         requested work is about to begin")?;
             }
             None => {}
         }

@@ -5,9 +5,9 @@
 
 pub mod affected;
 pub mod count;
+pub mod outlook;
 pub mod strays;
 pub mod text;
-pub mod what_if;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub struct Scope {
     pub lose: Vec<String>,
 }
 
-/// Request for one step.
+/// Body with which the command continues a count from where the last reply ended.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StepRequest {
@@ -93,7 +93,7 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
         Some(name) => Some(find_bucket(&buckets, name).await?),
         None => None,
     };
-    let lost = what_if::resolve(manager, &layout, &request.scope.lose).await?;
+    let lost = outlook::resolve(manager, &layout, &request.scope.lose).await?;
     let from = request.from.as_deref().map(parse_blob).transpose()?;
 
     let mut tally = Tally::new(started, layout.topology().epoch);

@@ -28,7 +28,7 @@ use futures::future::{join_all, try_join_all};
 use tokio::time::timeout;
 
 use crate::Readiness;
-use crate::census::what_if::Writes;
+use crate::census::outlook::Writes;
 use crate::status::{
     ClusterStatus, Finding, FindingKind, GroupBacklog, GroupStatus, NodeRole, NodeState, NodeStatus,
 };

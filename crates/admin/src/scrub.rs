@@ -73,7 +73,7 @@ pub struct DiskScrub {
     pub node: String,
     /// Directory of the disk; empty if it is unknown.
     pub path: String,
-    /// Activity of the scrub.
+    /// Whether a pass is running on this disk.
     pub state: ScrubActivity,
     /// Period that applies to the disk.
     pub period_ms: Option<u64>,

@@ -106,7 +106,7 @@ pub struct RepairReport {
     pub done_bytes: u64,
     /// Last measured rate of written bytes, also after the work has ended; 0 if none was measured.
     pub bytes_per_second: u64,
-    /// Moves that are open.
+    /// Number of members that are still being filled from their sources.
     pub open_moves: u64,
     /// Reasons why some work cannot be done without an operator.
     pub stuck: Vec<Obstacle>,

@@ -162,21 +162,21 @@ impl Tally {
     }
 
     fn add_blob(&mut self, blob: &BlobSurvey) {
-        let (entry, lost) = (&blob.entry, blob.lost());
+        let (entry, lost_cells) = (&blob.entry, blob.lost());
         self.add_group(GroupCensus {
             group: entry.extent.blob.placement_group().get(),
             blobs: 1,
-            short_blobs: u64::from(lost > 0),
+            short_blobs: u64::from(lost_cells > 0),
             member_bytes: blob.shard_len(),
         });
-        if lost == 0 {
+        if lost_cells == 0 {
             return;
         }
         let loss = if blob.is_readable() {
             let shards = blob.shards.iter().filter(|shard| !shard.is_whole()).count() as u64;
             self.missing_shards += shards;
             self.missing_bytes += shards * blob.shard_len();
-            Loss::Shards(u8::try_from(lost).unwrap_or(u8::MAX))
+            Loss::Shards(u8::try_from(lost_cells).unwrap_or(u8::MAX))
         } else {
             Loss::Unreadable
         };
@@ -229,7 +229,7 @@ impl Tally {
         }
         counts.under_replicated_versions += 1;
         match loss {
-            Loss::Shards(lost) => counts.add_readable(lost.into(), 1),
+            Loss::Shards(shards) => counts.add_readable(shards.into(), 1),
             Loss::Unreadable => counts.unreadable_versions += 1,
         }
     }

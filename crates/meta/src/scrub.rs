@@ -14,6 +14,7 @@ use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks, error_chain};
 use cairn_types::cluster::Controls;
 use cairn_types::id::{GroupId, NodeId};
+use cairn_types::time::Timestamp;
 use futures::future::join_all;
 
 use crate::damage;
@@ -88,7 +89,7 @@ impl Scrubber {
         let period = controls
             .scrub_period_ms
             .map_or(self.period, Duration::from_millis);
-        let request_ms = controls.scrub_requested.map_or(0, |time| time.as_millis());
+        let request_ms = controls.scrub_requested.map_or(0, Timestamp::as_millis);
         let is_new = request_ms > self.position.request_ms || self.is_due(period);
         if !is_new && self.position.files.is_empty() {
             return Ok(());

@@ -197,7 +197,7 @@ pub(crate) enum AdminCommand {
     Fsck(crate::operator::FsckArguments),
     /// Show what the loss of disks, nodes or zones would do. Changes nothing.
     #[command(subcommand)]
-    WhatIf(crate::operator::WhatIfCommand),
+    WhatIf(crate::operator::ForecastCommand),
     /// Show the metadata and storage nodes.
     Nodes,
     /// Show the disks.

@@ -12,8 +12,8 @@ mod progress;
 mod provision;
 mod rebalance;
 mod repair;
-mod scrub;
 mod restore;
+mod scrub;
 mod stop;
 mod users;
 mod watch;
@@ -34,7 +34,7 @@ use serde::Serialize;
 
 pub(crate) use backup::BackupArguments;
 pub(crate) use buckets::BucketCommand;
-pub(crate) use census::{CensusArguments, FsckArguments, WhatIfCommand};
+pub(crate) use census::{CensusArguments, ForecastCommand, FsckArguments};
 pub(crate) use collector::CollectorAction;
 pub(crate) use controls::FaultsArguments;
 pub(crate) use convert::ConvertArguments;
@@ -42,8 +42,8 @@ pub(crate) use disks::{AddDiskArguments, ReplaceDiskArguments};
 pub(crate) use drain::{DrainArguments, RemoveDiskArguments, RemoveNodeArguments};
 pub(crate) use rebalance::{RebalanceArguments, WeightArguments};
 pub(crate) use repair::RepairArguments;
-pub(crate) use scrub::ScrubCommand;
 pub(crate) use restore::RestoreArguments;
+pub(crate) use scrub::ScrubCommand;
 pub(crate) use stop::StopArguments;
 pub(crate) use watch::WatchArguments;
 
@@ -63,7 +63,10 @@ pub(crate) fn healthcheck(arguments: &ConsoleArguments) -> Result<ExitCode> {
 }
 
 /// Runs `cairn admin`. The exit code of `status` is 2 if the cluster has problems.
-#[expect(clippy::too_many_lines, reason = "a flat match with an arm per command")]
+#[expect(
+    clippy::too_many_lines,
+    reason = "a flat match with an arm per command"
+)]
 pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
     // Not called for `ca`, which must work without any configuration.
     let target = || target(&arguments.target);
@@ -83,7 +86,7 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
         AdminCommand::Watch(arguments) => return watch::run(&target()?, json, arguments),
         AdminCommand::Census(arguments) => return census::run(&target()?, json, arguments),
         AdminCommand::Fsck(arguments) => return census::fsck(&target()?, json, arguments),
-        AdminCommand::WhatIf(command) => return census::what_if(&target()?, json, command),
+        AdminCommand::WhatIf(command) => return census::forecast(&target()?, json, command),
         AdminCommand::Nodes => {
             let status = fetch(&target()?)?;
             print(json, &status.nodes, || status.processes_table())?;
@@ -158,7 +161,10 @@ fn request<T>(send: impl AsyncFnOnce(Timestamp) -> Result<T, CommandError>) -> R
 }
 
 /// Parses `50` or `50%`, from 1 to `max`.
-fn parse_percent<T: FromStr + PartialOrd + From<u8> + Display + Copy>(typed: &str, max: T) -> Result<T, String> {
+fn parse_percent<T: FromStr + PartialOrd + From<u8> + Display + Copy>(
+    typed: &str,
+    max: T,
+) -> Result<T, String> {
     let number = typed.trim_end_matches('%').trim().parse().ok();
     number
         .filter(|number| (T::from(1)..=max).contains(number))

@@ -45,4 +45,4 @@ pub use disk_list::DiskList;
 pub use identity::{identify, identify_all};
 pub use intake::{Intake, IntakeMode};
 pub use repair::Repair;
-pub use storage::{DiskInfo, DisksService, OpenError, Storage};
+pub use storage::{DiskInfo, OpenError, Storage};

@@ -1,6 +1,8 @@
 //! gRPC service of the disks: converts messages to calls and errors to statuses.
 
 mod compute;
+mod description;
+mod disks;
 mod heartbeats;
 mod pieces;
 mod repair;
@@ -19,6 +21,7 @@ use futures::{Stream, StreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 
 pub use self::compute::ComputeService;
+pub use self::disks::DisksService;
 use self::pieces::CellAssembler;
 pub use self::repair::RepairService;
 use crate::ledger::WriteConflict;

@@ -18,12 +18,10 @@ use crate::label::LabelError;
 use crate::shards::OutOfService;
 
 mod changes;
-mod description;
 mod opening;
 mod slot;
 mod watching;
 
-pub use changes::DisksService;
 use opening::DiskOpener;
 pub(crate) use slot::DiskSlot;
 use slot::SlotState;

@@ -81,7 +81,7 @@ async fn collect_all(
             Ok(()) => {}
             Err(CollectError::Off) => return Err(CollectError::Off),
             Err(error) => {
-                tracing::debug!(%error, disk = %disk.id, "failed to collect the orphans of a disk")
+                tracing::debug!(%error, disk = %disk.id, "failed to collect the orphans of a disk");
             }
         }
     }

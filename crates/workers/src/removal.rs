@@ -140,7 +140,7 @@ impl ShardRemover {
                 }
                 // No backoff: the request has freed space, and only further ones can free enough.
                 Err(error) if error.kind == ShardErrorKind::Full => {
-                    self.absences.record_reply(disk)
+                    self.absences.record_reply(disk);
                 }
                 Err(error) => {
                     tracing::debug!(%error, "failed to remove shards");

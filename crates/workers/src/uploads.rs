@@ -55,7 +55,7 @@ impl UploadExpiry {
         let interval = (self.abort_after / 4).clamp(SEARCH_INTERVALS.0, SEARCH_INTERVALS.1);
         loop {
             tokio::time::sleep(interval).await;
-            if let Err(error) = self.search().await {
+            if let Err(error) = Box::pin(self.search()).await {
                 tracing::debug!(%error, "failed to search for forgotten uploads");
             }
         }

@@ -9,7 +9,7 @@ use crate::fixture::{create_buckets, first_client, runtime};
 const OBJECTS: u64 = 6;
 
 #[test]
-fn what_if_predicts_the_census_after_the_loss() {
+fn forecast_of_a_loss_equals_the_census_after_it() {
     let size = ["--meta=1", "--gateways=1", "--storage=3", "--profile=2+1"];
     let cluster = Cluster::start("census", &size);
     let (runtime, client) = (runtime(), first_client(&cluster));

@@ -95,12 +95,10 @@ fn backup_in_a_bucket_outlasts_an_outage_longer_than_the_log() {
         path.display().to_string()
     };
     let certificate = file("tls.crt", &issued.cert.pem());
+    let key = file("tls.key", &issued.signing_key.serialize_pem());
     let options = Options::new(&scratch, scratch.disks(1))
         .env("CAIRN_S3_TLS_CERTIFICATE_FILE", &certificate)
-        .env(
-            "CAIRN_S3_TLS_KEY_FILE",
-            &file("tls.key", &issued.signing_key.serialize_pem()),
-        )
+        .env("CAIRN_S3_TLS_KEY_FILE", &key)
         .env("CAIRN_DEV_DEFAULT_BUCKETS", "backups");
     let target = Server::start(&options);
     let settings = [

@@ -89,7 +89,7 @@ struct Position {
     after: Option<String>,
 }
 
-/// Request for one step.
+/// Body with which the command continues a search from where the last reply ended.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StepRequest {
@@ -245,9 +245,9 @@ async fn list_batch(
     disk: DiskId,
     after: Option<BlobId>,
 ) -> Result<(Vec<ShardSummary>, Option<BlobId>), ShardError> {
-    let mut list = client.list_blobs(disk, after, None).await?;
+    let mut pages = client.list_blobs(disk, after, None).await?;
     let (mut shards, mut last) = (Vec::new(), None);
-    while let Some(page) = list.next().await? {
+    while let Some(page) = pages.next().await? {
         shards.extend(page);
         if shards.len() >= BATCH_LEN {
             // The next message may have another shard of the last blob, so the batch ends before it.

@@ -7,8 +7,8 @@ use cairn_census::reports::Counts;
 use serde::Serialize;
 
 use super::affected::AffectedBlob;
+use super::outlook::{Outlook, Writes};
 use super::strays::{Collection, Strays, UnreferencedShard};
-use super::what_if::{Outlook, Writes};
 use crate::status::{Seconds, Size, counted, table};
 
 /// Text of a census: a table of the buckets, the totals and a verdict.
@@ -31,7 +31,7 @@ pub struct FsckReport {
 
 /// Result of `cairn admin what-if`.
 #[derive(Debug, Serialize)]
-pub struct WhatIfReport {
+pub struct LossReport {
     /// Versions and parts by their redundancy after the loss. Includes what is missing already.
     #[serde(flatten)]
     pub counts: Counts,
@@ -65,7 +65,7 @@ impl FsckReport {
     }
 }
 
-impl WhatIfReport {
+impl LossReport {
     /// Combines the census that assumes the loss with the outlook.
     pub fn new(census: Census, outlook: Outlook) -> Self {
         let rate = outlook.repair_bytes_per_second;
@@ -165,7 +165,7 @@ impl fmt::Display for FsckReport {
     }
 }
 
-impl fmt::Display for WhatIfReport {
+impl fmt::Display for LossReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let outlook = &self.outlook;
         let disks = counted(outlook.lost_disks.len() as u64, "disk");

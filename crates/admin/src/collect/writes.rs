@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cairn_client::topology::Layout;
 use cairn_types::id::{DiskId, NodeId};
 
-use crate::census::what_if::Writes;
+use crate::census::outlook::Writes;
 
 /// Returns how shards are written if `is_live` selects the writable disks. Either a placement group of the
 /// write pool must have enough writable disks for a write quorum, or there must be two writable disks to form

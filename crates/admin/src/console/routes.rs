@@ -45,7 +45,7 @@ routes! {
     POST crate::collector::SWITCH_PATH => crate::collector::switch,
     POST crate::census::STEP_PATH => crate::census::step,
     POST crate::census::strays::STEP_PATH => crate::census::strays::step,
-    POST crate::census::what_if::PATH => crate::census::what_if::outlook,
+    POST crate::census::outlook::PATH => crate::census::outlook::outlook,
     GET crate::convert::LIST_PATH => crate::convert::list,
     POST crate::convert::PATH => crate::convert::run,
     POST crate::disks::ADD_PATH => crate::disks::add,

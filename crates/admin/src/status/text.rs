@@ -316,14 +316,12 @@ pub(crate) fn example() -> ClusterStatus {
         degraded_blobs: 4,
         state_hash: "0".repeat(32),
     };
+    let data_group = group(1, Some("meta-1"), Some(backlog));
     ClusterStatus {
         version: "0.1.0".to_owned(),
         cluster: "0".repeat(32),
         topology_epoch: 3,
-        groups: vec![
-            group(0, None, None),
-            group(1, Some("meta-1"), Some(backlog)),
-        ],
+        groups: vec![group(0, None, None), data_group],
         nodes: vec![
             node("meta-1", NodeRole::Meta, 1, NodeState::Up),
             node("meta-2", NodeRole::Meta, 22, NodeState::Down),

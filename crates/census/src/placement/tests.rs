@@ -318,7 +318,7 @@ fn trivial_amounts_and_groups_with_a_lost_member_are_left_alone() {
     let mut degraded = Simulation::filled("4+2", (6, 1), 12 * GIB, 1);
     degraded.add_node("", &[100 * GIB]);
     degraded.set(degraded.disks()[0], |condition| {
-        condition.health = DiskHealth::Gone
+        condition.health = DiskHealth::Gone;
     });
     assert_eq!(degraded.step(100), []);
 }

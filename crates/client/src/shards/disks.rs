@@ -36,7 +36,7 @@ pub struct Latency {
     pub highest: Duration,
 }
 
-/// Latency of a disk.
+/// Results of the recent probes of a disk, for syncs and for reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskLatency {
     /// Latency of writing and syncing one block.

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use crate::atomic_file;
 
-/// Timeout for one operation.
+/// Time after which a call gives up, so that a network file system that hangs shows as a failure.
 const OPERATION_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Maximum number of threads that a hanging file system can hold.

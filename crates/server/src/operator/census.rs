@@ -7,9 +7,9 @@ use anyhow::{Context, Result};
 use cairn_admin::census::Scope;
 use cairn_admin::census::affected::AffectedBlob;
 use cairn_admin::census::count::{Count, CountState};
+use cairn_admin::census::outlook::{self, Outlook};
 use cairn_admin::census::strays::StraySearch;
-use cairn_admin::census::text::{CensusText, FsckReport, WhatIfReport};
-use cairn_admin::census::what_if::{self, Outlook};
+use cairn_admin::census::text::{CensusText, FsckReport, LossReport};
 use cairn_admin::command::AdminClient;
 use cairn_census::Census;
 use clap::{Args, Subcommand};
@@ -46,7 +46,7 @@ pub(crate) struct FsckArguments {
 
 /// Subcommand of `cairn admin what-if`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum WhatIfCommand {
+pub(crate) enum ForecastCommand {
     /// Show the effects of losing all of these at once. Exits with 2 if data would be unreadable or writes
     /// would stop.
     Lose {
@@ -101,18 +101,18 @@ pub(super) fn fsck(
 }
 
 /// Shows the effects of a loss.
-pub(super) fn what_if(
+pub(super) fn forecast(
     target: &AdminClient,
     json: bool,
-    command: &WhatIfCommand,
+    command: &ForecastCommand,
 ) -> Result<ExitCode> {
-    let WhatIfCommand::Lose { names } = command;
-    let outlook: Outlook = request(async |now| target.post(what_if::PATH, names, now).await)?;
+    let ForecastCommand::Lose { names } = command;
+    let outlook: Outlook = request(async |now| target.post(outlook::PATH, names, now).await)?;
     let scope = Scope {
         bucket: None,
         lose: names.clone(),
     };
-    let report = WhatIfReport::new(count("what-if", target, scope, 0)?.0, outlook);
+    let report = LossReport::new(count("what-if", target, scope, 0)?.0, outlook);
     print(json, &report, || report.to_string())?;
     Ok(exit_code(report.is_survivable()))
 }

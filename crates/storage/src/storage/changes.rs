@@ -1,18 +1,13 @@
-//! Changes to the set of disks while the node runs, and their gRPC service.
+//! Changes to the set of disks while the node runs.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::shards::AddedDisk;
-use cairn_rpc::bytes::{disk, from_u128};
-use cairn_rpc::proto::disks::disks_server::{Disks, DisksServer};
-use cairn_rpc::proto::disks::{AddDiskRequest, AddDiskResponse};
-use cairn_runtime::error_chain;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 use futures::future::join_all;
-use tonic::{Request, Response, Status};
 
 use super::{DiskSlot, OpenError, SlotState, Storage};
 use crate::disk_list::{self, DiskList};
@@ -27,7 +22,7 @@ const CLOSING_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reason why a directory is not added as a disk.
 #[derive(Debug, thiserror::Error)]
-enum AddError {
+pub(crate) enum AddError {
     #[error("{0:?}: use an absolute path without line breaks")]
     Path(PathBuf),
     #[error("{0}: the directory is inside the disk in {1}; use a directory of its own")]
@@ -46,38 +41,7 @@ enum AddError {
     Open(#[from] OpenError),
 }
 
-/// Implementation of the gRPC service `Disks`.
-#[derive(Debug, Clone)]
-pub struct DisksService {
-    storage: Storage,
-}
-
-#[tonic::async_trait]
-impl Disks for DisksService {
-    async fn add_disk(
-        &self,
-        request: Request<AddDiskRequest>,
-    ) -> Result<Response<AddDiskResponse>, Status> {
-        let AddDiskRequest { path, replaces } = request.into_inner();
-        let replaces = (!replaces.is_empty())
-            .then(|| disk(&replaces))
-            .transpose()?;
-        let added = self.storage.add(Path::new(&path), replaces).await;
-        let added = added.map_err(|error| Status::failed_precondition(error_chain(&error)))?;
-        Ok(Response::new(AddDiskResponse {
-            disk: from_u128(added.disk.get()),
-            is_new: added.is_new,
-        }))
-    }
-}
-
 impl Storage {
-    /// Creates the gRPC service that adds disks to this node.
-    pub fn disks_service(&self) -> DisksServer<DisksService> {
-        let storage = self.clone();
-        DisksServer::new(DisksService { storage })
-    }
-
     /// Closes a disk that was removed from the cluster, and records that later starts must not use it.
     pub async fn retire(&self, disk: DiskId) {
         let mut list = self.disks.list.lock().await;
@@ -91,7 +55,11 @@ impl Storage {
     }
 
     /// Brings the directory into service, instead of the disk `replaces` if one is given.
-    async fn add(&self, path: &Path, replaces: Option<DiskId>) -> Result<AddedDisk, AddError> {
+    pub(crate) async fn add(
+        &self,
+        path: &Path,
+        replaces: Option<DiskId>,
+    ) -> Result<AddedDisk, AddError> {
         if !path.is_absolute() || path.to_string_lossy().contains(['\n', '\r']) {
             return Err(AddError::Path(path.to_owned()));
         }

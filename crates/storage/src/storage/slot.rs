@@ -17,7 +17,7 @@ use crate::shards::{OutOfService, Shards};
 pub(crate) struct DiskSlot {
     pub(crate) path: PathBuf,
     /// Last verdict on whether the disk is much slower than the node's other disks.
-    pub(super) is_slow: AtomicBool,
+    pub(crate) is_slow: AtomicBool,
     content: RwLock<SlotContent>,
 }
 
@@ -76,7 +76,7 @@ impl DiskSlot {
     }
 
     /// Returns the health of the disk with its reason, regardless of the other disks.
-    pub(super) fn health(&self) -> (DiskHealth, String) {
+    pub(crate) fn health(&self) -> (DiskHealth, String) {
         match &self.read().state {
             SlotState::Opening(_) | SlotState::Vacant => (DiskHealth::In, String::new()),
             SlotState::Open(shards) => shards.health(),

@@ -20,7 +20,7 @@ impl Storage {
     }
 
     /// Returns the time within which each disk is scrubbed; `None` if the disks are not watched.
-    pub(super) fn scrub_period(&self) -> Option<Duration> {
+    pub(crate) fn scrub_period(&self) -> Option<Duration> {
         let own_period = self.disks.opener.config.scrub_period;
         Some(scrub_settings(self.disks.topology.get()?, own_period).period)
     }

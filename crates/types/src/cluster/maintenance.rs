@@ -15,7 +15,7 @@ pub struct Maintenance {
     pub controls: Controls,
 }
 
-/// Health of a disk.
+/// Ability of a disk to serve reads and writes, as its node or the coordinator has observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum DiskHealth {
     /// The disk serves reads and writes.

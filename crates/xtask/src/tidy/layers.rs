@@ -75,6 +75,11 @@ const LAYERS: &[Crate] = &[
         may_use: &["types", "client", "erasure", "kms", "compute", "runtime"],
     },
     Crate {
+        folder: "census",
+        layer: 4,
+        may_use: &["types", "client", "erasure", "runtime"],
+    },
+    Crate {
         folder: "gateway",
         layer: 5,
         may_use: &[
@@ -84,7 +89,7 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "workers",
         layer: 5,
-        may_use: &["engine", "client", "erasure", "types", "runtime"],
+        may_use: &["engine", "census", "client", "erasure", "types", "runtime"],
     },
     Crate {
         folder: "meta",
@@ -99,14 +104,14 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "admin",
         layer: 5,
-        may_use: &["client", "s3", "iam", "kms", "types", "runtime"],
+        may_use: &["census", "client", "s3", "iam", "kms", "types", "runtime"],
     },
     Crate {
         folder: "server",
         layer: 6,
         may_use: &[
-            "gateway", "workers", "meta", "storage", "admin", "engine", "client", "s3", "rpc",
-            "iam", "kms", "erasure", "compute", "types", "runtime",
+            "gateway", "workers", "meta", "storage", "admin", "engine", "census", "client", "s3",
+            "rpc", "iam", "kms", "erasure", "compute", "types", "runtime",
         ],
     },
 ];

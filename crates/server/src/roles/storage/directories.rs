@@ -165,7 +165,8 @@ mod tests {
         const A: Disks = &[("a", 1)];
         const AB: Disks = &[("a", 1), ("b", 2)];
         const ABC: Disks = &[("a", 1), ("b", 2), ("c", 3)];
-        let cases: [(&str, Disks, Disks, &[u128], bool, &str); 10] = [
+        type Case<'a> = (&'a str, Disks, Disks, &'a [u128], bool, &'a str);
+        let cases: [Case; 10] = [
             ("new directory", A, &[], &[1], false, "AB"),
             ("not mounted", A, &[], &[1, 2], false, "ab"),
             ("lost", A, &[], &[1, 2], true, "AB"),

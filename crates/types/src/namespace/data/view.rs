@@ -185,14 +185,14 @@ pub struct BlobEntry {
 pub enum BlobHolder {
     /// Version that was not created by a multipart upload.
     Version {
-        /// Id of the version.
+        /// Id that the commit assigned; the null version has one too.
         version: VersionId,
         /// Whether this is the null version.
         is_null: bool,
     },
     /// Part of a multipart upload.
     Part {
-        /// Id of the upload.
+        /// Id returned by `CreateUpload`.
         upload: UploadId,
         /// Part number, 1 to 10,000.
         number: u16,

@@ -9,8 +9,8 @@ use cairn_rpc::proto::storage as proto;
 use cairn_types::cluster::DiskHealth;
 use futures::future::join_all;
 
-use super::{DiskSlot, Storage};
 use crate::shards::OutOfService;
+use crate::storage::{DiskSlot, Storage};
 
 /// Timeout for measuring the free space of a disk.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
