@@ -6,6 +6,7 @@ import os
 import re
 import signal
 import subprocess
+import time
 import urllib.request
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -166,7 +167,12 @@ class Cluster:
         return subprocess.run(command, capture_output=True, text=True, check=False, timeout=HEALING_TIMEOUT_SECONDS)
 
     def admin(self, *arguments: str, exit_codes: tuple[int, ...] = (0,)) -> Any:
+        """Returns the JSON output of a command. Repeats it while the metadata has no leader."""
+        deadline = time.monotonic() + 60
         result = self.try_admin("--json", *arguments)
+        while result.returncode == 1 and "503" in result.stderr and time.monotonic() < deadline:
+            time.sleep(0.5)
+            result = self.try_admin("--json", *arguments)
         assert result.returncode in exit_codes, f"{arguments}: {result.stderr[-1500:]}{result.stdout[-1500:]}"
         return json.loads(result.stdout)
 
