@@ -33,6 +33,10 @@ use stripe::read_stripe;
 /// response headers, so a failure would abort the response.
 const ONGOING_DOWNLOAD_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// Maximum number of started reads of a download. It matters only for very small cells: HTTP/2 takes thousands
+/// of small requests at once for a flood, and closes the connection.
+const READS_AHEAD_MAX: usize = 64;
+
 /// Reader of the requested bytes of a version. Dropping it stops all reads.
 pub(crate) struct RangeReader {
     shared: Arc<SharedEngine>,
@@ -300,7 +304,8 @@ impl RangeReader {
         if self.consumer != Consumer::Client {
             return;
         }
-        while self.reading_bytes < self.shared.config.read_ahead_bytes {
+        let bytes_max = self.shared.config.read_ahead_bytes;
+        while self.reading_bytes < bytes_max && self.reads.len() < READS_AHEAD_MAX {
             let Some(step) = self.plan.peek(ReadSize::Stripe) else {
                 return;
             };
