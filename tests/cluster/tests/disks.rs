@@ -113,8 +113,9 @@ fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
     assert_refused(&cluster, &replace, "still in service");
 
     fs::remove_file(directory.join("label")).unwrap();
-    wait_for_conditions(&cluster, "storage-1", &["gone"]);
+    // The command does not depend on the next periodic check.
     assert_refused(&cluster, &replace, "use an empty directory");
+    wait_for_conditions(&cluster, "storage-1", &["gone"]);
     fs::remove_dir_all(&directory).unwrap();
     fs::create_dir(&directory).unwrap();
     cluster.admin_stdout(&replace);

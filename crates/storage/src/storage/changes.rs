@@ -67,10 +67,13 @@ impl Storage {
         let is_lost =
             |slot: &DiskSlot| matches!(slot.health().0, DiskHealth::Failed | DiskHealth::Gone);
         let old = replaces.and_then(|disk| Some((disk, self.slot(disk)?)));
+        let slot = self.find_slot_at(path);
+        for slot in old.iter().map(|(_, slot)| slot).chain(&slot) {
+            check_now(slot).await;
+        }
         if let Some((_, slot)) = old.as_ref().filter(|(_, slot)| !is_lost(slot)) {
             return Err(AddError::InService(slot.path.clone()));
         }
-        let slot = self.find_slot_at(path);
         let usable = slot.as_ref().filter(|slot| !is_lost(slot));
         let added = if let Some(disk) = usable.and_then(|slot| slot.id()) {
             let is_new = false;
@@ -172,6 +175,14 @@ impl Storage {
                 "failed to store the list of disks: update storage.directories before the next start"
             );
         }
+    }
+}
+
+/// Updates the health of a disk, whose medium may have been exchanged since the last periodic check.
+async fn check_now(slot: &DiskSlot) {
+    if let Ok(shards) = slot.shards() {
+        // A failure is recorded in the disk's health, and a disk that hangs keeps its health.
+        let _ = tokio::time::timeout(DISK_TIMEOUT, shards.check()).await;
     }
 }
 
