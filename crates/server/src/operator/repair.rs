@@ -70,7 +70,11 @@ pub(super) fn run(
         print(json, &status, || describe(&status, None))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let waited = follow(target, wait)?;
+    let mut waited = follow(target, wait)?;
+    if waited.last.short == Some(0) {
+        // The coordinator's report is a moment older than the census, and may name obstacles that are gone.
+        waited.last.status.report.stuck.clear();
+    }
     let RepairPoll { status, short } = &waited.last;
     print(json, status, || describe(status, *short))?;
     Ok(waited.exit_code())
