@@ -64,7 +64,7 @@ races: build ## test concurrent clients that write the same key of a cluster (RO
 endurance: build ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
 	$(CARGO) test --release $$LOCKED -p cairn-cluster-tests --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
 
-faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load; takes about an hour (ARGS=--help)
+faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load (ARGS=--help)
 	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/faults/run $(ARGS)
 
 fuzz: setup ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
