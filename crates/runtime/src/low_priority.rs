@@ -1,6 +1,5 @@
 //! Thread pool for work that has less right to the processor than the rest of the process.
 
-use std::cell::Cell;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -32,16 +31,11 @@ const DIRECT_LEN_MAX: u64 = 32 * 1024;
 
 type Job = Box<dyn FnOnce() + Send>;
 
-thread_local! {
-    /// Whether this thread has `Priority::Idle`.
-    static HAS_IDLE_PRIORITY: Cell<bool> = const { Cell::new(false) };
-}
-
 /// Priority of a thread. Without privileges it cannot be raised again, so each has threads of its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Priority {
-    /// Linux's `SCHED_IDLE`. Other threads interrupt such a thread at once, so it hardly delays them. But on a
-    /// busy machine it gets next to no time.
+    /// Linux's `SCHED_IDLE`. A thread that wakes up interrupts such a thread at once. But on a busy machine it
+    /// gets next to no time.
     Idle,
     /// The nice value `NICE`.
     Nice,
@@ -177,12 +171,10 @@ impl LowPriorityPool {
 
     /// Lets a waiting thread have the processor. Jobs call this between steps of about 100 µs.
     ///
-    /// A nice value alone is not enough: Linux lets a running thread finish its time slice of some
-    /// milliseconds, which is longer than a whole small request.
+    /// A low priority alone is not enough. Now and then, Linux picks even an idle thread ahead of a waiting one,
+    /// and lets it run for some milliseconds, which is longer than a whole small request.
     pub fn give_way() {
-        if !HAS_IDLE_PRIORITY.get() {
-            std::thread::yield_now();
-        }
+        std::thread::yield_now();
     }
 }
 
@@ -249,12 +241,10 @@ impl Priority {
 
         let idle = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
         let thread = thread_priority::thread_native_id();
-        if self == Self::Idle
+        let is_idle = self == Self::Idle
             && thread_priority::set_thread_priority_and_policy(thread, ThreadPriority::Min, idle)
-                .is_ok()
-        {
-            HAS_IDLE_PRIORITY.set(true);
-        } else if let Err(error) = rustix::process::nice(NICE) {
+                .is_ok();
+        if !is_idle && let Err(error) = rustix::process::nice(NICE) {
             tracing::debug!(%error, "failed to lower the priority of a thread");
         }
     }

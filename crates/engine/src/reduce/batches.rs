@@ -14,6 +14,9 @@ use crate::get::plan::{BlobLocation, ReadPlan, Section};
 const SHARD_LEN_MAX: usize = 4 << 20;
 const PIECES_MAX: usize = 1024;
 
+/// Like `SHARD_LEN_MAX`, for `Batches::long`.
+const LONG_SHARD_LEN_MAX: usize = 16 << 20;
+
 /// Needed bytes of one data cell.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Piece {
@@ -46,6 +49,7 @@ pub(super) struct Batches {
     ranges: Box<dyn Iterator<Item = Range<u64>> + Send>,
     /// Part of the current range that is in no batch yet.
     rest: Range<u64>,
+    shard_len_max: usize,
 }
 
 impl Piece {
@@ -86,7 +90,14 @@ impl Batches {
             section_start: 0,
             ranges: Box::new(ranges),
             rest: 0..0,
+            shard_len_max: SHARD_LEN_MAX,
         }
+    }
+
+    /// Makes the batches longer, so that the array needs fewer calls.
+    pub(super) fn long(mut self) -> Self {
+        self.shard_len_max = LONG_SHARD_LEN_MAX;
+        self
     }
 
     /// Returns the next needed bytes that lie in the current section, relative to its start.
@@ -116,7 +127,7 @@ impl Batches {
             let mut slices = geometry.slices(range.start + needed.start..range.start + needed.end);
             let slice = slices.next().expect("a section lies within its blob");
             let is_full =
-                len >= SHARD_LEN_MAX * geometry.profile().k() || pieces.len() >= PIECES_MAX;
+                len >= self.shard_len_max * geometry.profile().k() || pieces.len() >= PIECES_MAX;
             if is_full && pieces.last().map(|last| last.slice.stripe) != Some(slice.stripe) {
                 break;
             }

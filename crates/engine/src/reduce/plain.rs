@@ -28,6 +28,10 @@ const WINDOW_LEN: usize = 4;
 /// is also the storage node, and blobs have few data shards.
 const CALLS_MAX: usize = 32;
 
+/// Length of a whole array's partial result in bytes up to which the batches are long. Calls are sent and received
+/// at normal priority, so their number decides how much a reduction delays other requests.
+const SHORT_PARTIAL_LEN_MAX: u64 = 64 * 1024;
+
 /// Maximum number of inputs that wait between the two halves.
 const QUEUE_LEN: usize = 16;
 
@@ -76,12 +80,16 @@ pub(super) async fn reduce(
     Ok((output, memory))
 }
 
+/// Returns the length of the partial result of the whole array; `None` if the reduction has no partial results.
+fn longest_partial_len(reduction: &Reduction) -> Option<u64> {
+    let array = 0..reduction.array_len().unwrap_or(0);
+    reduction.partial_len(std::slice::from_ref(&array))
+}
+
 /// Returns the memory for the partial results that may wait to be merged.
 fn partials_len(reduction: &Reduction) -> u64 {
-    let array = 0..reduction.array_len().unwrap_or(0);
-    let longest = reduction.partial_len(std::slice::from_ref(&array));
-    let longest = longest.unwrap_or(0).min(PARTIAL_LEN_MAX);
-    (longest * (CALLS_MAX + QUEUE_LEN) as u64).min(array.end / 4)
+    let longest = longest_partial_len(reduction).map_or(0, |len| len.min(PARTIAL_LEN_MAX));
+    (longest * (CALLS_MAX + QUEUE_LEN) as u64).min(reduction.array_len().unwrap_or(0) / 4)
 }
 
 async fn queue_inputs(
@@ -92,6 +100,9 @@ async fn queue_inputs(
 ) -> Result<(), ReduceError> {
     // A shorter gap contains no whole frame, so it is read anyway.
     let mut batches = Batches::new(plan, reduction.needed_ranges(FRAME_LEN as u64 - 1));
+    if longest_partial_len(reduction).is_some_and(|len| len <= SHORT_PARTIAL_LEN_MAX) {
+        batches = batches.long();
+    }
     let push_down = Arc::new(PushDown::new(run, reduction));
     let calls_max = run.reductions().pool.threads().min(CALLS_MAX);
     let (mut window, mut window_len) = (VecDeque::new(), WINDOW_LEN);
