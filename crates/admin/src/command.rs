@@ -379,7 +379,7 @@ impl AdminClient {
     ) -> Result<StopStatus, CommandError> {
         let response = match request {
             StopRequest::Prepare { timeout } => {
-                let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+                let timeout_ms = cairn_runtime::millis(timeout);
                 let body = json(&stop::PrepareStop { timeout_ms });
                 self.send_change((stop::PREPARE_STOP, body), now).await?
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_client::shards::{AddDiskError, AddedDisk, NodeDescription};
 use cairn_client::topology::Layout;
-use cairn_types::cluster::{DiskHealth, StorageNode};
+use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::DiskId;
 use cairn_types::namespace::MaintenanceMutation;
 use serde::{Deserialize, Serialize};
@@ -19,9 +19,6 @@ pub const ADD_PATH: &str = "/admin/v1/add-disk";
 
 /// Path of the endpoint that takes a [`ReplaceDisk`].
 pub const REPLACE_PATH: &str = "/admin/v1/replace-disk";
-
-/// Reason in the condition of a failed disk whose place another disk has taken.
-pub const REPLACED: &str = "replaced";
 
 /// Timeout for a node to register a disk that it has opened.
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -104,7 +101,7 @@ pub(crate) async fn replace(
     let name = &node.name;
     let path = match request.path.or(named_path) {
         Some(path) => path,
-        None if layout.condition(old).reason == REPLACED => {
+        None if layout.condition(old).is_replaced() => {
             let reason = format!("disk {old} of {name} has been replaced already");
             return Err(ChangeError::Refused(reason));
         }
@@ -118,7 +115,7 @@ pub(crate) async fn replace(
     let marking = manager.maintain(MaintenanceMutation::SetDiskHealth {
         disk: old,
         health: DiskHealth::Failed,
-        reason: REPLACED.to_owned(),
+        reason: DiskCondition::REPLACED.to_owned(),
     });
     // Repair may have noticed the replacement and removed the old disk already.
     if let Err(error) = marking.await
@@ -163,7 +160,7 @@ async fn find_old_disk(
     let missing: Vec<DiskId> = own
         .map(|disk| disk.id)
         .filter(|id| description.disks.iter().all(|disk| disk.disk != *id))
-        .filter(|id| layout.condition(*id).reason != REPLACED)
+        .filter(|id| !layout.condition(*id).is_replaced())
         .collect();
     match missing.as_slice() {
         [disk] => Ok(*disk),

@@ -10,7 +10,7 @@ use cairn_client::{ShardClient, ShardError};
 use cairn_erasure::Geometry;
 use cairn_runtime::timer_now;
 use cairn_types::cluster::DiskHealth;
-use cairn_types::id::{BlobId, DiskId, PlacementGroupId};
+use cairn_types::id::{BlobId, DiskId};
 use cairn_types::object::Extent;
 use tokio::time::{Instant, timeout};
 
@@ -72,7 +72,7 @@ impl Lister {
         let unreachable = Window {
             disk,
             shards: None,
-            end: last_blob(from.placement_group()),
+            end: BlobId::last_in(from.placement_group()),
         };
         if self.is_paused(disk) {
             return unreachable;
@@ -104,7 +104,7 @@ impl Lister {
         let after = from.get().checked_sub(1).map(BlobId::from_bits);
         let mut list = self.shards.list_blobs(disk, after, Some(group)).await?;
         let mut shards: VecDeque<ShardSummary> = VecDeque::new();
-        let mut end = last_blob(group);
+        let mut end = BlobId::last_in(group);
         while let Some(page) = list.next().await? {
             shards.extend(page);
             if shards.len() >= len
@@ -180,9 +180,4 @@ impl Window {
         let len = shards.partition_point(|shard| shard.blob <= last);
         shards.drain(..len).collect()
     }
-}
-
-/// Returns the highest blob id of a placement group.
-pub(crate) fn last_blob(group: PlacementGroupId) -> BlobId {
-    BlobId::from_bits(u128::from(group.get()) << 96 | u128::MAX >> 32)
 }

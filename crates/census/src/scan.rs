@@ -10,7 +10,7 @@ use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use cairn_types::namespace::data::BlobEntry;
 use futures::future::try_join_all;
 
-use crate::listing::{Window, last_blob};
+use crate::listing::Window;
 use crate::presence::BlobSurvey;
 use crate::survey::{Surveyor, survey_of};
 
@@ -124,7 +124,8 @@ impl GroupScan {
         self.references = Some(references);
         let unreferenced = self.take_unreferenced(&blobs, last);
         let blobs = self.confirm(blobs).await?;
-        self.position = (last < last_blob(self.group)).then(|| BlobId::from_bits(last.get() + 1));
+        self.position =
+            (last < BlobId::last_in(self.group)).then(|| BlobId::from_bits(last.get() + 1));
         Ok(Some(Page {
             blobs,
             unreferenced,
@@ -173,7 +174,7 @@ impl GroupScan {
                 return Ok(last.extent.blob);
             }
         }
-        Ok(last_blob(self.group))
+        Ok(BlobId::last_in(self.group))
     }
 
     /// Advances the windows past `last`, and returns the shards that belong to none of `blobs`.

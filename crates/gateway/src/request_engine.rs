@@ -63,7 +63,7 @@ impl RequestEngine {
     /// Restarts the time limit. Call this after a document or form was received.
     pub(crate) fn restart_deadline(&self) {
         let deadline = self.clock.monotonic() + METADATA_TIMEOUT;
-        let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
+        let deadline_ms = cairn_runtime::millis(deadline);
         self.deadline_ms.store(deadline_ms, Ordering::Relaxed);
     }
 

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks};
+use cairn_runtime::{Metrics, Tasks, millis};
 use cairn_types::id::GroupId;
 use futures::future::try_join_all;
 use openraft::LogIdOptionExt;
@@ -320,8 +320,4 @@ async fn catch_up(node: &Node, group: &Group) -> Result<(), String> {
         tokio::time::sleep(POLL_INTERVAL / 10).await;
     }
     Ok(())
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

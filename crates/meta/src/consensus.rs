@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_runtime::millis;
 use cairn_types::namespace::{Refusal, Reply};
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::{BasicNode, Config, ConfigError, SnapshotPolicy};
@@ -71,7 +72,6 @@ impl RaftSettings {
     /// # Errors
     /// When the timeouts contradict each other.
     pub(crate) fn config(&self) -> Result<Config, ConfigError> {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         Config {
             cluster_name: "cairn".to_owned(),
             // Heartbeats are triggered by `GroupStarter::start_heartbeats`, not by openraft's timer. openraft

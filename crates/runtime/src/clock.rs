@@ -40,7 +40,7 @@ impl Clock for SystemClock {
         let since_1970 = SystemTime::now()
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or_default();
-        Timestamp::from_millis(u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX))
+        Timestamp::from_millis(millis(since_1970))
     }
 
     fn monotonic(&self) -> Duration {
@@ -64,7 +64,7 @@ impl ManualClock {
 
     /// Moves the clock forward by `by`, rounded down to whole milliseconds.
     pub fn advance(&self, by: Duration) {
-        let millis = u64::try_from(by.as_millis()).unwrap_or(u64::MAX);
+        let millis = millis(by);
         self.millis.fetch_add(millis, Ordering::SeqCst);
     }
 }
@@ -84,4 +84,9 @@ impl Clock for ManualClock {
 #[expect(clippy::disallowed_methods, reason = "the only use of tokio's clock")]
 pub fn timer_now() -> tokio::time::Instant {
     tokio::time::Instant::now()
+}
+
+/// Returns a duration in whole milliseconds, at most `u64::MAX`.
+pub fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -16,7 +16,7 @@ pub mod tasks;
 pub mod text;
 pub mod trace;
 
-pub use clock::{Clock, ManualClock, SharedClock, SystemClock, timer_now};
+pub use clock::{Clock, ManualClock, SharedClock, SystemClock, millis, timer_now};
 pub use cpu::CpuPool;
 pub use error_chain::error_chain;
 pub use low_priority::LowPriorityPool;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_erasure::frame::{FrameError, HASH_LEN, ShardRoot, verify_frames};
 use cairn_erasure::geometry::STRIPES_MAX;
-use cairn_runtime::{Metrics, SharedClock};
+use cairn_runtime::{Metrics, SharedClock, millis};
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
 use crate::disk::{Disk, Space};
@@ -679,10 +679,6 @@ impl Drop for ShardWriter {
             });
         }
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

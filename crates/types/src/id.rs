@@ -196,6 +196,11 @@ impl BlobId {
         )
     }
 
+    /// Returns the highest blob id of a placement group.
+    pub const fn last_in(placement_group: PlacementGroupId) -> Self {
+        Self((placement_group.0 as u128) << 96 | u128::MAX >> 32)
+    }
+
     /// Creates a blob id from its bits, as stored and sent.
     pub const fn from_bits(bits: u128) -> Self {
         Self(bits)

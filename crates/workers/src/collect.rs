@@ -173,6 +173,6 @@ pub(crate) async fn time_before(
         tracing::debug!(%error, %group, "failed to advance the clock of a group");
     }
     let now = blobs.status(group).await?.clock.as_millis();
-    let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+    let age_ms = cairn_runtime::millis(age);
     Ok(Timestamp::from_millis(now.saturating_sub(age_ms)))
 }

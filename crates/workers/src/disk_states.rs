@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cairn_client::shards::DiskSummary;
 use cairn_client::topology::Layout;
-use cairn_types::cluster::{DiskHealth, StorageNode};
+use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
 use futures::StreamExt;
@@ -20,7 +20,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::coordinator::{StepError, Term, lock};
 pub(crate) use absences::Absences;
-use reports::{NodeReport, NodeReports, REPLACED, Verdict, is_replaced, judge_listed};
+use reports::{NodeReport, NodeReports, Verdict, judge_listed};
 
 /// Interval of queries to each storage node.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
@@ -209,9 +209,9 @@ async fn commit(term: &Term<'_>, findings: Findings) -> Result<(), StepError> {
             continue;
         };
         let recorded = layout.condition(disk);
-        let was_replaced = health == DiskHealth::Failed && reason == REPLACED;
+        let was_replaced = health == DiskHealth::Failed && reason == DiskCondition::REPLACED;
         // Other reasons contain numbers that change all the time, so a new one is not worth a commit.
-        if health != recorded.health || (was_replaced && !is_replaced(&recorded)) {
+        if health != recorded.health || (was_replaced && !recorded.is_replaced()) {
             let change = MaintenanceMutation::SetDiskHealth {
                 disk,
                 health,

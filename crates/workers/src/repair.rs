@@ -23,7 +23,6 @@ mod restore;
 use std::time::Duration;
 
 use cairn_census::BlobSurvey;
-use cairn_types::id::{BlobId, PlacementGroupId};
 
 use crate::coordinator::Term;
 pub(crate) use admission::Admission;
@@ -103,9 +102,4 @@ pub(crate) async fn run(term: &Term<'_>) {
 fn next_retry_pause(last: Duration) -> Duration {
     let (first, longest) = RETRY_PAUSES;
     (last * 2).clamp(first, longest)
-}
-
-/// Returns the highest blob id of a placement group.
-pub(crate) fn last_blob(group: PlacementGroupId) -> BlobId {
-    BlobId::from_bits(u128::from(group.get()) << 96 | u128::MAX >> 32)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_rpc::proto::disks::AddDiskRequest;
 use cairn_rpc::proto::disks::disks_client::DisksClient;
 use cairn_rpc::proto::storage as proto;
+use cairn_runtime::millis;
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
@@ -227,7 +228,6 @@ impl From<proto::ScrubProgress> for ScrubProgress {
 
 impl From<ScrubProgress> for proto::ScrubProgress {
     fn from(progress: ScrubProgress) -> Self {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         Self {
             period_ms: progress.period.map(millis),
             is_running: progress.is_running,

@@ -57,7 +57,7 @@ impl LateListing {
         let Action::ListLate { duration } = fault.action() else {
             return None;
         };
-        let age_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let age_ms = cairn_runtime::millis(duration);
         let cutoff = Timestamp::from_millis(now.as_millis().saturating_sub(age_ms));
         Some(Self { cutoff })
     }

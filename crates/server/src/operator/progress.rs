@@ -235,7 +235,7 @@ impl<'a> ProgressDisplay<'a> {
         }
         let (since, done_before) = self.samples.front().copied().unwrap_or((now, done));
         let gained = done.saturating_sub(done_before);
-        let millis = u64::try_from(now.saturating_sub(since).as_millis()).unwrap_or(u64::MAX);
+        let millis = cairn_runtime::millis(now.saturating_sub(since));
         if gained > 0 && millis > 0 {
             parts.push(format!("{}/s", amount(scale(1000, gained, millis))));
             let seconds = scale(millis, progress.left, gained).div_ceil(1000);

@@ -81,6 +81,8 @@ impl DiskCondition {
     pub const MAX_WEIGHT_PERCENT: u16 = 1_000;
     /// Maximum length of `reason` in bytes. Longer reasons are cut when they are stored.
     pub const MAX_REASON_LEN: usize = 255;
+    /// Reason of a failed disk whose place another disk has taken.
+    pub const REPLACED: &'static str = "replaced";
 
     /// Returns the condition of a disk about which nothing has been recorded.
     pub const fn initial(disk: DiskId) -> Self {
@@ -92,6 +94,11 @@ impl DiskCondition {
             draining_since: None,
             weight_percent: Self::DEFAULT_WEIGHT_PERCENT,
         }
+    }
+
+    /// Whether another disk has taken the place of this one, so that it never returns.
+    pub fn is_replaced(&self) -> bool {
+        self.health == DiskHealth::Failed && self.reason == Self::REPLACED
     }
 
     /// Whether the operator is draining the disk.

@@ -12,9 +12,6 @@ use cairn_types::id::{DiskId, NodeId};
 /// Time without a reply after which the disks of a node are gone.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Reason of a failed disk that its node no longer has.
-pub(super) const REPLACED: &str = "replaced";
-
 /// Result of the last query of each node.
 #[derive(Debug, Default)]
 pub(super) struct NodeReports(HashMap<NodeId, NodeReport>);
@@ -86,11 +83,11 @@ impl NodeReports {
         now: Duration,
     ) -> Option<Verdict> {
         let recorded = layout.condition(disk.id);
-        let replaced = Some((DiskHealth::Failed, REPLACED.to_owned()));
+        let replaced = Some((DiskHealth::Failed, DiskCondition::REPLACED.to_owned()));
         let reason = match self.0.get(&disk.node)? {
             NodeReport::Reply { layout, .. } if layout.disk(disk.id).is_none() => return None,
             NodeReport::Reply { has_unlabelled, .. } => {
-                if !has_unlabelled || is_replaced(&recorded) {
+                if !has_unlabelled || recorded.is_replaced() {
                     return replaced;
                 }
                 "its node does not find it; is it mounted?"
@@ -118,10 +115,6 @@ impl NodeReports {
 pub(super) fn judge_listed(summary: &DiskSummary) -> Option<Verdict> {
     let is_undecided = summary.health == DiskHealth::In && summary.out_of_service.is_some();
     (!is_undecided).then(|| (summary.health, summary.health_reason.clone()))
-}
-
-pub(super) fn is_replaced(condition: &DiskCondition) -> bool {
-    condition.health == DiskHealth::Failed && condition.reason == REPLACED
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use futures::future::join_all;
 use futures::{StreamExt, stream};
 
 use crate::coordinator::{StepError, Term};
-use crate::repair::{Transfer, Urgency, by_data_group, last_blob, transfer};
+use crate::repair::{Transfer, Urgency, by_data_group, transfer};
 
 /// Number of disks that are searched at the same time.
 const CONCURRENCY: usize = 8;
@@ -53,7 +53,11 @@ async fn search_disk(term: &Term<'_>, disk: DiskId) -> Result<(), ShardError> {
         }
         let group = last.placement_group();
         let is_undecided = is_foreign(group) && !groups.contains(&group);
-        after = Some(if is_undecided { last } else { last_blob(group) });
+        after = Some(if is_undecided {
+            last
+        } else {
+            BlobId::last_in(group)
+        });
     }
     Ok(())
 }

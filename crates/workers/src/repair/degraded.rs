@@ -7,8 +7,8 @@ use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::BlobEntry;
 use futures::future::join_all;
 
+use super::PAUSE_PER_SEARCH_TIME;
 use super::restore::survey_and_restore;
-use super::{PAUSE_PER_SEARCH_TIME, last_blob};
 use crate::coordinator::{StepError, Term};
 use crate::disk_states::pause_until_change;
 
@@ -60,7 +60,7 @@ async fn search(term: &Term<'_>, group: GroupId, health: DiskHealth) -> Result<u
         if entries.is_empty() {
             // The later blobs of this placement group almost certainly wait for the same disks. The census
             // finds any exception.
-            after = Some(last_blob(last.placement_group()));
+            after = Some(BlobId::last_in(last.placement_group()));
             continue;
         }
         let (blobs, restoration) = survey_and_restore(term, entries, &is_selected).await?;

@@ -192,7 +192,7 @@ impl Neighbors {
                 absences.push(Absence {
                     node: node.id.get(),
                     incarnation: node.incarnation,
-                    duration_ms: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
+                    duration_ms: cairn_runtime::millis(*duration),
                 });
             } else {
                 (history.was_available, history.absence) = (true, None);

@@ -87,7 +87,7 @@ impl Turns for TurnsService {
         _request: Request<GetTurnRequest>,
     ) -> Result<Response<GetTurnResponse>, Status> {
         let preparation = self.stop.progress.borrow().preparation.clone();
-        let gateway_idle_ms = u64::try_from(self.gateway_idle().as_millis()).unwrap_or(u64::MAX);
+        let gateway_idle_ms = cairn_runtime::millis(self.gateway_idle());
         let facts = self.facts();
         let phase = match preparation.as_ref().map(|preparation| preparation.step) {
             Some(Step::Draining | Step::Prepared) => Phase::Stopping,

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use cairn_client::topology::Layout;
 use cairn_storage::{DiskList, StorageConfig, identify};
-use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, NodeId};
 use futures::future::join_all;
 
@@ -34,12 +33,7 @@ impl RegisteredDisks {
             .disks
             .iter()
             .filter(|disk| disk.node == node);
-        let disks = own.map(|disk| {
-            let condition = layout.condition(disk.id);
-            let is_replaced = condition.health == DiskHealth::Failed
-                && condition.reason == cairn_admin::disks::REPLACED;
-            (disk.id, is_replaced)
-        });
+        let disks = own.map(|disk| (disk.id, layout.condition(disk.id).is_replaced()));
         Self {
             is_node_known: layout.node(node).is_some(),
             disks: disks.collect(),
