@@ -22,6 +22,7 @@ mod collector;
 mod compaction;
 mod damage;
 mod exhaustion;
+mod grace;
 mod health;
 mod listing;
 mod metrics;
@@ -43,6 +44,7 @@ pub use scrub::ScrubSettings;
 
 use compaction::Compaction;
 use damage::DamagedCells;
+use grace::WriteSamples;
 use health::Faults;
 use metrics::DiskMetrics;
 use pacing::Pacing;
@@ -67,11 +69,6 @@ const PINS_MAX: usize = 100_000;
 
 /// Maximum lifetime of a pin. A reader that needs a blob for longer must renew its pin.
 const MAX_PIN_TIMEOUT: Duration = Duration::from_mins(10);
-
-/// Time in milliseconds after opening a disk during which the space of removed shards is not freed. A restart
-/// loses all pins, and readers need this time to renew them. The value is three times the interval at which
-/// readers renew pins.
-const REPIN_GRACE_MS: u64 = 60_000;
 
 /// Reason why a write failed. After `Full` or `OutOfService`, the shard may have been stored despite the
 /// error. It is never stored partially.
@@ -136,6 +133,7 @@ pub(crate) struct Core {
     ledger: Ledger,
     clock: SharedClock,
     read_grace: Duration,
+    write_samples: WriteSamples,
     metrics: DiskMetrics,
     damaged: DamagedCells,
     faults: Faults,
@@ -166,6 +164,7 @@ impl Shards {
         let recovered = recover(&*disk, seed, label.segment_len_bytes, WRITERS)?;
         let space = disk.space()?;
         let opened_at = millis(clock.monotonic());
+        let disk_metrics = DiskMetrics::new(metrics, &label);
         let core = Arc::new(Core {
             damaged: DamagedCells::load(&*disk, label.disk, metrics),
             scrub: Scrub::load(&*disk, opened_at),
@@ -175,7 +174,8 @@ impl Shards {
             ledger: recovered.ledger,
             clock,
             read_grace,
-            metrics: DiskMetrics::new(metrics, &label),
+            write_samples: WriteSamples::new(opened_at, disk_metrics.written_bytes.get()),
+            metrics: disk_metrics,
             faults: Faults::default(),
             probes: Probes::default(),
             opened_at,
@@ -467,19 +467,6 @@ impl Core {
         Ok(space)
     }
 
-    /// Returns how long removed shards currently stay readable, in milliseconds. Once less than a tenth of
-    /// the disk is free, this time shrinks in proportion to the free space.
-    pub(crate) fn grace_ms(&self) -> u64 {
-        let space = self.last_space();
-        let tenth = (space.capacity_bytes / 10).max(1);
-        let grace = millis(self.read_grace);
-        if space.available_bytes >= tenth {
-            return grace;
-        }
-        let share = u128::from(grace) * u128::from(space.available_bytes) / u128::from(tenth);
-        u64::try_from(share).unwrap_or(grace)
-    }
-
     fn status(&self) -> Result<DiskStatus, OutOfService> {
         self.check_in_service()?;
         let space = self
@@ -540,12 +527,6 @@ impl Core {
             self.ledger.stall();
         }
         OutOfService(error.to_string())
-    }
-
-    /// Returns whether readers have had time to renew the pins that they held before the disk was opened.
-    /// This time is shortened when the disk is nearly full, like the grace period of removed shards.
-    pub(crate) fn is_repin_grace_over(&self) -> bool {
-        self.monotonic() >= self.opened_at + self.grace_ms().min(REPIN_GRACE_MS)
     }
 }
 

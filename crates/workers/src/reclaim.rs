@@ -16,6 +16,9 @@ use crate::removal::ShardRemover;
 /// Maximum number of blobs per round. A round takes one request to each disk and one commit.
 const PAGE: u32 = 500;
 
+/// Longest pause after a round that has removed blobs. While clients delete, a longer one would hold much space.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Initial and maximum backoff before retrying blobs that a disk did not remove. The pause doubles each time.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
@@ -43,35 +46,36 @@ struct FreedListCursor {
     retry_at: Duration,
 }
 
-/// Removes freed blobs every `interval`, forever. Skips the pause while there is a backlog.
+/// Removes freed blobs every `interval`, forever. Pauses less while it finds some, and not at all while there
+/// is a backlog.
 pub(crate) async fn run(workers: &Workers, interval: Duration) {
     let mut remover = ShardRemover::new(workers.clock.clone());
     let mut cursors: HashMap<GroupId, FreedListCursor> = HashMap::new();
     loop {
-        let mut has_more = false;
+        let mut pause = interval;
         let groups = workers.responsibilities();
         cursors.retain(|group, _| groups.contains(group));
         for group in groups {
             let cursor = cursors.entry(group).or_default();
             match run_round(workers, &mut remover, cursor, group).await {
-                Ok(more) => has_more |= more,
+                Ok(longest) => pause = pause.min(longest),
                 Err(error) => tracing::debug!(%error, %group, "failed to reclaim freed blobs"),
             }
         }
-        has_more |= remover.catch_up(workers).await;
-        if !has_more {
-            tokio::time::sleep(interval).await;
+        let has_more = remover.catch_up(workers).await;
+        if !has_more && !pause.is_zero() {
+            tokio::time::sleep(pause).await;
         }
     }
 }
 
-/// Reclaims one page of a group's freed blobs. Returns whether another page follows.
+/// Reclaims one page of a group's freed blobs. Returns the longest pause that may follow.
 async fn run_round(
     workers: &Workers,
     remover: &mut ShardRemover,
     cursor: &mut FreedListCursor,
     group: GroupId,
-) -> Result<bool, ReclaimError> {
+) -> Result<Duration, ReclaimError> {
     let after = cursor.position(workers.clock.monotonic());
     let page = workers.blobs.freed(group, after, PAGE).await?;
     let freed: Vec<BlobId> = page.iter().map(|freed| freed.blob).collect();
@@ -85,7 +89,14 @@ async fn run_round(
             .inc_by(done.len() as u64);
     }
     let has_skipped = done.len() < freed.len();
-    Ok(cursor.advance(page, has_skipped, workers.clock.monotonic()))
+    let has_more = cursor.advance(page, has_skipped, workers.clock.monotonic());
+    Ok(if has_more {
+        Duration::ZERO
+    } else if done.is_empty() {
+        Duration::MAX
+    } else {
+        BUSY_INTERVAL
+    })
 }
 
 impl FreedListCursor {

@@ -62,6 +62,7 @@ pub(super) fn collect(core: &Core) -> Result<usize, OutOfService> {
         .measure()
         .map_err(|error| core.take_out_of_service("measure disk space", &error))?;
     core.update_gauges(space);
+    core.sample_writes();
     damage::save(core);
     exhaustion::resume(core)?;
     if core.check_writable().is_err() {

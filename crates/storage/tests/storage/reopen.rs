@@ -212,6 +212,31 @@ async fn removed_shard_is_readable_until_the_grace_ends_and_its_space_is_freed()
 }
 
 #[tokio::test]
+async fn grace_gives_way_only_while_writes_are_about_to_fill_the_disk() {
+    for (idle_seconds, stays_readable) in [(0, false), (6, true)] {
+        let home = tempfile::tempdir().unwrap();
+        let disk = SimulatedDisk::new(home.path().join("index"), 64 << 20);
+        let store = Store::open(Arc::new(disk));
+        // More than half of the disk stays free, but less than this shard and the reserve.
+        let shard = TestShard::new(blob(1), 0, &[1 << 20; 26]);
+        store.write(&shard).await.unwrap();
+        for _ in 0..idle_seconds {
+            store.clock.advance(Duration::from_secs(1));
+            store.collect_all().await;
+        }
+
+        store.shards.remove(vec![blob(1)]).await.unwrap();
+        store.clock.advance(Duration::from_secs(1));
+        store.collect_all().await;
+
+        let totals = store.shards.status().await.unwrap().totals;
+        assert_eq!(totals.garbage_bytes > 0, stays_readable);
+        assert_eq!(store.read(blob(1), 0, 0).await.is_ok(), stays_readable);
+        store.close();
+    }
+}
+
+#[tokio::test]
 async fn pinned_blob_is_kept_until_its_lease_ends() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open_dir(dir.path());
