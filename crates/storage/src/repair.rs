@@ -153,7 +153,7 @@ impl Repair {
             in_time(writer.await_room()).await??;
             let memory = self.memory.acquire_many(memory_len(order)).await;
             let mut memory = memory.expect("the semaphore is never closed");
-            let (data, hashes) = sources.cell(stripe).await?;
+            let (data, hashes) = self.fetch_cell(order, sources, stripe).await?;
             drop(memory.split(memory.num_permits().saturating_sub(data.len())));
             root.update(&hashes);
             let cell_len = data.len() as u64;
@@ -183,6 +183,24 @@ impl Repair {
         finished?;
         let due = sources.resume_at().saturating_duration_since(timer_now());
         Ok((len, pause.max(due)))
+    }
+
+    /// Obtains the cell of a stripe. If the shard is only being moved, nothing is at risk, so the transfer counts
+    /// as time of the target disk. Otherwise cached cells would move at the full speed of the processors and the
+    /// network, which clients need too.
+    async fn fetch_cell(
+        &self,
+        order: &Order,
+        sources: &mut Sources<'_>,
+        stripe: u32,
+    ) -> Result<(Bytes, Bytes), RebuildError> {
+        if !sources.has_copy_elsewhere() {
+            return sources.cell(stripe).await;
+        }
+        let fetching = sources.cell(stripe);
+        let (cell, pause) = order.disk.paced(self.share_for(order), fetching).await;
+        sources.delay(pause);
+        cell
     }
 
     /// Returns the share of each disk's time that applies to an order now.

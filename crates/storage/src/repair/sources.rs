@@ -106,6 +106,15 @@ impl<'a> Sources<'a> {
         self.has_copied
     }
 
+    /// Returns whether another disk that has not failed is said to have the target's shard.
+    pub(super) fn has_copy_elsewhere(&self) -> bool {
+        let target = self.order.target;
+        self.candidates.iter().any(|candidate| {
+            let held = candidate.source.shard;
+            held.shard == target.shard && held.disk != target.disk && !candidate.has_failed
+        })
+    }
+
     /// Returns the time before which the next stripe must not be read.
     pub(super) fn resume_at(&self) -> Instant {
         self.resume_at
