@@ -170,7 +170,7 @@ impl ClusterManager {
             .await?;
         let is_gone = |view: &GroupView<'_>| {
             view.leader != Some(node.id)
-                && !view.voters.contains(&node.id)
+                && !view.possible_voters().contains(&node.id)
                 && !view.learners.contains(&node.id)
         };
         let waited = self.wait_for_all_groups(is_gone).await;

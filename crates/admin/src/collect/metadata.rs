@@ -45,6 +45,14 @@ pub(crate) struct GroupView<'a> {
     pub(crate) replicas: Vec<(NodeId, &'a ReplicaStatus)>,
 }
 
+impl GroupView<'_> {
+    /// Returns the nodes that any reachable replica takes for voters.
+    pub(crate) fn possible_voters(&self) -> BTreeSet<NodeId> {
+        let lists = self.replicas.iter().map(|(_, replica)| &replica.voters);
+        lists.flatten().copied().collect()
+    }
+}
+
 impl MetadataReport {
     /// Combines the reports of all nodes.
     pub(crate) fn new(nodes: Vec<MetaNodeReport>) -> Self {
@@ -187,6 +195,7 @@ impl MetadataReport {
                 problems.push(FindingKind::NotVoter.about(&name, message));
             }
         }
+        problems.extend(self.find_former_voters(&views));
         for (group, view) in &views {
             let stopped = view
                 .replicas
@@ -202,6 +211,31 @@ impl MetadataReport {
             problems.extend(self.find_divergence(*group, view));
         }
         problems
+    }
+
+    /// Reports voters that are no longer registered. Every replica counts, because each campaigns by its own
+    /// list if the leader is lost.
+    fn find_former_voters(&self, views: &[(GroupId, GroupView<'_>)]) -> Vec<Finding> {
+        if self.nodes.iter().all(|report| report.row.is_none()) {
+            return Vec::new();
+        }
+        let mut former: BTreeMap<NodeId, BTreeSet<GroupId>> = BTreeMap::new();
+        for (group, view) in views {
+            for voter in view.possible_voters() {
+                if self.nodes.iter().all(|report| report.id != voter) {
+                    former.entry(voter).or_default().insert(*group);
+                }
+            }
+        }
+        let findings = former.into_iter().map(|(voter, groups)| {
+            let (count, all) = (groups.len(), views.len());
+            let message = format!(
+                "the removed or replaced metadata node {voter} is still a voter in {count} of {all} groups: stop no other \
+                 metadata node until it has left them"
+            );
+            FindingKind::NotVoter.about(default_name(voter), message)
+        });
+        findings.collect()
     }
 
     /// Reports replicas that have applied the same entries but have different contents.
@@ -318,6 +352,26 @@ pub(crate) mod tests {
         assert_eq!(status.replicas.len(), 1);
         assert_eq!(metadata.status(GroupId::ROOT, None).voters, [""; 0]);
         assert!(metadata.is_up(NodeId::new(7)) && !metadata.is_up(NodeId::new(8)));
+    }
+
+    #[test]
+    fn replaced_node_is_a_problem_while_any_replica_counts_its_vote() {
+        let (joint, done): (&[u64], &[u64]) = (&[1, 2, 3, 4], &[1, 2, 4]);
+        let problems = |leader, follower| {
+            let nodes = vec![
+                report(1, Some(replica("leader", 3, 9, leader))),
+                report(2, Some(replica("follower", 3, 9, follower))),
+                report(4, Some(replica("follower", 3, 9, leader))),
+            ];
+            MetadataReport::new(nodes).problems(&[GROUP])
+        };
+        for leader in [joint, done] {
+            let found = problems(leader, joint);
+            assert_eq!(found.len(), 1, "{found:?}");
+            let expected = "node 3 is still a voter in 1 of 1 groups";
+            assert!(found[0].message.contains(expected), "{found:?}");
+        }
+        assert_eq!(problems(done, done), []);
     }
 
     #[test]
