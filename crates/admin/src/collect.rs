@@ -21,7 +21,7 @@ use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
 };
-use cairn_types::cluster::StorageNode;
+use cairn_types::cluster::{ChosenVoters, StorageNode};
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::data;
 use futures::future::{join_all, try_join_all};
@@ -132,8 +132,9 @@ impl Collector {
     async fn query_nodes(&self, layout: &Layout, is_root_led: bool) -> ClusterStatus {
         let topology = layout.topology();
         let data_groups = &topology.data_groups;
-        let (metadata, pending, described, list, active_format) = futures::join!(
+        let (metadata, chosen, pending, described, list, active_format) = futures::join!(
             query_meta_nodes(&self.meta, layout),
+            chosen_voters(&self.meta),
             join_all(data_groups.iter().map(|group| self.pending_work(*group))),
             join_all(topology.nodes.iter().map(|node| self.describe(node))),
             self.list_processes(layout),
@@ -151,7 +152,7 @@ impl Collector {
         let meta_disks = metadata.disks();
 
         let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
-        findings.extend(metadata.problems(&all_groups(layout).collect::<Vec<_>>()));
+        findings.extend(metadata.problems(&all_groups(layout).collect::<Vec<_>>(), &chosen));
         findings.extend(meta_disks.iter().filter_map(space::check_meta_disk));
         findings.extend(crate::meta_scrub::findings(&metadata));
         findings.extend(crate::backup::Backup::of(&metadata).findings);
@@ -331,6 +332,14 @@ pub(crate) async fn query_meta_nodes(meta: &MetaClient, layout: &Layout) -> Meta
         }
     });
     MetadataReport::new(join_all(reports).await)
+}
+
+/// Returns the operator's choice of voters. It is empty if the root group does not return it in time, or is led by
+/// a release without work records.
+pub(crate) async fn chosen_voters(meta: &MetaClient) -> ChosenVoters {
+    let records = WorkRecords::new(meta.clone());
+    let chosen = timeout(STATUS_TIMEOUT, records.chosen_voters()).await;
+    chosen.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 /// Returns the root group and all data groups.

@@ -19,6 +19,7 @@ pub mod manage;
 pub mod master_key;
 pub mod meta_scrub;
 mod monitor;
+pub mod move_group;
 pub mod provision;
 pub mod rebalance;
 pub mod removal;

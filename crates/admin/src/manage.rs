@@ -21,9 +21,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use crate::collect::metadata::{GroupView, MetadataReport};
-use crate::collect::{all_groups, query_meta_nodes};
+use crate::collect::{all_groups, chosen_voters, query_meta_nodes};
 use crate::removal::{NodesToRemove, nodes_to_remove};
-use find::{NodeRecord, find, find_meta};
+use find::{NodeRecord, find, find_group, find_meta};
 pub use outlook::{Move, moves_table};
 
 /// Timeout for a response of the root group.
@@ -106,8 +106,8 @@ impl ClusterManager {
         }
     }
 
-    /// Makes a registered metadata node a voter. Waits up to a minute until it is a voter in every group.
-    /// Does nothing for a storage node, because such a node joins the cluster when it registers.
+    /// Makes a registered metadata node a voter. Waits up to a minute until it is a voter in every group, except
+    /// for groups that were moved to other nodes. Does nothing for a storage node, because such a node joins the cluster when it registers.
     ///
     /// # Errors
     /// All kinds of `ChangeError`.
@@ -134,11 +134,26 @@ impl ClusterManager {
         })
         .await?;
         let name = &node.name;
-        let votes = |view: &GroupView<'_>| view.voters.contains(&node.id);
+        let (layout, chosen) = futures::join!(self.layout(), chosen_voters(&self.meta));
+        let layout = layout.map_err(|_| ChangeError::Incomplete(format!(
+            "{name} is becoming a voter, but the root group is unreachable now: check with `cairn admin groups`"
+        )))?;
+        let rows = &layout.topology().meta_nodes;
+        let is_to_vote = |group: GroupId| chosen.of(group, rows).contains(&node.id);
+        let votes =
+            |group, view: &GroupView<'_>| !is_to_vote(group) || view.voters.contains(&node.id);
         let waited = self.wait_for_all_groups(votes).await;
         waited.map_err(|pending| timed_out(&format!("{name} is not a voter in {pending} yet")))?;
-        let count = all_groups(&layout).count();
-        let done = format!("{name} is a voter in all {count} groups");
+        let all = all_groups(&layout).count();
+        let done = match all_groups(&layout)
+            .filter(|group| is_to_vote(*group))
+            .count()
+        {
+            count if count == all => format!("{name} is a voter in all {all} groups"),
+            count => format!(
+                "{name} is a voter in {count} of {all} groups; the others were moved to other nodes"
+            ),
+        };
         Ok(node_result(name, done))
     }
 
@@ -168,7 +183,7 @@ impl ClusterManager {
         check_majority_without(node, &query_meta_nodes(&self.meta, layout).await)?;
         self.change(RootMutation::RetireMeta { node: node.id })
             .await?;
-        let is_gone = |view: &GroupView<'_>| {
+        let is_gone = |_, view: &GroupView<'_>| {
             view.leader != Some(node.id)
                 && !view.possible_voters().contains(&node.id)
                 && !view.learners.contains(&node.id)
@@ -195,13 +210,7 @@ impl ClusterManager {
         to: Option<&str>,
     ) -> Result<ChangeResult, ChangeError> {
         let layout = self.layout().await?;
-        let group = GroupId::new(group);
-        let last = all_groups(&layout).max().unwrap_or(group);
-        if all_groups(&layout).all(|known| known != group) {
-            return Err(ChangeError::NoSuch(format!(
-                "group {group} does not exist: the groups are 0 to {last}"
-            )));
-        }
+        let group = find_group(&layout, group)?;
         let mut metadata = query_meta_nodes(&self.meta, &layout).await;
         let successor = match to {
             Some(name) => find_meta(&metadata, name)?,
@@ -303,7 +312,7 @@ impl ClusterManager {
     /// returns the groups for which it is still false.
     pub(crate) async fn wait_for_all_groups(
         &self,
-        holds: impl Fn(&GroupView<'_>) -> bool,
+        holds: impl Fn(GroupId, &GroupView<'_>) -> bool,
     ) -> Result<(), String> {
         let deadline = self.now() + MEMBERS_TIMEOUT;
         loop {
@@ -315,7 +324,7 @@ impl ClusterManager {
             let pending: Vec<String> = all_groups(&layout)
                 .filter(|group| {
                     let view = metadata.group(*group);
-                    !view.is_some_and(|view| view.leader.is_some() && holds(&view))
+                    !view.is_some_and(|view| view.leader.is_some() && holds(*group, &view))
                 })
                 .map(|group| group.to_string())
                 .collect();
@@ -338,7 +347,7 @@ fn node_result(name: &str, done: String) -> ChangeResult {
     }
 }
 
-fn timed_out(what: &str) -> ChangeError {
+pub(crate) fn timed_out(what: &str) -> ChangeError {
     ChangeError::Incomplete(format!(
         "{what} after {} s; the change continues in the background: check with `cairn admin groups`",
         MEMBERS_TIMEOUT.as_secs()

@@ -1,6 +1,7 @@
 //! Client for the records in which background work keeps its progress and results.
 
 use bytes::Bytes;
+use cairn_types::cluster::ChosenVoters;
 use cairn_types::namespace::{MaintenanceMutation, RootQuery, RootView, WorkRecord};
 
 use crate::meta::{MetaClient, MutateError, QueryError};
@@ -48,6 +49,15 @@ impl WorkRecords {
             RootView::WorkRecords(records) => Ok(records),
             _ => Err(QueryError::unexpected_view()),
         }
+    }
+
+    /// Returns the voters that an operator has chosen for data groups.
+    ///
+    /// # Errors
+    /// Like `list`.
+    pub async fn chosen_voters(&self) -> Result<ChosenVoters, QueryError> {
+        let records = self.list(ChosenVoters::RECORD_PREFIX).await?;
+        Ok(ChosenVoters::from_records(&records))
     }
 
     /// Deletes a record, if it exists.

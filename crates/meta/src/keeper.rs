@@ -1,5 +1,5 @@
-//! Keeps the membership of every Raft group in line with the cluster's metadata nodes, and spreads the
-//! leaders evenly over the voters.
+//! Keeps the membership of every Raft group in line with the cluster's metadata nodes and the operator's
+//! choice of voters, and spreads the leaders evenly over the voters.
 //!
 //! Every node runs a keeper, but only the keeper on the root group's leader acts. When that leader changes,
 //! two keepers may act at the same time, or a change may be interrupted. Both cases are safe, because each
@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::turns::{Phase, get_turn};
-use cairn_types::cluster::MetaNode;
+use cairn_types::cluster::{ChosenVoters, MetaNode};
 use cairn_types::id::{Epoch, GroupId, NodeId};
-use cairn_types::namespace::{Query, RootQuery, RootView, View};
+use cairn_types::namespace::{Query, RootQuery, RootView, View, WorkRecord};
 use futures::future::join_all;
 use tonic::Code;
 
@@ -55,6 +55,9 @@ pub(crate) async fn run(node: Arc<Node>, source: MemberSource) {
     }
 }
 
+/// Group, with the members that it should have.
+type Target = (Arc<Group>, Members);
+
 struct Keeper {
     node: Arc<Node>,
     source: MemberSource,
@@ -75,29 +78,41 @@ impl Keeper {
             self.uneven_since = None;
             return Ok(());
         }
-        let target = match &self.source {
-            MemberSource::Registered => plan::members(&registered(&root)?),
-            MemberSource::Fixed(members) => members.clone(),
-        };
+        let targets = self.targets(&root)?;
         // No nodes are registered until the cluster has been created.
-        if target.voters.is_empty() {
+        if targets.iter().any(|(_, target)| target.voters.is_empty()) {
             return Ok(());
         }
-        if self.change_members(&target).await {
+        if self.change_members(&targets).await {
             self.uneven_since = None;
         } else if matches!(self.source, MemberSource::Registered) {
-            self.spread_leaders(&root, &target).await;
+            self.spread_leaders(&root, &targets).await;
         }
         Ok(())
     }
 
-    /// Changes the members of all groups to `target`. Returns whether any group differed from `target`.
-    async fn change_members(&mut self, target: &Members) -> bool {
-        let mut groups = self.node.groups();
-        groups.retain(|group| !plan::is_settled(target, &group.membership()));
-        let changing: BTreeSet<GroupId> = groups.iter().map(|group| group.id()).collect();
+    fn targets(&self, root: &Group) -> Result<Vec<Target>, String> {
+        let groups = self.node.groups().into_iter();
+        if let MemberSource::Fixed(members) = &self.source {
+            return Ok(groups.map(|group| (group, members.clone())).collect());
+        }
+        let registered = registered(root)?;
+        let records = work_records(root.tables(), ChosenVoters::RECORD_PREFIX)?;
+        let chosen = ChosenVoters::from_records(&records);
+        let targets = groups.map(|group| {
+            let members = plan::members(group.id(), &registered, &chosen);
+            (group, members)
+        });
+        Ok(targets.collect())
+    }
+
+    /// Changes the members of all groups to their targets. Returns whether any group differed from its target.
+    async fn change_members(&mut self, targets: &[Target]) -> bool {
+        let mut groups: Vec<&Target> = targets.iter().collect();
+        groups.retain(|(group, target)| !plan::is_settled(target, &group.membership()));
+        let changing: BTreeSet<GroupId> = groups.iter().map(|(group, _)| group.id()).collect();
         self.announced.retain(|group, _| changing.contains(group));
-        for group in &groups {
+        for (group, target) in &groups {
             let announced = self.announced.insert(group.id(), target.clone());
             if announced.as_ref() != Some(target) {
                 let (voters, learners) = (target.voters.keys(), target.learners.keys());
@@ -110,7 +125,10 @@ impl Keeper {
                 );
             }
         }
-        join_all(groups.iter().map(|group| self.change_group(group, target))).await;
+        let changes = groups
+            .iter()
+            .map(|(group, target)| self.change_group(group, target));
+        join_all(changes).await;
         !groups.is_empty()
     }
 
@@ -158,9 +176,9 @@ impl Keeper {
     }
 
     /// Moves the leadership of one group if the leaders have been unevenly spread for `UNEVEN_GRACE`.
-    async fn spread_leaders(&mut self, root: &Group, target: &Members) {
+    async fn spread_leaders(&mut self, root: &Group, targets: &[Target]) {
         let now = self.node.clock().monotonic();
-        let Some(transfer) = self.plan_transfer(root, target) else {
+        let Some(transfer) = self.plan_transfer(root, targets) else {
             self.uneven_since = None;
             return;
         };
@@ -208,14 +226,14 @@ impl Keeper {
 
     /// Plans one leadership transfer if an available voter leads too few groups. Returns `None` while any
     /// group has no leader or is changing its voters.
-    fn plan_transfer(&self, root: &Group, target: &Members) -> Option<plan::Transfer> {
-        let groups = self.node.groups();
-        let mut leaders = BTreeMap::new();
-        for group in &groups {
+    fn plan_transfer(&self, root: &Group, targets: &[Target]) -> Option<plan::Transfer> {
+        let (mut leaders, mut voters) = (BTreeMap::new(), BTreeMap::new());
+        for (group, target) in targets {
             if !group.has_live_leader() || group.voter_sets().len() > 1 {
                 return None;
             }
             leaders.insert(group.id(), group.leader()?);
+            voters.insert(group.id(), &target.voters);
         }
         let me = self.node.id();
         let is_available = |voter: &NodeId| {
@@ -224,8 +242,12 @@ impl Keeper {
             *voter == me
                 || (root.responded_recently(*voter) && !self.node.skew().differs_from(*voter))
         };
-        let voters = target.voters.keys().copied().filter(is_available);
-        plan::transfer(&leaders, &voters.collect())
+        let all = voters.get(&GroupId::ROOT)?.keys().copied();
+        let may_lead = |group: GroupId, node: NodeId| {
+            let of_group = voters.get(&group);
+            of_group.is_some_and(|of_group| of_group.contains_key(&node))
+        };
+        plan::transfer(&leaders, &all.filter(is_available).collect(), may_lead)
     }
 }
 
@@ -242,6 +264,17 @@ pub(crate) fn registered_in(root: &Tables) -> Result<Vec<MetaNode>, String> {
     let view = cairn_catalog::query(&root.freeze(), GroupId::ROOT, &query);
     match view.map_err(|error| error_chain(&error))? {
         Ok(View::Root(RootView::Topology(Some(topology)))) => Ok(topology.meta_nodes),
+        Ok(_) | Err(_) => Ok(Vec::new()),
+    }
+}
+
+/// Returns the work records in the root group's tables whose names start with `prefix`.
+pub(crate) fn work_records(root: &Tables, prefix: &str) -> Result<Vec<WorkRecord>, String> {
+    let prefix = prefix.to_owned();
+    let query = Query::Root(RootQuery::WorkRecords { prefix });
+    let view = cairn_catalog::query(&root.freeze(), GroupId::ROOT, &query);
+    match view.map_err(|error| error_chain(&error))? {
+        Ok(View::Root(RootView::WorkRecords(records))) => Ok(records),
         Ok(_) | Err(_) => Ok(Vec::new()),
     }
 }

@@ -18,7 +18,7 @@ use cairn_types::id::{BucketId, ClusterId, GroupId, NodeId, RequestId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::{
     Command, Control, DataMutation, DataReply, MAINTENANCE_VERSION, MaintenanceMutation, Mutation,
-    MutationRequest, Query, Reply, RootMutation, RootQuery, RootView, View,
+    MutationRequest, Reply, RootMutation,
 };
 use cairn_types::time::Timestamp;
 use openraft::BasicNode;
@@ -176,12 +176,7 @@ pub fn is_superseded(topology: &Topology, node: NodeId) -> bool {
 
 /// Returns the time of the last restore according to the root group's tables; 0 if there was none.
 pub(crate) fn restored_ms(root: &Tables) -> io::Result<u64> {
-    let prefix = RESTORE_RECORD.to_owned();
-    let query = Query::Root(RootQuery::WorkRecords { prefix });
-    let view = cairn_catalog::query(&root.latest(), GroupId::ROOT, &query);
-    let Ok(View::Root(RootView::WorkRecords(records))) = view.map_err(io::Error::other)? else {
-        return Ok(0);
-    };
+    let records = crate::keeper::work_records(root, RESTORE_RECORD).map_err(io::Error::other)?;
     let record = records.iter().find(|record| record.name == RESTORE_RECORD);
     let time = record.and_then(|record| str::from_utf8(&record.value).ok()?.parse().ok());
     Ok(time.unwrap_or(0))

@@ -6,6 +6,7 @@ mod reader;
 mod records;
 mod table;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -255,10 +256,8 @@ impl Scrubber {
 async fn report_damage(node: &Node, database: &Database, reason: String) {
     database.set_damaged();
     damage::record(node.dir(), &reason);
-    let sets = node
-        .root()
-        .map(|root| root.voter_sets())
-        .unwrap_or_default();
+    let groups = node.groups();
+    let sets: BTreeSet<_> = groups.iter().flat_map(|group| group.voter_sets()).collect();
     let mut is_spare = !sets.is_empty();
     for voters in sets {
         let others = voters.iter().filter(|voter| **voter != node.id().get());

@@ -290,6 +290,10 @@ pub(crate) enum AdminCommand {
     Reset,
     /// Show, replace or remove the fault rules of a `cairn dev` test server.
     Faults(crate::operator::FaultsArguments),
+    /// Choose the metadata nodes that vote in a data group, and wait until one of them leads it.
+    ///
+    /// Only these nodes then commit the group's writes and serve its requests. The others keep a copy.
+    MoveGroup(crate::operator::MoveGroupArguments),
     /// Transfer the leadership of a metadata group to another node, and wait until that node is the leader.
     TransferLeader {
         /// Number of the group; 0 is the root group.

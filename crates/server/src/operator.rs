@@ -8,6 +8,7 @@ mod controls;
 mod convert;
 mod disks;
 mod drain;
+mod move_group;
 mod progress;
 mod provision;
 mod rebalance;
@@ -40,6 +41,7 @@ pub(crate) use controls::FaultsArguments;
 pub(crate) use convert::ConvertArguments;
 pub(crate) use disks::{AddDiskArguments, ReplaceDiskArguments};
 pub(crate) use drain::{DrainArguments, RemoveDiskArguments, RemoveNodeArguments};
+pub(crate) use move_group::MoveGroupArguments;
 pub(crate) use rebalance::{RebalanceArguments, WeightArguments};
 pub(crate) use repair::RepairArguments;
 pub(crate) use restore::RestoreArguments;
@@ -134,6 +136,7 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
         AdminCommand::Collector { action } => collector::run(&target()?, json, *action)?,
         AdminCommand::Reset => controls::reset(&target()?, json)?,
         AdminCommand::Faults(arguments) => controls::faults(&target()?, json, arguments)?,
+        AdminCommand::MoveGroup(group) => move_group::run(&target()?, json, group)?,
         AdminCommand::TransferLeader { group, name } => {
             let (group, node) = (*group, name.clone());
             change(

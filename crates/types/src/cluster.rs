@@ -1,10 +1,12 @@
 //! Topology of the cluster: nodes, disks, pools and placement groups.
 
 mod maintenance;
+mod voters;
 
 use crate::id::{ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 
 pub use maintenance::{Controls, DiskCondition, DiskHealth, Maintenance, MemberMove};
+pub use voters::ChosenVoters;
 
 /// Erasure profile: a stripe has `k` data cells and `m` parity cells, and any `k` cells restore the stripe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -32,7 +32,7 @@ pub(crate) fn wait_for_conditions(cluster: &Cluster, node: &str, conditions: &[&
 }
 
 #[track_caller]
-fn assert_refused(cluster: &Cluster, arguments: &[&str], reason: &str) {
+pub(crate) fn assert_refused(cluster: &Cluster, arguments: &[&str], reason: &str) {
     let output = cluster.admin(arguments);
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{arguments:?}: {message}");

@@ -1,4 +1,4 @@
-//! Metadata nodes that are removed, fail, reach only some of their peers, or have slow disks.
+//! Metadata nodes that are removed, lose a vote, fail, reach only some of their peers, or have slow disks.
 
 use std::fs;
 use std::path::Path;
@@ -10,6 +10,7 @@ use cairn_cluster_tests::description::Role;
 use cairn_cluster_tests::namespace::{Namespace, mark_connections, separate, write_exec_wrapper};
 use cairn_dev_tests::wait;
 
+use crate::disks::assert_refused;
 use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime};
 use crate::sdk_user::SdkUser;
 
@@ -70,6 +71,51 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
         );
         assert_serves(&cluster, &buckets);
     }
+    assert_eq!(user.stop(&runtime).1, Vec::<String>::new());
+    cluster.finish(&[]);
+}
+
+#[test]
+fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
+    let runtime = runtime();
+    let cluster = Cluster::start("move-group", &arguments("5"));
+    let buckets = create_buckets(&runtime, &cluster, "move", DATA_GROUPS);
+    let user = SdkUser::start(&runtime, &cluster, "gateway-1");
+    let voters = |group| cluster.status().group(group).unwrap().voters.clone();
+    let move_to = |nodes: &[&str]| cluster.admin_stdout(&[&["move-group", "1"], nodes].concat());
+    let (all, chosen) = (voters(0), ["meta-3", "meta-4", "meta-5"]);
+    for (command, reason) in [
+        ("1 meta-3 meta-4 meta-4", "at least 3 different"),
+        ("0 meta-3 meta-4 meta-5", "all metadata nodes vote"),
+        ("3 meta-3 meta-4 meta-5", "does not exist"),
+        ("1 meta-3 meta-4 storage-1", "unknown node"),
+    ] {
+        let command: Vec<&str> = ["move-group"]
+            .into_iter()
+            .chain(command.split(' '))
+            .collect();
+        assert_refused(&cluster, &command, reason);
+    }
+    move_to(&[&chosen[..], &["--dry-run"]].concat());
+    assert_eq!(voters(1), all);
+
+    cluster.admin_stdout(&["transfer-leader", "1", "meta-1"]);
+    move_to(&chosen);
+    assert_eq!(voters(1), chosen);
+    assert_eq!(voters(2), all);
+    assert_serves(&cluster, &buckets);
+    cluster.admin_stdout(&["add-node", "meta-1"]);
+    cluster.wait_for_status("healthy, and the learners have the same data", |status| {
+        let group = status.group(1).unwrap();
+        status.problems.is_empty() && group.replicas.len() == 5 && group.agrees() == Some(true)
+    });
+    move_to(&["--all"]);
+    assert_eq!(voters(1), all);
+
+    move_to(&chosen);
+    cluster.admin_stdout(&["remove-node", "meta-5"]);
+    assert_eq!(voters(1), all[..4]);
+    assert_serves(&cluster, &buckets);
     assert_eq!(user.stop(&runtime).1, Vec::<String>::new());
     cluster.finish(&[]);
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_client::meta::{MetaBackup, MetaDisk, MetaScrubStatus, NodeError, ReplicaStatus};
-use cairn_types::cluster::MetaNode;
+use cairn_types::cluster::{ChosenVoters, MetaNode};
 use cairn_types::id::{GroupId, NodeId};
 
 use crate::status::{self, Finding, FindingKind, MetaDiskStatus};
@@ -165,7 +165,7 @@ impl MetadataReport {
     }
 
     /// Returns the problems of all metadata nodes, and the problems of their replicas in `groups`.
-    pub(super) fn problems(&self, groups: &[GroupId]) -> Vec<Finding> {
+    pub(super) fn problems(&self, groups: &[GroupId], chosen: &ChosenVoters) -> Vec<Finding> {
         let mut problems = Vec::new();
         let views: Vec<(GroupId, GroupView<'_>)> = groups
             .iter()
@@ -179,8 +179,9 @@ impl MetadataReport {
                 );
                 problems.push(FindingKind::MetaNodeUnreachable.about(&name, message));
             }
-            let is_to_vote = report.row.as_ref().is_some_and(|row| row.is_voter);
-            let missing = views.iter().filter(|(_, view)| {
+            let missing = views.iter().filter(|(group, view)| {
+                let rows = self.nodes.iter().filter_map(|report| report.row.as_ref());
+                let is_to_vote = chosen.of(*group, rows).contains(&report.id);
                 // Unreachable nodes are skipped here: they cannot become voters, and are already reported as
                 // unreachable.
                 is_to_vote && report.replicas.is_ok() && !view.voters.contains(&report.id)
@@ -363,7 +364,7 @@ pub(crate) mod tests {
                 report(2, Some(replica("follower", 3, 9, follower))),
                 report(4, Some(replica("follower", 3, 9, leader))),
             ];
-            MetadataReport::new(nodes).problems(&[GROUP])
+            MetadataReport::new(nodes).problems(&[GROUP], &ChosenVoters::default())
         };
         for leader in [joint, done] {
             let found = problems(leader, joint);
@@ -384,7 +385,8 @@ pub(crate) mod tests {
             report(3, None),
             report(4, Some(replica("stopped", 3, 0, &[]))),
         ];
-        let problems = MetadataReport::new(nodes).problems(&[GroupId::ROOT, GROUP]);
+        let problems =
+            MetadataReport::new(nodes).problems(&[GroupId::ROOT, GROUP], &ChosenVoters::default());
         let problems: Vec<_> = problems.iter().map(|one| &one.message).collect();
         assert_eq!(
             problems,
@@ -397,6 +399,9 @@ pub(crate) mod tests {
             ]
         );
         let healthy = vec![report(1, Some(replica("leader", 3, 9, &[1])))];
-        assert_eq!(MetadataReport::new(healthy).problems(&[GROUP]), []);
+        assert_eq!(
+            MetadataReport::new(healthy).problems(&[GROUP], &ChosenVoters::default()),
+            []
+        );
     }
 }

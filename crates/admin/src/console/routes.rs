@@ -51,6 +51,7 @@ routes! {
     POST crate::disks::ADD_PATH => crate::disks::add,
     POST crate::disks::REPLACE_PATH => crate::disks::replace,
     POST crate::drain::PATH => crate::drain::run,
+    POST crate::move_group::PATH => crate::move_group::run,
     POST crate::rebalance::PATH => crate::rebalance::run,
     POST crate::rebalance::SET_WEIGHT_PATH => crate::rebalance::set_weight,
     POST crate::removal::CHECK_NODE_PATH => crate::removal::check_node,

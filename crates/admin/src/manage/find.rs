@@ -1,13 +1,14 @@
-//! Finds the node or disk that an operator has entered. Names take precedence over ids.
+//! Finds the node, group or disk that an operator has entered. Names take precedence over ids.
 
 use std::path::Path;
 
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{MetaNode, StorageNode, Topology};
-use cairn_types::id::{DiskId, NodeId};
+use cairn_types::id::{DiskId, GroupId, NodeId};
 use tokio::time::timeout;
 
 use super::{ChangeError, ClusterManager, NODE_TIMEOUT};
+use crate::collect::all_groups;
 use crate::collect::metadata::{MetaNodeReport, MetadataReport};
 
 /// Fewest digits that stand for the id of a disk.
@@ -70,6 +71,17 @@ pub(crate) fn find<'a>(topology: &'a Topology, text: &str) -> Result<NodeRecord<
             )))
         }
     }
+}
+
+/// Returns the metadata group with this number.
+pub(crate) fn find_group(layout: &Layout, number: u16) -> Result<GroupId, ChangeError> {
+    let found = all_groups(layout).find(|group| group.get() == number);
+    found.ok_or_else(|| {
+        let last = all_groups(layout).max().unwrap_or(GroupId::ROOT);
+        ChangeError::NoSuch(format!(
+            "group {number} does not exist: the groups are 0 to {last}"
+        ))
+    })
 }
 
 /// Returns the metadata node with this name or id.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_types::cluster::MetaNode;
+use cairn_types::cluster::{ChosenVoters, MetaNode};
 use cairn_types::id::{GroupId, NodeId};
 
 use crate::consensus::Membership;
@@ -16,11 +16,12 @@ pub(super) struct Transfer {
     pub(super) to: NodeId,
 }
 
-/// Returns the members that every group should have: all registered nodes, as voters or learners.
-pub(super) fn members(registered: &[MetaNode]) -> Members {
+/// Returns the members that a group should have: all registered nodes, as voters or learners.
+pub(super) fn members(group: GroupId, registered: &[MetaNode], chosen: &ChosenVoters) -> Members {
+    let voters = chosen.of(group, registered);
     let mut members = Members::default();
     for node in registered {
-        let part = if node.is_voter {
+        let part = if voters.contains(&node.id) {
             &mut members.voters
         } else {
             &mut members.learners
@@ -89,26 +90,26 @@ pub(super) fn steps(target: &Members, current: &Membership) -> Vec<Members> {
     steps
 }
 
-/// Plans a leadership transfer from the node that leads the most groups to the voter that leads the fewest.
-/// Returns `None` unless the two counts differ by at least two.
+/// Plans the leadership transfer between the two nodes whose numbers of led groups differ most. Returns `None`
+/// unless they differ by at least two. `may_lead` tells whether one of `voters` votes in a group.
 pub(super) fn transfer(
     leaders: &BTreeMap<GroupId, NodeId>,
     voters: &BTreeSet<NodeId>,
+    may_lead: impl Fn(GroupId, NodeId) -> bool,
 ) -> Option<Transfer> {
-    let led = |voter: &NodeId| leaders.values().filter(|leader| *leader == voter).count();
-    let to = *voters.iter().min_by_key(|voter| led(voter))?;
-    let from = *leaders.values().max_by_key(|leader| led(leader))?;
-    if led(&from) < led(&to) + 2 {
-        return None;
+    let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+    for leader in leaders.values() {
+        *counts.entry(*leader).or_default() += 1;
     }
+    let led = |node: NodeId| counts.get(&node).copied().unwrap_or(0);
+    let transfers = leaders.iter().filter_map(|(&group, &from)| {
+        let successors = voters.iter().copied().filter(|to| may_lead(group, *to));
+        let to = successors.min_by_key(|to| led(*to))?;
+        (led(from) >= led(to) + 2).then_some(Transfer { group, from, to })
+    });
     // Data groups are preferred over the root group, because moving the root group's leader also moves the
     // active keeper.
-    let led_by = leaders.iter().rev().find(|(_, leader)| **leader == from);
-    led_by.map(|(group, _)| Transfer {
-        group: *group,
-        from,
-        to,
-    })
+    transfers.max_by_key(|transfer| (led(transfer.from) - led(transfer.to), transfer.group))
 }
 
 #[cfg(test)]
@@ -126,6 +127,10 @@ mod tests {
             incarnation: 1,
             is_voter,
         }
+    }
+
+    fn members(registered: &[MetaNode]) -> Members {
+        super::members(GroupId::ROOT, registered, &ChosenVoters::default())
     }
 
     fn group(voters: &[&[u64]], all: &[u64]) -> Membership {
@@ -185,7 +190,7 @@ mod tests {
             .collect();
         let available: BTreeSet<NodeId> = [1, 2, 3].map(NodeId::new).into();
         let mut moves = 0;
-        while let Some(Transfer { group, from, to }) = transfer(&leaders, &available) {
+        while let Some(Transfer { group, from, to }) = transfer(&leaders, &available, |_, _| true) {
             assert_eq!(leaders.insert(group, to), Some(from));
             moves += 1;
             assert!(moves < 10);
@@ -199,10 +204,19 @@ mod tests {
         let two = [1, 2].map(NodeId::new).into();
         assert_eq!(moves, 6);
         assert_eq!(
-            transfer(&leaders, &two),
+            transfer(&leaders, &two, |_, _| true),
             None,
             "3 each, and 3 of an unavailable node"
         );
-        assert_eq!(transfer(&leaders, &BTreeSet::new()), None);
+        assert_eq!(transfer(&leaders, &BTreeSet::new(), |_, _| true), None);
+    }
+
+    #[test]
+    fn leadership_moves_only_to_a_voter_of_the_group() {
+        let (from, to) = (NodeId::new(1), NodeId::new(2));
+        let leaders = (0..3).map(|group| (GroupId::new(group), from)).collect();
+        let group = GroupId::new(1);
+        let planned = transfer(&leaders, &[from, to].into(), |led, _| led <= group);
+        assert_eq!(planned, Some(Transfer { group, from, to }));
     }
 }

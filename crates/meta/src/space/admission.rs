@@ -1,4 +1,4 @@
-//! Decides whether the disks of a group's voters have room for a mutation.
+//! Decides whether the disks of the voters have room for a mutation.
 //!
 //! A mutation is refused if even one voter's disk is full. If the other voters continued without it, that
 //! voter would fall behind. After the next node failure, it could then not help to commit the deletions that
@@ -57,7 +57,10 @@ pub(crate) fn admit<'a>(
         state.pending_len
     };
     let admission = Admission { space, len };
-    let voters = group.voter_sets().into_iter().flatten();
+    // The voters of the root group store every group, also those in which they have no vote.
+    let root = node.root();
+    let voters = root.as_deref().unwrap_or(group).voter_sets();
+    let voters = voters.into_iter().flatten();
     let peers = voters.filter_map(|voter| node.peers().rooms().get(voter, now));
     let mut rooms = peers.chain([space.room()]);
     let is_refused = match growth(mutation) {

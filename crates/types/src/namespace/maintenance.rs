@@ -117,7 +117,7 @@ pub enum Control {
 }
 
 /// Progress or result of background work, kept in the root group so that it outlives the worker. The
-/// metadata nodes do not interpret the value.
+/// state machine does not interpret the value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkRecord {
     /// Name of 1 to [`Self::MAX_NAME_LEN`] bytes.

@@ -117,12 +117,21 @@ impl Neighbors {
         self.me
     }
 
-    /// Whether the cluster works without this node while `absent` of its `count` neighbors are unavailable.
-    pub(super) fn can_spare(&self, absent: usize, count: usize) -> bool {
-        match self.neighborhood {
-            Neighborhood::Voters(_) => absent == 0 || (count - absent) * 2 > count + 1,
+    /// Whether the cluster works without this node while the neighbors `absent` are unavailable.
+    pub(super) async fn can_spare(&self, absent: &[NodeId]) -> bool {
+        let keeps_majority = |replica: &ReplicaStatus| {
+            let voters = replica.voters.iter();
+            let remaining = voters.filter(|voter| **voter != self.me && !absent.contains(voter));
+            !replica.voters.contains(&self.me) || remaining.count() * 2 > replica.voters.len()
+        };
+        match &self.neighborhood {
+            _ if absent.is_empty() => true,
+            Neighborhood::Voters(client) => {
+                let own = client.node_status(self.me).await;
+                own.is_ok_and(|own| own.replicas.iter().all(keeps_majority))
+            }
             // Blobs that were written during an earlier restart may have only one shard to spare.
-            Neighborhood::PlacementGroups => absent == 0,
+            Neighborhood::PlacementGroups => false,
         }
     }
 

@@ -38,9 +38,11 @@ pub(super) async fn wait(reporter: &Reporter<'_>, neighbors: &mut Neighbors) {
             survey = neighbors.survey(&lagging).await;
         }
         let Some(obstacle) = find_obstacle(&survey.neighbors, ticket, timeout) else {
-            let absent: Vec<String> = survey.neighbors.iter().filter_map(long_absence).collect();
-            if !neighbors.can_spare(absent.len(), survey.neighbors.len()) {
-                reporter.add_risk(absent.join(", "));
+            let surveyed = survey.neighbors.iter();
+            let absences = surveyed.filter_map(|one| Some((one.id, long_absence(one)?)));
+            let (absent, reasons): (Vec<NodeId>, Vec<String>) = absences.unzip();
+            if !neighbors.can_spare(&absent).await {
+                reporter.add_risk(reasons.join(", "));
             }
             return;
         };
