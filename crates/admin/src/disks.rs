@@ -20,6 +20,11 @@ pub const ADD_PATH: &str = "/admin/v1/add-disk";
 /// Path of the endpoint that takes a [`ReplaceDisk`].
 pub const REPLACE_PATH: &str = "/admin/v1/replace-disk";
 
+/// Paths of the endpoints that take the same requests, only check them, and return a [`DiskCheck`].
+pub const CHECK_ADD_PATH: &str = "/admin/v1/check-add-disk";
+/// See [`CHECK_ADD_PATH`].
+pub const CHECK_REPLACE_PATH: &str = "/admin/v1/check-replace-disk";
+
 /// Timeout for a node to register a disk that it has opened.
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -64,13 +69,75 @@ pub struct DiskChange {
     pub done: String,
 }
 
-pub(crate) async fn add(admin: &Admin, request: AddDisk) -> Result<DiskChange, ChangeError> {
-    let manager = &admin.manager;
+/// Result of a dry run of adding or replacing a disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskCheck {
+    /// Name of the node.
+    pub node: String,
+    /// Directory that the node would use.
+    pub path: String,
+    /// Id of the disk that the directory holds; `None` if it would be labelled.
+    pub disk: Option<String>,
+    /// Id of the disk that would be replaced.
+    pub replaced: Option<String>,
+    /// One line that describes the effect for humans.
+    pub done: String,
+}
+
+pub(crate) async fn check_add(admin: &Admin, request: AddDisk) -> Result<DiskCheck, ChangeError> {
+    let node = find_node(&admin.manager, &request).await?;
+    check(&admin.manager, &node, request.path, None).await
+}
+
+pub(crate) async fn check_replace(
+    admin: &Admin,
+    request: ReplaceDisk,
+) -> Result<DiskCheck, ChangeError> {
+    let (node, path, old) = find_replacement(&admin.manager, request).await?;
+    check(&admin.manager, &node, path, Some(old)).await
+}
+
+async fn check(
+    manager: &ClusterManager,
+    node: &StorageNode,
+    path: String,
+    replaces: Option<DiskId>,
+) -> Result<DiskCheck, ChangeError> {
+    let name = &node.name;
+    let held = manager.shards.check_disk(node, &path, replaces).await;
+    let held = held.map_err(|error| match error {
+        AddDiskError::Refused(reason) => ChangeError::Refused(format!("{name}: {reason}")),
+        AddDiskError::Unknown(reason) => {
+            ChangeError::Unavailable(format!("{name} has not replied ({reason})"))
+        }
+    })?;
+    let role = held.map_or_else(|| "a new disk".to_owned(), |disk| format!("disk {disk}"));
+    let instead = replaces.map_or_else(String::new, |old| format!(" in place of disk {old}"));
+    Ok(DiskCheck {
+        done: format!("{name} would use {path} as {role}{instead}; nothing was changed"),
+        node: name.clone(),
+        path,
+        disk: held.map(|disk| disk.to_string()),
+        replaced: replaces.map(|old| old.to_string()),
+    })
+}
+
+/// Returns the node of a request, provided that it is reachable.
+async fn find_node(
+    manager: &ClusterManager,
+    request: &AddDisk,
+) -> Result<StorageNode, ChangeError> {
     manager.require_maintenance().await?;
     let layout = manager.layout().await?;
     let node = find_storage(layout.topology(), &request.node)?;
     // An unreachable node is reported as such, rather than as an unknown outcome.
     describe(manager, node).await?;
+    Ok(node.clone())
+}
+
+pub(crate) async fn add(admin: &Admin, request: AddDisk) -> Result<DiskChange, ChangeError> {
+    let manager = &admin.manager;
+    let node = &find_node(manager, &request).await?;
     let AddedDisk { disk, is_new } = bring_into_service(manager, node, &request.path, None).await?;
     let (name, path) = (&node.name, request.path);
     Ok(DiskChange {
@@ -83,11 +150,11 @@ pub(crate) async fn add(admin: &Admin, request: AddDisk) -> Result<DiskChange, C
     })
 }
 
-pub(crate) async fn replace(
-    admin: &Admin,
+/// Returns the node, the directory of the new disk, and the old disk.
+async fn find_replacement(
+    manager: &ClusterManager,
     request: ReplaceDisk,
-) -> Result<DiskChange, ChangeError> {
-    let manager = &admin.manager;
+) -> Result<(StorageNode, String, DiskId), ChangeError> {
     manager.require_maintenance().await?;
     let layout = manager.layout().await?;
     let old = find_old_disk(manager, &layout, &request.disk).await?;
@@ -111,7 +178,17 @@ pub(crate) async fn replace(
             ))
         })?,
     };
-    let AddedDisk { disk, is_new } = bring_into_service(manager, node, &path, Some(old)).await?;
+    Ok((node.clone(), path, old))
+}
+
+pub(crate) async fn replace(
+    admin: &Admin,
+    request: ReplaceDisk,
+) -> Result<DiskChange, ChangeError> {
+    let manager = &admin.manager;
+    let (node, path, old) = find_replacement(manager, request).await?;
+    let name = &node.name;
+    let AddedDisk { disk, is_new } = bring_into_service(manager, &node, &path, Some(old)).await?;
     let marking = manager.maintain(MaintenanceMutation::SetDiskHealth {
         disk: old,
         health: DiskHealth::Failed,

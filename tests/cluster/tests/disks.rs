@@ -60,13 +60,18 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     let foreign = cluster.description().process("storage-2").data[0].clone();
     let new = own.with_file_name("new-disk");
     let add = ["add-disk", "storage-1", text(&new), "--json"];
-    assert_refused(&cluster, &add, "does not exist");
+    let dry_run = [&add[..], &["--dry-run"]].concat();
+    let assert_both_refused = |reason| {
+        assert_refused(&cluster, &dry_run, reason);
+        assert_refused(&cluster, &add, reason);
+    };
+    assert_both_refused("does not exist");
     fs::create_dir(&new).unwrap();
     fs::write(new.join("notes"), "").unwrap();
-    assert_refused(&cluster, &add, "contains \"notes\"");
+    assert_both_refused("contains \"notes\"");
     fs::remove_file(new.join("notes")).unwrap();
     fs::copy(foreign.join("label"), new.join("label")).unwrap();
-    assert_refused(&cluster, &add, "belongs to node");
+    assert_both_refused("belongs to node");
     fs::remove_file(new.join("label")).unwrap();
     assert_refused(&cluster, &["add-disk", "storage-1", "disk"], "absolute");
     let nested = own.join("segments");
@@ -76,6 +81,8 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
         "inside",
     );
 
+    assert!(cluster.admin_stdout(&dry_run).contains("as a new disk"));
+    assert_eq!(fs::read_dir(&new).unwrap().count(), 0);
     let add = || serde_json::from_str::<Value>(&cluster.admin_stdout(&add)).unwrap();
     let (first, second) = (add(), add());
     assert!(first["is_new"] == true && second["is_new"] == false);
@@ -118,6 +125,9 @@ fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
     wait_for_conditions(&cluster, "storage-1", &["gone"]);
     fs::remove_dir_all(&directory).unwrap();
     fs::create_dir(&directory).unwrap();
+    let planned = cluster.admin_stdout(&["replace-disk", &name, "--dry-run"]);
+    assert!(planned.contains("in place of disk"), "{planned}");
+    assert!(!directory.join("label").exists());
     cluster.admin_stdout(&replace);
     cluster.admin_stdout(&["repair", "--wait", "--timeout=2m"]);
     wait_for_conditions(&cluster, "storage-1", &["in"]);

@@ -50,6 +50,8 @@ routes! {
     POST crate::convert::PATH => crate::convert::run,
     POST crate::disks::ADD_PATH => crate::disks::add,
     POST crate::disks::REPLACE_PATH => crate::disks::replace,
+    POST crate::disks::CHECK_ADD_PATH => crate::disks::check_add,
+    POST crate::disks::CHECK_REPLACE_PATH => crate::disks::check_replace,
     POST crate::drain::PATH => crate::drain::run,
     POST crate::move_group::PATH => crate::move_group::run,
     POST crate::rebalance::PATH => crate::rebalance::run,

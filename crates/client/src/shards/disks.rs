@@ -1,8 +1,10 @@
-//! Latency and scrub progress of disks as their nodes report them, and the call that adds a disk to a node.
+//! Latency and scrub progress of disks as their nodes report them, and the calls that add a disk to a node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_rpc::channel::Channel;
+use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::proto::disks::AddDiskRequest;
 use cairn_rpc::proto::disks::disks_client::DisksClient;
 use cairn_rpc::proto::storage as proto;
@@ -10,7 +12,8 @@ use cairn_runtime::millis;
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
-use tonic::{Code, Request};
+use tonic::service::interceptor::InterceptedService;
+use tonic::{Code, Request, Status};
 
 use super::{DiskSummary, ShardClient};
 
@@ -26,6 +29,8 @@ const STILL_SLOW_FACTOR: u32 = 3;
 
 /// Timeout for labelling and opening a disk.
 const ADD_TIMEOUT: Duration = Duration::from_mins(1);
+
+type DisksStub = DisksClient<InterceptedService<Channel, CallerIdentity>>;
 
 /// Time that one operation took in the last few probes of a disk. All disks get the same probe, so the times
 /// are comparable.
@@ -152,6 +157,36 @@ impl ShardClient {
         path: &str,
         replaces: Option<DiskId>,
     ) -> Result<AddedDisk, AddDiskError> {
+        let (mut stub, request) = self.disk_request(node, path, replaces)?;
+        let reply = stub.add_disk(request).await?.into_inner();
+        Ok(AddedDisk {
+            disk: cairn_rpc::bytes::disk(&reply.disk)?,
+            is_new: reply.is_new,
+        })
+    }
+
+    /// Makes a node check what `add_disk` would. Returns the disk that the directory holds already.
+    ///
+    /// # Errors
+    /// See [`AddDiskError`], but nothing is ever changed.
+    pub async fn check_disk(
+        &self,
+        node: &StorageNode,
+        path: &str,
+        replaces: Option<DiskId>,
+    ) -> Result<Option<DiskId>, AddDiskError> {
+        let (mut stub, request) = self.disk_request(node, path, replaces)?;
+        let held = stub.check_disk(request).await?.into_inner().disk;
+        let held = (!held.is_empty()).then(|| cairn_rpc::bytes::disk(&held));
+        Ok(held.transpose()?)
+    }
+
+    fn disk_request(
+        &self,
+        node: &StorageNode,
+        path: &str,
+        replaces: Option<DiskId>,
+    ) -> Result<(DisksStub, Request<AddDiskRequest>), AddDiskError> {
         let route = self.route(node, 0);
         let (channel, caller) =
             route.ok_or_else(|| AddDiskError::Refused("the node has no valid address".into()))?;
@@ -160,18 +195,19 @@ impl ShardClient {
             replaces: replaces.map(super::id_bytes).unwrap_or_default(),
         });
         request.set_timeout(ADD_TIMEOUT);
-        let mut stub = DisksClient::with_interceptor(channel, caller);
-        let added = stub.add_disk(request).await.and_then(|reply| {
-            let reply = reply.into_inner();
-            Ok(AddedDisk {
-                disk: cairn_rpc::bytes::disk(&reply.disk)?,
-                is_new: reply.is_new,
-            })
-        });
-        added.map_err(|status| match status.code() {
-            Code::FailedPrecondition => AddDiskError::Refused(status.message().to_owned()),
-            _ => AddDiskError::Unknown(status.message().to_owned()),
-        })
+        Ok((DisksClient::with_interceptor(channel, caller), request))
+    }
+}
+
+impl From<Status> for AddDiskError {
+    fn from(status: Status) -> Self {
+        match status.code() {
+            Code::FailedPrecondition => Self::Refused(status.message().to_owned()),
+            Code::Unimplemented => {
+                Self::Refused("its release is too old for this request".to_owned())
+            }
+            _ => Self::Unknown(status.message().to_owned()),
+        }
     }
 }
 

@@ -2,7 +2,10 @@
 
 use anyhow::Result;
 use cairn_admin::command::AdminClient;
-use cairn_admin::disks::{ADD_PATH, AddDisk, DiskChange, REPLACE_PATH, ReplaceDisk};
+use cairn_admin::disks::{
+    ADD_PATH, AddDisk, CHECK_ADD_PATH, CHECK_REPLACE_PATH, DiskChange, DiskCheck, REPLACE_PATH,
+    ReplaceDisk,
+};
 use clap::Args;
 
 use super::{print, request};
@@ -14,6 +17,9 @@ pub(crate) struct AddDiskArguments {
     node: String,
     /// Absolute path of an empty directory on that node, usually the mount point of the disk.
     path: String,
+    /// Check the directory, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 /// Arguments of `cairn admin replace-disk`.
@@ -24,6 +30,9 @@ pub(crate) struct ReplaceDiskArguments {
     /// Empty directory of the new disk [default: the directory of the old disk].
     #[arg(long)]
     path: Option<String>,
+    /// Check the directory, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 pub(super) fn add(target: &AdminClient, json: bool, arguments: &AddDiskArguments) -> Result<()> {
@@ -31,6 +40,10 @@ pub(super) fn add(target: &AdminClient, json: bool, arguments: &AddDiskArguments
         node: arguments.node.clone(),
         path: arguments.path.clone(),
     };
+    if arguments.dry_run {
+        let check: DiskCheck = request(async |now| target.post(CHECK_ADD_PATH, &body, now).await)?;
+        return print(json, &check, || check.done.clone());
+    }
     let change: DiskChange = request(async |now| target.post(ADD_PATH, &body, now).await)?;
     print(json, &change, || change.done.clone())
 }
@@ -44,6 +57,11 @@ pub(super) fn replace(
         disk: arguments.disk.clone(),
         path: arguments.path.clone(),
     };
+    if arguments.dry_run {
+        let check: DiskCheck =
+            request(async |now| target.post(CHECK_REPLACE_PATH, &body, now).await)?;
+        return print(json, &check, || check.done.clone());
+    }
     let change: DiskChange = request(async |now| target.post(REPLACE_PATH, &body, now).await)?;
     print(json, &change, || change.done.clone())
 }

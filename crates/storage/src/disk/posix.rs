@@ -98,20 +98,6 @@ impl PosixDisk {
         })
     }
 
-    /// Returns the first entry that prevents the directory from becoming a new disk.
-    ///
-    /// # Errors
-    /// The directory cannot be read.
-    pub fn unexpected_entry(&self) -> io::Result<Option<String>> {
-        for entry in fs::read_dir(&self.dir)? {
-            let name = entry?.file_name().to_string_lossy().into_owned();
-            if !ALLOWED_ENTRIES.contains(&name.as_str()) {
-                return Ok(Some(name));
-            }
-        }
-        Ok(None)
-    }
-
     /// Creates the directory for segments durably, if it does not exist.
     ///
     /// # Errors
@@ -153,6 +139,26 @@ impl PosixDisk {
         open.keep(segment, Arc::clone(&file));
         Ok(file)
     }
+}
+
+/// Returns the first entry that prevents a directory from becoming a new disk.
+pub(crate) fn unexpected_entry(dir: &Path) -> io::Result<Option<String>> {
+    for entry in fs::read_dir(dir)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        if !ALLOWED_ENTRIES.contains(&name.as_str()) {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
+/// Measures the file system of a directory.
+pub(crate) fn space_of(dir: &Path) -> io::Result<Space> {
+    let stat = rustix::fs::statvfs(dir)?;
+    Ok(Space {
+        capacity_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
+        available_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
+    })
 }
 
 impl OpenFiles {
@@ -288,11 +294,7 @@ impl Disk for PosixDisk {
     }
 
     fn space(&self) -> io::Result<Space> {
-        let stat = rustix::fs::statvfs(&self.dir)?;
-        Ok(Space {
-            capacity_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
-            available_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
-        })
+        space_of(&self.dir)
     }
 
     fn is_read_only(&self) -> bool {

@@ -4,8 +4,9 @@ use std::path::Path;
 
 use cairn_rpc::bytes::{disk, from_u128};
 use cairn_rpc::proto::disks::disks_server::{Disks, DisksServer};
-use cairn_rpc::proto::disks::{AddDiskRequest, AddDiskResponse};
+use cairn_rpc::proto::disks::{AddDiskRequest, AddDiskResponse, CheckDiskResponse};
 use cairn_runtime::error_chain;
+use cairn_types::id::DiskId;
 use tonic::{Request, Response, Status};
 
 use crate::storage::Storage;
@@ -23,9 +24,7 @@ impl Disks for DisksService {
         request: Request<AddDiskRequest>,
     ) -> Result<Response<AddDiskResponse>, Status> {
         let AddDiskRequest { path, replaces } = request.into_inner();
-        let replaces = (!replaces.is_empty())
-            .then(|| disk(&replaces))
-            .transpose()?;
+        let replaces = optional_disk(&replaces)?;
         let added = self.storage.add(Path::new(&path), replaces).await;
         let added = added.map_err(|error| Status::failed_precondition(error_chain(&error)))?;
         Ok(Response::new(AddDiskResponse {
@@ -33,6 +32,26 @@ impl Disks for DisksService {
             is_new: added.is_new,
         }))
     }
+
+    async fn check_disk(
+        &self,
+        request: Request<AddDiskRequest>,
+    ) -> Result<Response<CheckDiskResponse>, Status> {
+        let AddDiskRequest { path, replaces } = request.into_inner();
+        let replaces = optional_disk(&replaces)?;
+        let held = self
+            .storage
+            .check_addition(Path::new(&path), replaces)
+            .await;
+        let held = held.map_err(|error| Status::failed_precondition(error_chain(&error)))?;
+        Ok(Response::new(CheckDiskResponse {
+            disk: held.map(|disk| from_u128(disk.get())).unwrap_or_default(),
+        }))
+    }
+}
+
+fn optional_disk(bytes: &[u8]) -> Result<Option<DiskId>, Status> {
+    (!bytes.is_empty()).then(|| disk(bytes)).transpose()
 }
 
 impl Storage {

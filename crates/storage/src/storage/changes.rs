@@ -60,26 +60,13 @@ impl Storage {
         path: &Path,
         replaces: Option<DiskId>,
     ) -> Result<AddedDisk, AddError> {
-        if !path.is_absolute() || path.to_string_lossy().contains(['\n', '\r']) {
-            return Err(AddError::Path(path.to_owned()));
-        }
         let mut list = self.disks.list.lock().await;
-        let is_lost =
-            |slot: &DiskSlot| matches!(slot.health().0, DiskHealth::Failed | DiskHealth::Gone);
         let old = replaces.and_then(|disk| Some((disk, self.slot(disk)?)));
-        let slot = self.find_slot_at(path);
-        for slot in old.iter().map(|(_, slot)| slot).chain(&slot) {
-            check_now(slot).await;
-        }
-        if let Some((_, slot)) = old.as_ref().filter(|(_, slot)| !is_lost(slot)) {
-            return Err(AddError::InService(slot.path.clone()));
-        }
-        let usable = slot.as_ref().filter(|slot| !is_lost(slot));
-        let added = if let Some(disk) = usable.and_then(|slot| slot.id()) {
+        let added = if let Some(disk) = self.check_slots(path, replaces).await? {
             let is_new = false;
             AddedDisk { disk, is_new }
         } else {
-            if let Some(slot) = slot {
+            if let Some(slot) = self.find_slot_at(path) {
                 slot.release_if_failed();
                 wait_until_closed(&slot).await?;
             }
@@ -99,17 +86,51 @@ impl Storage {
         Ok(added)
     }
 
+    /// Makes the checks of `add`, and changes nothing. Returns the disk that the directory holds.
+    pub(crate) async fn check_addition(
+        &self,
+        path: &Path,
+        replaces: Option<DiskId>,
+    ) -> Result<Option<DiskId>, AddError> {
+        if let Some(disk) = self.check_slots(path, replaces).await? {
+            return Ok(Some(disk));
+        }
+        let (opener, directory) = (self.disks.opener.clone(), path.to_owned());
+        let check = move || {
+            let existing = check_place(&directory, replaces.is_some())?;
+            opener.check_directory(&directory)?;
+            Ok(existing)
+        };
+        let checked = tokio::task::spawn_blocking(check).await;
+        checked.map_err(|_| AddError::Busy(path.to_owned()))?
+    }
+
+    /// Checks the path, and that the disk to be replaced is lost. Returns the disk that is in service at `path`.
+    async fn check_slots(
+        &self,
+        path: &Path,
+        replaces: Option<DiskId>,
+    ) -> Result<Option<DiskId>, AddError> {
+        if !path.is_absolute() || path.to_string_lossy().contains(['\n', '\r']) {
+            return Err(AddError::Path(path.to_owned()));
+        }
+        let old = replaces.and_then(|disk| self.slot(disk));
+        let slot = self.find_slot_at(path);
+        for slot in old.iter().chain(&slot) {
+            check_now(slot).await;
+        }
+        let is_usable = |slot: &Arc<DiskSlot>| {
+            !matches!(slot.health().0, DiskHealth::Failed | DiskHealth::Gone)
+        };
+        if let Some(old) = old.filter(is_usable) {
+            return Err(AddError::InService(old.path.clone()));
+        }
+        Ok(slot.filter(is_usable).and_then(|slot| slot.id()))
+    }
+
     /// Labels the directory unless it holds a disk of this node, and opens the disk. Blocks.
     fn open_directory(&self, path: &Path, must_be_empty: bool) -> Result<AddedDisk, AddError> {
-        let real_path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        let mut parents = real_path.ancestors().skip(1);
-        if let Some(parent) = parents.find(|parent| matches!(identify(parent), Ok(Some(_)))) {
-            return Err(AddError::Nested(path.to_owned(), parent.to_owned()));
-        }
-        let existing = identify(path)?.map(|(_, _, disk)| disk);
-        if let Some(disk) = existing.filter(|_| must_be_empty) {
-            return Err(AddError::NotEmpty(path.to_owned(), disk));
-        }
+        let existing = check_place(path, must_be_empty)?;
         let opener = &self.disks.opener;
         let labelled = opener.open_directory(path, true)?;
         let info = labelled.info(path);
@@ -175,6 +196,19 @@ impl Storage {
                 "failed to store the list of disks: update storage.directories before the next start"
             );
         }
+    }
+}
+
+/// Checks that a directory is not inside a disk, and returns the disk that it holds. Blocks.
+fn check_place(path: &Path, must_be_empty: bool) -> Result<Option<DiskId>, AddError> {
+    let real_path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let mut parents = real_path.ancestors().skip(1);
+    if let Some(parent) = parents.find(|parent| matches!(identify(parent), Ok(Some(_)))) {
+        return Err(AddError::Nested(path.to_owned(), parent.to_owned()));
+    }
+    match identify(path)? {
+        Some((_, _, disk)) if must_be_empty => Err(AddError::NotEmpty(path.to_owned(), disk)),
+        existing => Ok(existing.map(|(_, _, disk)| disk)),
     }
 }
 

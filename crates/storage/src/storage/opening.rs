@@ -12,7 +12,7 @@ use super::{DiskInfo, DiskSlot, OpenError, SlotState};
 use crate::config::StorageConfig;
 use crate::disk::Disk;
 use crate::disk::memory::MemoryDisk;
-use crate::disk::posix::{DirectoryError, PosixDisk};
+use crate::disk::posix::{self, DirectoryError, PosixDisk};
 use crate::identity::run_on_each;
 use crate::label::{self, Label, LabelError, segment_len_bytes};
 use crate::record::Seed;
@@ -241,6 +241,19 @@ impl DiskOpener {
         })
     }
 
+    /// Checks that a directory holds a disk of this node, or can become one. Takes no lock and writes nothing.
+    pub(super) fn check_directory(&self, path: &Path) -> Result<(), OpenError> {
+        match std::fs::read(path.join(label::FILE_NAME)) {
+            Ok(content) => self.check_label(path, &content).map(drop)?,
+            Err(_) => check_empty(path).map(drop)?,
+        }
+        let is_writable = rustix::fs::access(path, rustix::fs::Access::WRITE_OK);
+        is_writable.map_err(|errno| OpenError::Unusable {
+            path: path.to_owned(),
+            source: DirectoryError::Io(errno.into()),
+        })
+    }
+
     fn check_label(&self, path: &Path, content: &[u8]) -> Result<Label, OpenError> {
         let path = path.to_owned();
         let label = match Label::decode(content) {
@@ -265,24 +278,12 @@ impl DiskOpener {
     }
 
     fn write_label(&self, path: &Path, disk: &PosixDisk) -> Result<Label, OpenError> {
-        let path = path.to_owned();
-        let unusable = |error: std::io::Error| OpenError::Unusable {
-            path: path.clone(),
+        let label = self.new_label(check_empty(path)?);
+        let written = disk.replace_file(label::FILE_NAME, &label.encode());
+        written.map_err(|error| OpenError::Unusable {
+            path: path.to_owned(),
             source: error.into(),
-        };
-        if let Some(entry) = disk.unexpected_entry().map_err(unusable)? {
-            return Err(OpenError::Foreign { path, entry });
-        }
-        let capacity_bytes = disk.space().map_err(unusable)?.capacity_bytes;
-        if capacity_bytes < CAPACITY_MIN {
-            return Err(OpenError::TooSmall {
-                path,
-                capacity_bytes,
-            });
-        }
-        let label = self.new_label(capacity_bytes);
-        disk.replace_file(label::FILE_NAME, &label.encode())
-            .map_err(unusable)?;
+        })?;
         Ok(label)
     }
 
@@ -295,6 +296,30 @@ impl DiskOpener {
             segment_len_bytes: segment_len_bytes(capacity_bytes),
         }
     }
+}
+
+/// Checks that a directory can become a new disk, and returns the size of its file system in bytes.
+fn check_empty(dir: &Path) -> Result<u64, OpenError> {
+    let path = dir.to_owned();
+    let unusable = |error: std::io::Error| {
+        let path = dir.to_owned();
+        if error.kind() == std::io::ErrorKind::NotFound {
+            return OpenError::Absent { path };
+        }
+        let source = error.into();
+        OpenError::Unusable { path, source }
+    };
+    if let Some(entry) = posix::unexpected_entry(dir).map_err(unusable)? {
+        return Err(OpenError::Foreign { path, entry });
+    }
+    let capacity_bytes = posix::space_of(dir).map_err(unusable)?.capacity_bytes;
+    if capacity_bytes < CAPACITY_MIN {
+        return Err(OpenError::TooSmall {
+            path,
+            capacity_bytes,
+        });
+    }
+    Ok(capacity_bytes)
 }
 
 /// Stores the identity of a disk in its slot, unless another disk has the same id.
