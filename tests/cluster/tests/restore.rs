@@ -222,6 +222,50 @@ fn flipped_bits_are_found_in_a_table_by_the_scrub_and_in_the_backup_by_a_trial_r
     cluster.finish(&["is damaged"]);
 }
 
+#[test]
+fn old_snapshots_expire_and_a_damaged_log_is_restored_only_with_consent() {
+    let (runtime, scratch) = (runtime(), Scratch::new("backup-loss"));
+    let url = format!("backup.url={}", scratch.path().display());
+    let cluster = start("accept-loss", &[url, "backup.retention=0".to_owned()]);
+    let in_folder = |folder: &str| {
+        let mut paths = files(scratch.path());
+        paths.retain(|path| path.parent().unwrap().ends_with(folder));
+        paths
+    };
+    json(&cluster, &["backup", "now", "--wait"], 0);
+    let expiring = in_folder("snapshots");
+    let kept = write(&runtime, &cluster, "kept");
+    json(&cluster, &["backup", "now", "--wait"], 0);
+    assert!(!expiring.is_empty());
+    assert!(wait::until(TIMEOUT, || expiring
+        .iter()
+        .all(|path| !path.exists())));
+
+    let earlier = in_folder("log");
+    let lost = write(&runtime, &cluster, "lost");
+    json(&cluster, &["backup", "verify", "--wait"], 0);
+    cluster.run(&["down"]);
+    for segment in in_folder("log") {
+        if !earlier.contains(&segment) {
+            flip_bit(&segment);
+        }
+    }
+    for name in METAS {
+        take_directory(&cluster, name, "old");
+    }
+    assert_refused(
+        &restore(&cluster, "meta-1", &["--from-backup"]),
+        "--accept-loss",
+    );
+    let restored = restore(&cluster, "meta-1", &["--from-backup", "--accept-loss"]);
+    assert!(restored.status.success(), "{restored:?}");
+    come_up(&cluster);
+    assert_readable(&runtime, &cluster, &kept);
+    let missing = runtime.block_on(first_client(&cluster).get(&lost[0], "0"));
+    assert_eq!(missing.unwrap().status, 404);
+    cluster.finish(&[]);
+}
+
 fn start(label: &str, settings: &[String]) -> Cluster {
     let mut arguments = vec!["--storage", "3", "--gateways", "1", "--profile", "2+1"];
     let common = ["meta.data_groups=2", "backup.interval=200ms"];
