@@ -28,10 +28,14 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for PoolStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "pool {}", self.name)?;
+        if !self.name.contains(&self.profile) {
+            write!(f, " {}", self.profile)?;
+        }
         write!(
             f,
-            "pool {} {}: {} of {} placement groups have all disks in service",
-            self.name, self.profile, self.whole_placement_groups, self.placement_groups
+            ": {} of {} placement groups have all disks in service",
+            self.whole_placement_groups, self.placement_groups
         )
     }
 }
