@@ -1,5 +1,6 @@
 """Disks that are lost, nodes that return, and nodes that are added."""
 
+import signal
 import time
 
 from cluster import HEALING_TIMEOUT_SECONDS, Cluster, Shape
@@ -117,7 +118,11 @@ def node_added(run: Run) -> None:
             new = cluster.add_node()
             run.fire("add-node", new)
             wait_until(
-                lambda: live_bytes(cluster, new) > least / 2, "data moves", timeout_seconds=HEALING_TIMEOUT_SECONDS
+                lambda: live_bytes(cluster, new) > least / 2,
+                "data moves",
+                timeout_seconds=HEALING_TIMEOUT_SECONDS,
+                # Parsing the metrics delays the clients, which are threads of this process.
+                interval_seconds=1,
             )
             cluster.admin("rebalance", "--wait")
             during = load.take_p99()
@@ -130,4 +135,43 @@ def node_added(run: Run) -> None:
             run.report(
                 f"p99 of {method} {ratio:.1f} times the earlier {seconds * 1000:.0f} ms (limit 2)", is_met=ratio <= 2
             )
+        check_all(cluster, history)
+
+
+def disturb_move(run: Run, cluster: Cluster, fault: str) -> None:
+    """Waits until a move is open, and then injects the fault."""
+
+    def open_moves() -> int:
+        return (cluster.admin("status", exit_codes=(0, 2))["repair"] or {}).get("open_moves", 0)
+
+    victim, delay = run.chance.choice(cluster.names("storage")), run.chance.uniform(0, 1.5)
+    wait_until(open_moves, "a move is open", timeout_seconds=60)
+    time.sleep(delay)
+    name = victim if fault == "kill-storage" else cluster.leader(0)
+    if fault == "pause-coordinator":
+        # It wakes up in the middle of its work, which a successor has taken further.
+        cluster.send([name], signal.SIGSTOP)
+        time.sleep(8)
+        cluster.send([name], signal.SIGCONT)
+    else:
+        cluster.kill([name])
+        cluster.start([name])
+    run.fire(fault, name)
+    cluster.wait_until_ready([name])
+
+
+def disturbed_moves(run: Run) -> None:
+    """drains while the coordinator is killed or paused, or a node is killed"""
+    with run.cluster(Shape(nodes=7)) as (cluster, history):
+        history.store(200, 2 * MIB)
+        nodes = cluster.names("storage")
+        run.chance.shuffle(nodes)
+        faults = run.schedule(["pause-coordinator", "kill-coordinator", "kill-storage"], run.scaled(6))
+        with Load(history, run.seed, clients=3):
+            for number, fault in enumerate(faults):
+                drained = nodes[number % len(nodes)]
+                cluster.admin("drain", drained)
+                disturb_move(run, cluster, fault)
+                cluster.admin("drain", drained, "--wait")
+                cluster.admin("drain", drained, "--cancel")
         check_all(cluster, history)
