@@ -63,7 +63,7 @@ impl Default for Config {
             disk_timeout: Duration::from_secs(10),
             read_ahead_bytes: 8 * 1024 * 1024,
             hedge_after: (Duration::from_millis(50), Duration::from_secs(1)),
-            pin_after: Duration::from_secs(10),
+            pin_after: Duration::from_secs(1),
             reduce: ReduceLimits::default(),
         }
     }

@@ -367,9 +367,10 @@ fn engine_config(config: &Config) -> cairn_engine::Config {
             .expect("checked: at most 65,536"),
         budget_bytes,
         spool_directory: config.engine.spool_directory.clone(),
-        // A download pins its blobs after a third of the read grace, the time for which removed data stays
-        // readable. If the storage nodes report a shorter read grace, the engine uses a third of theirs.
-        pin_after: Duration::from_millis(config.storage.read_grace_ms / 3),
+        // A download pins its blobs after at most a third of the read grace, the time for which removed data
+        // stays readable. If the storage nodes report a shorter read grace, the engine uses a third of theirs.
+        pin_after: Duration::from_millis(config.storage.read_grace_ms / 3)
+            .min(cairn_engine::Config::default().pin_after),
         reduce: config.reduce_limits(),
         ..cairn_engine::Config::default()
     }

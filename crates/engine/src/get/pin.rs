@@ -1,8 +1,8 @@
 //! Pins that keep disks from removing the blobs of a long download.
 //!
-//! The shards of a replaced version stay readable for about 30 seconds. After a third of that time, a
-//! download that is still running pins the blobs it has yet to deliver, so that the disks keep them. It
-//! renews the pins before they expire. So replacing an object does not end a download of it.
+//! The shards of a replaced version stay readable for about 30 seconds, or for 2 on a disk that is about to fill
+//! up. Before that, a download that is still running pins the blobs it has yet to deliver, so that the disks keep
+//! them. It renews the pins before they expire. So replacing an object does not end a download of it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,10 +15,12 @@ use tokio::sync::oneshot;
 use super::plan::{ReadPlan, Section};
 use crate::engine::SharedEngine;
 
-/// Time after which a pin expires on the disk.
-const PIN_TIMEOUT: Duration = Duration::from_mins(1);
+/// First and longest interval of renewals. It doubles each time, so that a short download keeps the space of a
+/// deleted object only for a short time.
+const RENEWAL_INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(20));
 
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
+/// Number of renewal intervals after which a pin expires on the disk.
+const INTERVALS_PER_PIN: u32 = 3;
 
 /// Task that pins the blobs a download has yet to deliver. Dropping this value stops the task.
 #[derive(Debug)]
@@ -41,8 +43,9 @@ impl BlobPins {
                     return;
                 }
                 let unread = sections.get(position.load(Ordering::Relaxed)..);
-                pin(&task_shared, unread.unwrap_or_default()).await;
-                pause = RENEWAL_INTERVAL;
+                pause = (pause * 2).clamp(RENEWAL_INTERVALS.0, RENEWAL_INTERVALS.1);
+                let timeout = pause * INTERVALS_PER_PIN;
+                pin(&task_shared, unread.unwrap_or_default(), timeout).await;
             }
         });
         Self { _stop: stop }
@@ -58,7 +61,7 @@ fn first_pause(shared: &SharedEngine) -> Duration {
 }
 
 /// Pins the blobs on all their disks at once. If a disk does not reply, its shards may be removed meanwhile.
-async fn pin(shared: &SharedEngine, sections: &[Section]) {
+async fn pin(shared: &SharedEngine, sections: &[Section], timeout: Duration) {
     let mut by_disk: HashMap<DiskId, Vec<BlobId>> = HashMap::new();
     for section in sections {
         if let Section::Blob { location, .. } = section {
@@ -68,7 +71,7 @@ async fn pin(shared: &SharedEngine, sections: &[Section]) {
         }
     }
     let pins = by_disk.iter().map(|(disk, blobs)| async move {
-        if let Err(error) = shared.shards.pin_blobs(*disk, blobs, PIN_TIMEOUT).await {
+        if let Err(error) = shared.shards.pin_blobs(*disk, blobs, timeout).await {
             tracing::debug!(%disk, %error, "failed to pin blobs");
         }
     });

@@ -11,8 +11,8 @@ use super::Core;
 /// readers renew pins.
 const REPIN_GRACE_MS: u64 = 60_000;
 
-/// Longest grace in milliseconds on a disk that is about to fill up.
-const SHORT_GRACE_MS: u64 = 1000;
+/// Longest grace in milliseconds on a disk that is about to fill up. A download pins its blobs after half of it.
+const SHORT_GRACE_MS: u64 = 2000;
 
 /// Minimum time in milliseconds between two samples of the written bytes. It is several times the pause of the
 /// collector, which therefore notices in time that the disk fills up.
@@ -57,15 +57,20 @@ impl Core {
         }
     }
 
-    /// Returns how long removed shards currently stay readable, in milliseconds. Once less than a tenth of
-    /// the disk is free, this time shrinks in proportion to the free space. It is short if the writes of the
-    /// last 3 to 6 seconds would not fit a second time.
-    pub(super) fn grace_ms(&self) -> u64 {
+    /// Returns the configured grace in milliseconds. Once less than a tenth of the disk is free, it shrinks in
+    /// proportion to the free space.
+    fn affordable_grace_ms(&self) -> u64 {
         let space = self.last_space();
         let tenth = (space.capacity_bytes / 10).max(1);
         let free = u128::from(space.available_bytes.min(tenth));
         let share = u128::from(millis(self.read_grace)) * free / u128::from(tenth);
-        let grace = u64::try_from(share).expect("at most the configured grace");
+        u64::try_from(share).expect("at most the configured grace")
+    }
+
+    /// Returns how long removed shards currently stay readable, in milliseconds. The time is short if the writes
+    /// of the last 3 to 6 seconds would not fit a second time.
+    pub(super) fn grace_ms(&self) -> u64 {
+        let (space, grace) = (self.last_space(), self.affordable_grace_ms());
         let older_bytes = self.write_samples.lock().older_bytes;
         let recent_bytes = self.metrics.written_bytes.get().saturating_sub(older_bytes);
         if space.available_bytes.saturating_sub(self.reserve_bytes()) < recent_bytes {
@@ -76,8 +81,8 @@ impl Core {
     }
 
     /// Returns whether readers have had time to renew the pins that they held before the disk was opened.
-    /// This time is shortened like the grace.
+    /// This time is shortened only when the disk is nearly full.
     pub(super) fn is_repin_grace_over(&self) -> bool {
-        self.monotonic() >= self.opened_at + self.grace_ms().min(REPIN_GRACE_MS)
+        self.monotonic() >= self.opened_at + self.affordable_grace_ms().min(REPIN_GRACE_MS)
     }
 }

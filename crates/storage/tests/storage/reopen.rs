@@ -217,6 +217,8 @@ async fn grace_gives_way_only_while_writes_are_about_to_fill_the_disk() {
         let home = tempfile::tempdir().unwrap();
         let disk = SimulatedDisk::new(home.path().join("index"), 64 << 20);
         let store = Store::open(Arc::new(disk));
+        store.clock.advance(GRACE);
+        store.collect_all().await;
         // More than half of the disk stays free, but less than this shard and the reserve.
         let shard = TestShard::new(blob(1), 0, &[1 << 20; 26]);
         store.write(&shard).await.unwrap();
@@ -226,7 +228,7 @@ async fn grace_gives_way_only_while_writes_are_about_to_fill_the_disk() {
         }
 
         store.shards.remove(vec![blob(1)]).await.unwrap();
-        store.clock.advance(Duration::from_secs(1));
+        store.clock.advance(Duration::from_secs(2));
         store.collect_all().await;
 
         let totals = store.shards.status().await.unwrap().totals;
