@@ -152,7 +152,8 @@ impl Collector {
         let meta_disks = metadata.disks();
 
         let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
-        findings.extend(metadata.problems(&all_groups(layout).collect::<Vec<_>>(), &chosen));
+        findings
+            .extend(metadata.problems(&all_groups(layout).collect::<Vec<_>>(), chosen.as_ref()));
         findings.extend(meta_disks.iter().filter_map(space::check_meta_disk));
         findings.extend(crate::meta_scrub::findings(&metadata));
         findings.extend(crate::backup::Backup::of(&metadata).findings);
@@ -334,12 +335,15 @@ pub(crate) async fn query_meta_nodes(meta: &MetaClient, layout: &Layout) -> Meta
     MetadataReport::new(join_all(reports).await)
 }
 
-/// Returns the operator's choice of voters. It is empty if the root group does not return it in time, or is led by
-/// a release without work records.
-pub(crate) async fn chosen_voters(meta: &MetaClient) -> ChosenVoters {
-    let records = WorkRecords::new(meta.clone());
-    let chosen = timeout(STATUS_TIMEOUT, records.chosen_voters()).await;
-    chosen.ok().and_then(Result::ok).unwrap_or_default()
+/// Returns the operator's choice of voters; `None` if the root group does not respond in time.
+pub(crate) async fn chosen_voters(meta: &MetaClient) -> Option<ChosenVoters> {
+    let reading = async {
+        if !meta.has_maintenance().await? {
+            return Ok(ChosenVoters::default());
+        }
+        WorkRecords::new(meta.clone()).chosen_voters().await
+    };
+    timeout(STATUS_TIMEOUT, reading).await.ok()?.ok()
 }
 
 /// Returns the root group and all data groups.

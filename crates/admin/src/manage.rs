@@ -135,8 +135,8 @@ impl ClusterManager {
         .await?;
         let name = &node.name;
         let (layout, chosen) = futures::join!(self.layout(), chosen_voters(&self.meta));
-        let layout = layout.map_err(|_| ChangeError::Incomplete(format!(
-            "{name} is becoming a voter, but the root group is unreachable now: check with `cairn admin groups`"
+        let (layout, chosen) = layout.ok().zip(chosen).ok_or_else(|| ChangeError::Incomplete(format!(
+            "{name} is becoming a voter, but the root group does not respond now: check with `cairn admin groups`"
         )))?;
         let rows = &layout.topology().meta_nodes;
         let is_to_vote = |group: GroupId| chosen.of(group, rows).contains(&node.id);
@@ -356,10 +356,25 @@ pub(crate) fn timed_out(what: &str) -> ChangeError {
 
 /// Rejects the removal of a node unless a majority of the remaining voters is reachable. Otherwise, no group
 /// could elect a leader after the removal.
+///
+/// Also rejects it if a group in which the node votes has no majority now. That group could not change its voters,
+/// and a removed node can never start again to revive it.
 pub(crate) fn check_majority_without(
     node: &MetaNode,
     metadata: &MetadataReport,
 ) -> Result<(), ChangeError> {
+    for group in metadata.groups() {
+        let voters = metadata.group(group).map_or(&[][..], |view| view.voters);
+        let up = voters.iter().filter(|voter| metadata.is_up(**voter));
+        let (up, all) = (up.count(), voters.len());
+        if voters.contains(&node.id) && up * 2 <= all {
+            return Err(ChangeError::Refused(format!(
+                "only {up} of the {all} voters of group {group} are reachable, so it could not give up {}: start the others; \
+                 if they are lost for good, see `cairn admin restore-metadata --help`",
+                node.name
+            )));
+        }
+    }
     let nodes = metadata.nodes().iter();
     let rest: Vec<_> = nodes
         .filter(|report| {
@@ -444,6 +459,21 @@ mod tests {
         let mut learner = node(0, &one_down);
         learner.is_voter = false;
         check_majority_without(&learner, &one_down).unwrap();
+    }
+
+    #[test]
+    fn voter_of_a_moved_group_without_a_majority_is_not_removed() {
+        let nodes =
+            (1..=5).map(|id| report(id, (id <= 3).then(|| replica("follower", 1, 1, &[3, 4, 5]))));
+        let metadata = MetadataReport::new(nodes.collect());
+        let last = metadata.nodes()[4].row.clone().unwrap();
+        let text = check_majority_without(&last, &metadata)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            text.starts_with("only 1 of the 3 voters of group 1"),
+            "{text}"
+        );
     }
 
     #[test]

@@ -109,7 +109,12 @@ impl Keeper {
     /// Changes the members of all groups to their targets. Returns whether any group differed from its target.
     async fn change_members(&mut self, targets: &[Target]) -> bool {
         let mut groups: Vec<&Target> = targets.iter().collect();
-        groups.retain(|(group, target)| !plan::is_settled(target, &group.membership()));
+        groups.retain(|(group, target)| {
+            // A leader that has lost its vote keeps leading until it is asked again to hand over.
+            let leader = group.leader();
+            leader.is_some_and(|leader| !target.voters.contains_key(&leader))
+                || !plan::is_settled(target, &group.membership())
+        });
         let changing: BTreeSet<GroupId> = groups.iter().map(|(group, _)| group.id()).collect();
         self.announced.retain(|group, _| changing.contains(group));
         for (group, target) in &groups {

@@ -76,6 +76,15 @@ impl MetadataReport {
         report.map_or_else(|| default_name(node), MetaNodeReport::name)
     }
 
+    /// Returns the groups of which a reachable node has a replica.
+    pub(crate) fn groups(&self) -> BTreeSet<GroupId> {
+        let replicas = self
+            .nodes
+            .iter()
+            .flat_map(|report| report.replicas.iter().flatten());
+        replicas.map(|replica| replica.group).collect()
+    }
+
     /// Returns the combined state of a group; `None` if no reachable node has a replica of it.
     pub(crate) fn group(&self, group: GroupId) -> Option<GroupView<'_>> {
         let replicas: Vec<(NodeId, &ReplicaStatus)> = self
@@ -164,8 +173,13 @@ impl MetadataReport {
         })
     }
 
-    /// Returns the problems of all metadata nodes, and the problems of their replicas in `groups`.
-    pub(super) fn problems(&self, groups: &[GroupId], chosen: &ChosenVoters) -> Vec<Finding> {
+    /// Returns the problems of all metadata nodes, and the problems of their replicas in `groups`. Without
+    /// `chosen`, missing votes are reported for the root group only.
+    pub(super) fn problems(
+        &self,
+        groups: &[GroupId],
+        chosen: Option<&ChosenVoters>,
+    ) -> Vec<Finding> {
         let mut problems = Vec::new();
         let views: Vec<(GroupId, GroupView<'_>)> = groups
             .iter()
@@ -181,7 +195,13 @@ impl MetadataReport {
             }
             let missing = views.iter().filter(|(group, view)| {
                 let rows = self.nodes.iter().filter_map(|report| report.row.as_ref());
-                let is_to_vote = chosen.of(*group, rows).contains(&report.id);
+                let is_to_vote = match chosen {
+                    Some(chosen) => chosen.of(*group, rows).contains(&report.id),
+                    None => {
+                        *group == GroupId::ROOT
+                            && report.row.as_ref().is_some_and(|row| row.is_voter)
+                    }
+                };
                 // Unreachable nodes are skipped here: they cannot become voters, and are already reported as
                 // unreachable.
                 is_to_vote && report.replicas.is_ok() && !view.voters.contains(&report.id)
@@ -364,7 +384,7 @@ pub(crate) mod tests {
                 report(2, Some(replica("follower", 3, 9, follower))),
                 report(4, Some(replica("follower", 3, 9, leader))),
             ];
-            MetadataReport::new(nodes).problems(&[GROUP], &ChosenVoters::default())
+            MetadataReport::new(nodes).problems(&[GROUP], Some(&ChosenVoters::default()))
         };
         for leader in [joint, done] {
             let found = problems(leader, joint);
@@ -385,8 +405,8 @@ pub(crate) mod tests {
             report(3, None),
             report(4, Some(replica("stopped", 3, 0, &[]))),
         ];
-        let problems =
-            MetadataReport::new(nodes).problems(&[GroupId::ROOT, GROUP], &ChosenVoters::default());
+        let problems = MetadataReport::new(nodes)
+            .problems(&[GroupId::ROOT, GROUP], Some(&ChosenVoters::default()));
         let problems: Vec<_> = problems.iter().map(|one| &one.message).collect();
         assert_eq!(
             problems,
@@ -400,7 +420,7 @@ pub(crate) mod tests {
         );
         let healthy = vec![report(1, Some(replica("leader", 3, 9, &[1])))];
         assert_eq!(
-            MetadataReport::new(healthy).problems(&[GROUP], &ChosenVoters::default()),
+            MetadataReport::new(healthy).problems(&[GROUP], Some(&ChosenVoters::default())),
             []
         );
     }
