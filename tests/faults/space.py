@@ -1,8 +1,10 @@
 """Disks that run full, and the space of deleted objects."""
 
 import contextlib
+import itertools
 import os
 import random
+import shutil
 import time
 from pathlib import Path
 
@@ -54,6 +56,30 @@ def full_disks(run: Run) -> None:
         seconds = time.monotonic() - start
         run.report(f"writes again after {seconds:.0f} s (limit 60)", is_met=seconds <= 60)
         check_all(cluster, history)
+
+
+def no_inodes(run: Run) -> None:
+    """a disk without free inodes"""
+    with run.cluster(SMALL_CLUSTER) as (cluster, history):
+        disk = cluster.disks["storage-1"][0]
+        disk.require_file_system()
+        junk = disk.path / "other-program"
+        junk.mkdir()
+        with contextlib.suppress(OSError):
+            for number in itertools.count():
+                (junk / str(number)).touch()
+        run.fire("use-up-inodes", disk.path.relative_to(cluster.directory))
+        history.store(30, 4 * MIB)
+
+        def is_reported() -> bool:
+            findings = cluster.admin("status", exit_codes=(0, 2))["findings"]
+            return any(finding["kind"] == "disk-full" and "storage-1" in finding["message"] for finding in findings)
+
+        wait_until(is_reported, "the status names the disk", timeout_seconds=30, interval_seconds=1)
+        shutil.rmtree(junk)
+        check_all(cluster, history)
+        cluster.wait_until_healthy()
+        run.report("reported as full, and healthy again by itself")
 
 
 def churn(run: Run) -> None:

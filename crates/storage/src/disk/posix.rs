@@ -16,13 +16,14 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rustix::buffer::spare_capacity;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfsMountFlags};
 use rustix::io::Errno;
 
-use super::{Disk, SegmentFile, Space};
+use super::{Disk, SegmentFile, Space, is_full};
 
 /// Maximum number of segment files that are kept open, not counting the files that the segment writers hold.
 const OPEN_FILES_MAX: usize = 128;
@@ -52,6 +53,8 @@ pub struct PosixDisk {
     /// Whether space is preallocated for segments. It is not on a tmpfs, where that would only waste memory.
     preallocates: bool,
     open_files: Mutex<OpenFiles>,
+    /// Whether the last attempt to create a file found no room. A file system without free inodes has free bytes.
+    refuses_files: AtomicBool,
     /// Holds the lock on the directory while the disk is open.
     _lock: File,
 }
@@ -94,6 +97,7 @@ impl PosixDisk {
             index_dir: dir.join("index"),
             preallocates: !is_on_tmpfs(dir),
             open_files: Mutex::default(),
+            refuses_files: AtomicBool::default(),
             _lock: lock,
         })
     }
@@ -108,6 +112,30 @@ impl PosixDisk {
             sync_dir(&self.dir)?;
         }
         Ok(())
+    }
+
+    /// Creates a file, and records whether there was room for it.
+    fn create_file(&self, path: &Path, options: &OpenOptions) -> io::Result<File> {
+        let created = options.open(path);
+        let is_refused = created.as_ref().is_err_and(is_full);
+        self.refuses_files.store(is_refused, Ordering::Relaxed);
+        created
+    }
+
+    /// Returns whether the file system has refused a file, and still does. Not all report their inodes correctly,
+    /// so a file is created to find out.
+    fn still_refuses_files(&self) -> bool {
+        if self.refuses_files.load(Ordering::Relaxed) {
+            let path = self.segments_dir.join(PROBE_FILE);
+            if self
+                .create_file(&path, OpenOptions::new().append(true).create(true))
+                .is_ok()
+            {
+                // A concurrent call may have removed the file, and a leftover is harmless.
+                let _ = fs::remove_file(path);
+            }
+        }
+        self.refuses_files.load(Ordering::Relaxed)
     }
 
     fn segment_file(&self, file: File) -> Box<dyn SegmentFile> {
@@ -193,10 +221,10 @@ impl Disk for PosixDisk {
     }
 
     fn create_segment(&self, segment: u32) -> io::Result<Box<dyn SegmentFile>> {
-        let file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .open(self.path(segment))?;
+        let file = self.create_file(
+            &self.path(segment),
+            OpenOptions::new().write(true).create_new(true),
+        )?;
         // Sync the directory, so that the file's name is durable before any write to the file is
         // acknowledged.
         sync_dir(&self.segments_dir)?;
@@ -294,7 +322,11 @@ impl Disk for PosixDisk {
     }
 
     fn space(&self) -> io::Result<Space> {
-        space_of(&self.dir)
+        let mut space = space_of(&self.dir)?;
+        if self.still_refuses_files() {
+            space.available_bytes = 0;
+        }
+        Ok(space)
     }
 
     fn is_read_only(&self) -> bool {
