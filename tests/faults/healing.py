@@ -1,5 +1,6 @@
 """Disks that are lost, nodes that return, and nodes that are added."""
 
+import os
 import signal
 import time
 
@@ -108,6 +109,9 @@ def node_added(run: Run) -> None:
     with run.cluster(Shape()) as (cluster, history):
         fill(history, run.scaled(12 * GIB))
         cluster.wait_until_whole()
+        # Otherwise the writeback of the disk images would slow down the requests that serve as the baseline.
+        os.sync()
+        time.sleep(10)
         with Load(history, run.seed, clients=4, sizes=SMALL_SIZES) as load:
             load.wait_for_writes(200)
             load.take_p99()
