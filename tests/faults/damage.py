@@ -3,6 +3,7 @@
 import mmap
 import signal
 import struct
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,6 +20,8 @@ MAGIC, HEADER_LEN, HASH_LEN, CELL_KINDS = b"CRec", 64, 16, (1, 2)
 DATA_SHARDS = 4
 SHARD_FAULTS = ["flip-data", "flip-parity", "flip-header"]
 METADATA_FILES = {"flip-log": "*.log", "flip-table": "*.sst", "flip-manifest": "MANIFEST-*"}
+# Several times the delay with which a metadata node records that its log is durable.
+WATERMARK_SECONDS = 0.5
 REBUILT_METRIC = "cairn_repair_rebuilt_shards_total"
 
 
@@ -102,10 +105,11 @@ def flip_metadata(run: Run, cluster: Cluster, history: History, fault: str) -> b
         cluster.start([name])
         cluster.wait_until_ready([name])
     history.store(20, 4 * KIB)
+    # A flip in the last records of a log or manifest looks like a write that the crash interrupted.
+    time.sleep(WATERMARK_SECONDS)
     cluster.kill([name])
     files = [path for path in directory.glob(f"db/{METADATA_FILES[fault]}") if path.stat().st_size > 0]
     path = max(files, key=lambda path: path.name) if fault != "flip-table" else run.chance.choice(sorted(files))
-    # A flip in the last records of a log looks like a write that the crash interrupted.
     offset = run.chance.randrange(len(path.read_bytes().rstrip(b"\0")) * 3 // 4)
     flip_bit(path, offset, run.chance.randrange(8))
     run.fire(fault, f"{path.relative_to(cluster.directory)} at {offset}")
@@ -124,7 +128,10 @@ def flip_metadata(run: Run, cluster: Cluster, history: History, fault: str) -> b
         cluster.try_admin("scrub", "start", "--wait", "--timeout=20s")
     wait_until(is_ready, f"{name} is ready", timeout_seconds=120, interval_seconds=0.2)
     cluster.wait_until_healthy()
-    return has_rejoined()
+    if not has_rejoined():
+        print(f"  {name} was not replaced; its log ends with:\n{cluster.log(name).read_text()[-3000:]}")
+        return False
+    return True
 
 
 def metadata_flips(run: Run) -> None:
