@@ -1,6 +1,7 @@
 //! State of the metadata's backup, combined from the views of the metadata nodes.
 
 use std::fmt;
+use std::time::Duration;
 
 use cairn_client::meta::MetaBackup;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::Admin;
 use crate::collect::metadata::{MetaNodeReport, MetadataReport};
 use crate::collect::query_meta_nodes;
-use crate::manage::ChangeError;
+use crate::manage::{ChangeError, ClusterManager};
 use crate::status::{Finding, FindingKind, Size};
 
 /// Path of the endpoint that returns a [`Backup`].
@@ -22,6 +23,12 @@ const STALE_GRACE_MS: u64 = 60_000;
 
 /// Time in milliseconds after which all nodes must find a new marker. Their clocks may differ by 5 s.
 const MARKER_GRACE_MS: u64 = 6_000;
+
+/// Time for which a request is repeated. After a start or an election, no node writes the backup for a moment.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Pause before a request is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Request for a new snapshot, or for a trial restore alone.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -177,7 +184,19 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
 
 /// Passes a request to the node that writes the backup.
 pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup, ChangeError> {
-    let manager = &admin.manager;
+    let clock = admin.manager.meta.clock();
+    let deadline = clock.monotonic() + REQUEST_TIMEOUT;
+    loop {
+        match try_request(&admin.manager, body).await {
+            Err(ChangeError::Unavailable(_)) if clock.monotonic() < deadline => {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Backup, ChangeError> {
     let metadata = query_meta_nodes(&manager.meta, &*manager.layout().await?).await;
     if metadata.nodes().iter().all(|node| node.backup.is_none()) {
         let reason = "no backup is configured: set backup.url on all metadata nodes";
