@@ -110,7 +110,7 @@ impl Keeper {
     async fn change_members(&mut self, targets: &[Target]) -> bool {
         let mut groups: Vec<&Target> = targets.iter().collect();
         groups.retain(|(group, target)| {
-            // A leader that has lost its vote keeps leading until it is asked again to hand over.
+            // A leader that has lost its vote keeps leading until the change is requested again.
             let leader = group.leader();
             leader.is_some_and(|leader| !target.voters.contains_key(&leader))
                 || !plan::is_settled(target, &group.membership())

@@ -91,7 +91,7 @@ pub(super) fn steps(target: &Members, current: &Membership) -> Vec<Members> {
 }
 
 /// Plans the leadership transfer between the two nodes whose numbers of led groups differ most. Returns `None`
-/// unless they differ by at least two. `may_lead` tells whether one of `voters` votes in a group.
+/// unless they differ by at least two. `may_lead` returns whether one of `voters` votes in a group.
 pub(super) fn transfer(
     leaders: &BTreeMap<GroupId, NodeId>,
     voters: &BTreeSet<NodeId>,

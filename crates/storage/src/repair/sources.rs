@@ -106,7 +106,7 @@ impl<'a> Sources<'a> {
         self.has_copied
     }
 
-    /// Returns whether another disk that has not failed is said to have the target's shard.
+    /// Returns whether a source on another disk has the target's shard, and has not failed.
     pub(super) fn has_copy_elsewhere(&self) -> bool {
         let target = self.order.target;
         self.candidates.iter().any(|candidate| {
