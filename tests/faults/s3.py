@@ -2,6 +2,7 @@
 
 import http.client
 import random
+import select
 import threading
 import urllib.parse
 import zlib
@@ -72,6 +73,9 @@ class Gateway:
         if not hasattr(self.connections, "own"):
             self.connections.own = http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)
         connection = self.connections.own
+        # Like an SDK, this client does not reuse a connection that the server has closed while it was idle.
+        if connection.sock and select.select([connection.sock], [], [], 0)[0]:
+            connection.close()
         try:
             connection.request(method, path, content, dict(request.headers))
             response = connection.getresponse()
