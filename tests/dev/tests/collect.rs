@@ -16,6 +16,8 @@ use crate::fixture::{BUCKET, KIB, MIB, check_all, runtime, six_disks, test_objec
 use crate::reclaim::disk_usage;
 
 const ROUNDS: u64 = 3;
+/// Further rounds if no kill has come between the shards of a write and its commit, which is up to chance.
+const EXTRA_ROUNDS: u64 = 10;
 const LARGE: u64 = 6;
 const SMALL_WRITERS: u64 = 16;
 /// Allowed growth of the disk usage over the whole test. The metadata's logs and tables grow by less.
@@ -51,15 +53,21 @@ fn collector_removes_data_of_killed_writers_and_keeps_live_objects() {
         .clone()
         .env("CAIRN_WORKERS_COLLECT_INTERVAL_MS", "100")
         .env("CAIRN_WORKERS_COLLECT_AGE_MS", "1000");
-    let server = Server::start(&collecting);
-    let condemned = || {
+    let condemned = |server: &Server| {
         let scrape = server.scrape();
         scrape.sum("cairn_worker_condemned_blobs_total", &[])
     };
-    assert!(
-        wait::until(TIMEOUT, || condemned() > 0.0),
-        "no unreferenced blob was condemned"
-    );
+    let server = (ROUNDS..ROUNDS + EXTRA_ROUNDS).find_map(|round| {
+        let server = Server::start(&collecting);
+        if wait::until(Duration::from_secs(10), || condemned(&server) > 0.0) {
+            return Some(server);
+        }
+        println!("collect: no orphan after {round} kills");
+        assert!(server.terminate(TIMEOUT).success());
+        write_and_kill(&options, &runtime, round);
+        None
+    });
+    let server = server.expect("an unreferenced blob is condemned");
     let is_cleaned_up = || {
         let status = server.admin_status();
         let is_zero = |what: &str| status.contains(&format!("\"{what}\": 0,"));
@@ -70,7 +78,10 @@ fn collector_removes_data_of_killed_writers_and_keeps_live_objects() {
         "{}",
         server.admin_status()
     );
-    println!("collect: {} blobs without any reference", condemned());
+    println!(
+        "collect: {} blobs without any reference",
+        condemned(&server)
+    );
     runtime.block_on(check_live(&server.client(), &test_objects));
     assert_eq!(server.error_lines(), Vec::<String>::new());
     assert!(server.terminate(TIMEOUT).success());
