@@ -107,7 +107,8 @@ impl ClusterManager {
     }
 
     /// Makes a registered metadata node a voter. Waits up to a minute until it is a voter in every group, except
-    /// for groups that were moved to other nodes. Does nothing for a storage node, because such a node joins the cluster when it registers.
+    /// for groups that were moved to other nodes. Does nothing for a storage node, because such a node joins
+    /// the cluster when it registers.
     ///
     /// # Errors
     /// All kinds of `ChangeError`.
