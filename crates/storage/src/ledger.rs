@@ -497,6 +497,14 @@ impl Ledger {
         self.lock_state().usage.sealed_segment(segment)
     }
 
+    /// Returns whether the index covers all these cells as synced.
+    pub fn are_settled(&self, cells: &[CellLocation]) -> bool {
+        // Waits until a change of the state has reached the index.
+        let _changes = self.lock_changes();
+        let state = self.lock_state();
+        cells.iter().all(|cell| state.usage.is_settled(*cell))
+    }
+
     /// Deletes the row of a segment whose file was deleted.
     ///
     /// # Errors

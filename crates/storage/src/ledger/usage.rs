@@ -155,6 +155,14 @@ impl SpaceUsage {
         self.segments.get(&segment)?.as_sealed(segment)
     }
 
+    /// Returns whether the cell is in a part of its segment that recovery never cuts off and writes again.
+    pub fn is_settled(&self, cell: CellLocation) -> bool {
+        let end = u64::from(cell.offset) + cell.record_len();
+        self.segments
+            .get(&cell.segment)
+            .is_none_or(|segment| segment.sealed || end <= segment.synced)
+    }
+
     /// Returns the index row of a segment. The segment is indexed up to its synced end, or up to its first
     /// uncommitted cell if that is earlier.
     pub fn segment_row(&self, segment: u32) -> Option<SegmentRow> {

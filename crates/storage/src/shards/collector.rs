@@ -49,10 +49,12 @@ impl RecordRun {
 ///
 /// The steps happen in this order:
 ///
-/// 1. The cells are marked as dead, and the changed segments are synced.
-/// 2. The space of the cells is freed.
-/// 3. The rows of the cells are deleted. From then on, the cells need no tombstone.
-/// 4. Segments without remaining content are deleted.
+/// 1. The index is synced. It covers the cells, so recovery cannot begin its scan among them. It would find no
+///    record there, cut the segment off, and put new shards where the header of a dead record hides them.
+/// 2. The cells are marked as dead, and the changed segments are synced.
+/// 3. The space of the cells is freed.
+/// 4. The rows of the cells are deleted. From then on, the cells need no tombstone.
+/// 5. Segments without remaining content are deleted.
 ///
 /// After a crash, rows may still exist although their cells are dead. They are processed again. This is safe,
 /// because a range is only changed if it still holds exactly the cell that the row names.
@@ -111,6 +113,10 @@ pub(super) fn free_rows(
         .filter(|(row, _)| !core.ledger.is_pinned(row.blob, now))
         .unzip();
     let runs = merge_adjacent(core, cells.concat())?;
+    if !runs.is_empty() && !core.ledger.is_stalled() {
+        let synced = core.ledger.index().sync();
+        synced.map_err(|error| core.handle_index_error(&error))?;
+    }
     match free_space(core, &runs) {
         Ok(()) => Ok(rows),
         // A concurrent round has processed the same rows and deleted a segment.
@@ -137,8 +143,8 @@ fn forget(core: &Core, rows: &[GarbageRow]) -> Result<usize, OutOfService> {
     Ok(rows.len())
 }
 
-/// Returns the garbage rows that can be freed now: their grace period has ended, and their blobs are not
-/// pinned. More than `limit` rows are read only if all of these are pinned.
+/// Returns the garbage rows that can be freed now: their grace period has ended, their blobs are not pinned,
+/// and their cells are synced. More than `limit` rows are read only if none of these can be freed.
 pub(super) fn collectable_rows(
     core: &Core,
     mut limit: usize,
@@ -158,11 +164,12 @@ pub(super) fn collectable_rows(
             .garbage(until, limit)
             .map_err(|error| core.handle_index_error(&error))?;
         let is_last = rows.len() < limit;
-        rows.retain(|row| !core.ledger.is_pinned(row.blob, now));
+        rows.retain(|row| {
+            !core.ledger.is_pinned(row.blob, now) && core.ledger.are_settled(&row.cells)
+        });
         if is_last || !rows.is_empty() {
             return Ok(rows);
         }
-        // All of these blobs are pinned: fetch more rows.
         limit *= 4;
     }
 }

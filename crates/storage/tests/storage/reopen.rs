@@ -662,3 +662,51 @@ async fn removal_with_more_tombstones_than_fit_into_a_segment_ends() {
     assert_eq!(shards.remove(blobs).await, Ok(()));
     shards.close();
 }
+
+#[tokio::test]
+async fn shards_written_after_a_kill_are_not_hidden_by_the_freed_cells_of_an_aborted_write() {
+    let (dir, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let store = Store::open_dir(dir.path());
+    let syncs = || {
+        let metrics = store.metrics.render();
+        metrics
+            .lines()
+            .find(|line| line.starts_with("cairn_disk_syncs_total"))
+            .unwrap()
+            .to_owned()
+    };
+    let aborted = TestShard::new(blob(1), 0, &[200_000, 200_000]);
+    let mut writer = store.shards.begin(aborted.blob, 0, Epoch::new(1)).unwrap();
+    let at_start = syncs();
+    for (stripe, cell) in (0..).zip(&aborted.cells) {
+        writer
+            .write_cell(stripe, cell.clone(), aborted.hashes(stripe))
+            .await
+            .unwrap();
+        writer.send_held_cell().await.unwrap();
+        // The idle writer syncs the first cell, but not yet the second.
+        while syncs() == at_start {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+    drop(writer);
+    while store.shards.status().await.unwrap().totals.garbage_bytes == 0 {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    store.collect_all().await;
+    copy_dir(dir.path(), killed.path());
+    store.close();
+
+    let later = [2, 3].map(|number| TestShard::new(blob(number), 0, &[150_000]));
+    let store = Store::open_dir(killed.path());
+    for shard in &later {
+        store.write(shard).await.unwrap();
+    }
+    store.close();
+    fs::remove_dir_all(killed.path().join("index")).unwrap();
+    let store = Store::open_dir(killed.path());
+    for shard in &later {
+        assert!(store.has(shard).await);
+    }
+    store.close();
+}
