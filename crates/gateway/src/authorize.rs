@@ -14,7 +14,7 @@ mod bucket_access;
 pub(crate) mod context;
 mod permission_check;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use cairn_iam::acl::CannedAcl;
 use cairn_iam::authorization::{Decision, Request as IamRequest, decide};
@@ -60,8 +60,9 @@ pub(crate) struct RequestCaller {
     canned_acl: Option<CannedAcl>,
     /// Whether the caller accepts the charges of a requester-pays bucket (`x-amz-request-payer`).
     accepts_charges: bool,
-    /// Values of the policy condition keys for this request.
-    conditions: Context,
+    /// Values of the policy condition keys for this request. They are collected on demand, because most buckets have
+    /// no policy.
+    conditions: LazyLock<Context, Box<dyn FnOnce() -> Context + Send>>,
 }
 
 /// Request that has passed the authorization checks that run before its operation. Some operations check
@@ -145,18 +146,31 @@ impl RequestCaller {
         let names = identity.map(|identity| UserNames::new(&identity.id, &identity.tenant));
         let canned_acl = parts.headers.get("x-amz-acl");
         let canned_acl = canned_acl.and_then(|acl| acl.to_str().ok());
+        let (headers, query, operation) =
+            (parts.headers.clone(), route.query.clone(), route.operation);
+        let (caller, method) = (verified.caller().clone(), verified.signature_method());
+        let RequestEnvironment {
+            client,
+            encryption,
+            region,
+            now,
+        } = environment;
+        let region = region.to_owned();
+        let conditions = move || {
+            let environment = RequestEnvironment {
+                client,
+                encryption,
+                region: &region,
+                now,
+            };
+            context::request_conditions(&headers, &query, operation, (&caller, method), environment)
+        };
         Self {
             names: names.unwrap_or_default(),
             canned_acl: canned_acl.and_then(|acl| CannedAcl::parse(acl.trim())),
             accepts_charges: (parts.headers.get("x-amz-request-payer"))
                 .is_some_and(|payer| payer == "requester"),
-            conditions: context::request_conditions(
-                parts,
-                &route.query,
-                route.operation,
-                (verified.caller(), verified.signature_method()),
-                environment,
-            ),
+            conditions: LazyLock::new(Box::new(conditions)),
             identity: identity.cloned(),
         }
     }

@@ -72,7 +72,9 @@ fn count_is_padded(bare: &str) -> bool {
 
 impl fmt::Display for ETag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(self.md5))?;
+        let mut digits = [0; 32];
+        hex::encode_to_slice(self.md5, &mut digits).expect("two digits for each byte");
+        f.write_str(str::from_utf8(&digits).expect("hexadecimal digits"))?;
         if self.part_count > 0 {
             write!(f, "-{}", self.part_count)?;
         }

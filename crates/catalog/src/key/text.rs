@@ -27,18 +27,15 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(String, &[u8])> {
     let mut text = Vec::new();
     let mut rest = bytes;
     loop {
-        let (byte, behind) = rest.split_first()?;
+        let (plain, behind) = rest.split_at(rest.iter().position(|byte| *byte == 0)?);
+        text.extend_from_slice(plain);
+        let ([_, mark], behind) = behind.split_first_chunk()?;
         rest = behind;
-        if *byte == 0 {
-            let (mark, behind) = rest.split_first()?;
-            rest = behind;
-            match mark {
-                0 => return Some((String::from_utf8(text).ok()?, rest)),
-                0xff => {}
-                _ => return None,
-            }
+        match mark {
+            0 => return Some((String::from_utf8(text).ok()?, rest)),
+            0xff => text.push(0),
+            _ => return None,
         }
-        text.push(*byte);
     }
 }
 

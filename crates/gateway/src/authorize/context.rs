@@ -13,7 +13,6 @@ use cairn_types::lock::{LegalHold, Retention};
 use cairn_types::namespace::data::ETagCondition;
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
-use http::request::Parts;
 use http::{HeaderMap, HeaderName, header};
 
 use crate::origin::Encryption;
@@ -75,7 +74,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 ///
 /// Source: AWS, "Actions, resources, and condition keys for Amazon S3"; "AWS global condition context keys".
 pub(super) fn request_conditions(
-    parts: &Parts,
+    headers: &HeaderMap,
     query: &Query,
     operation: Operation,
     caller: (&Caller, Option<SignatureMethod>),
@@ -84,14 +83,14 @@ pub(super) fn request_conditions(
     let mut context = Context::new();
     add_environment(&mut context, environment);
     add_caller(&mut context, query, caller, environment.now);
-    add_headers(&mut context, &parts.headers);
+    add_headers(&mut context, headers);
     // Only these operations apply the lock and tagging headers. In other operations the headers have no
     // effect, so they must not satisfy a policy condition.
     if matches!(
         operation,
         Operation::PutObject | Operation::CopyObject | Operation::CreateMultipartUpload
     ) {
-        add_object_settings(&mut context, &parts.headers, environment.now);
+        add_object_settings(&mut context, headers, environment.now);
     }
     if operation == Operation::DeleteObjects {
         // The header has no effect here: see `delete_entry_conditions`.
@@ -314,7 +313,13 @@ mod tests {
         };
         let (caller, method) = sender;
         let sender = (caller, *method);
-        request_conditions(&parts, &route.query, route.operation, sender, environment)
+        request_conditions(
+            &parts.headers,
+            &route.query,
+            route.operation,
+            sender,
+            environment,
+        )
     }
 
     fn signed(location: SignatureLocation, version: SignatureVersion) -> Sender {

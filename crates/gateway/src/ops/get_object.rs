@@ -68,8 +68,11 @@ async fn read(
     let Some(ByteRange { start, len }) = range else {
         return Ok(head.map(|()| ResponseBody::empty()));
     };
+    if let Some(bytes) = inline_bytes(&object.value, start, len) {
+        return Ok(head.map(|()| ResponseBody::full(bytes)));
+    }
     let (engine, bucket) = (context.engine(), access.entry());
-    match engine.get(&bucket, &object.value, start..start + len).await {
+    match Box::pin(engine.get(&bucket, &object.value, start..start + len)).await {
         Ok(download) => {
             let stream = futures::stream::unfold(Some(download), next_chunk);
             Ok(head.map(|()| ResponseBody::sized(stream, len)))
@@ -77,6 +80,15 @@ async fn read(
         Err(ReadError::Superseded) => Err(ReadFailure::Replaced),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Returns a range of an inline object, which needs no download.
+fn inline_bytes(object: &ObjectVersion, start: u64, len: u64) -> Option<Bytes> {
+    let Content::Inline(bytes) = &object.content else {
+        return None;
+    };
+    let range = usize::try_from(start).ok()?..usize::try_from(start + len).ok()?;
+    (bytes.len() as u64 == object.len).then(|| bytes.slice(range))
 }
 
 /// Returns the checksum of the requested part. Returns `None` unless the request specifies both a part number

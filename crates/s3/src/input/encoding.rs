@@ -41,7 +41,9 @@ impl KeyEncoding {
     pub(crate) fn text(self, key: &str) -> String {
         match self {
             Self::Plain => key.to_owned(),
-            Self::Url { space: "%20" } => uri::encode(key, Slash::Keep),
+            Self::Url { space } if space == "%20" || !key.contains(' ') => {
+                uri::encode(key, Slash::Keep)
+            }
             // A percent sign in the key is encoded as %25, so every %20 in the result stands for a space.
             Self::Url { space } => uri::encode(key, Slash::Keep).replace("%20", space),
         }

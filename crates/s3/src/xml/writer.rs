@@ -104,22 +104,24 @@ impl XmlWriter {
 
 /// Appends escaped text. Control characters are written as references (`&#x1;`), as in S3, although XML 1.0
 /// forbids them. Clients can avoid such references by requesting `encoding-type=url`.
-fn push_escaped(text: &mut String, value: &str) {
-    for letter in value.chars() {
-        match letter {
-            '&' => text.push_str("&amp;"),
-            '<' => text.push_str("&lt;"),
-            '>' => text.push_str("&gt;"),
-            '"' => text.push_str("&quot;"),
-            '\r' => text.push_str("&#13;"),
-            '\t' | '\n' => text.push(letter),
-            control if u32::from(control) < 0x20 => {
-                let reference = format!("&#x{:x};", u32::from(control));
-                text.push_str(&reference);
-            }
-            _ => text.push(letter),
+fn push_escaped(text: &mut String, mut value: &str) {
+    let is_special = |byte: u8| matches!(byte, b'&' | b'<' | b'>' | b'"' | 0..0x20);
+    while let Some(at) = value.bytes().position(is_special) {
+        let (plain, rest) = value.split_at(at);
+        let (special, rest) = rest.split_at(1);
+        text.push_str(plain);
+        value = rest;
+        match special {
+            "&" => text.push_str("&amp;"),
+            "<" => text.push_str("&lt;"),
+            ">" => text.push_str("&gt;"),
+            "\"" => text.push_str("&quot;"),
+            "\r" => text.push_str("&#13;"),
+            "\t" | "\n" => text.push_str(special),
+            control => text.extend(control.bytes().map(|byte| format!("&#x{byte:x};"))),
         }
     }
+    text.push_str(value);
 }
 
 #[cfg(test)]
