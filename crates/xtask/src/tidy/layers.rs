@@ -24,6 +24,11 @@ const LAYERS: &[Crate] = &[
         may_use: &["types"],
     },
     Crate {
+        folder: "md5",
+        layer: 1,
+        may_use: &[],
+    },
+    Crate {
         folder: "erasure",
         layer: 1,
         may_use: &["types"],
@@ -72,7 +77,9 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "engine",
         layer: 4,
-        may_use: &["types", "client", "erasure", "kms", "compute", "runtime"],
+        may_use: &[
+            "types", "client", "erasure", "md5", "kms", "compute", "runtime",
+        ],
     },
     Crate {
         folder: "census",
