@@ -18,6 +18,7 @@ use cairn_types::namespace::root::BucketEntry;
 use crate::abandoned::{self, AbandonedQueue};
 use crate::budget::{Budget, StripeBudget};
 use crate::get::{HedgeBudget, ReadLatency};
+use crate::put::digest::HashQueue;
 use crate::put::stragglers::StragglerLimits;
 use crate::receive::Spool;
 use crate::reduce::{ReduceLimits, Reductions};
@@ -115,12 +116,12 @@ pub(crate) struct SharedEngine {
     pub(crate) shards: ShardClient,
     pub(crate) topology: TopologyCache,
     pub(crate) cpu: CpuPool,
+    pub(crate) hash_queue: HashQueue,
     pub(crate) clock: SharedClock,
     pub(crate) tasks: Tasks,
     /// Memory for stripes that are read from clients or disks.
     pub(crate) stripe_budget: StripeBudget,
-    /// Memory for parity, for copies of cells in flight to disks, and for the extra cells that a degraded
-    /// read needs.
+    /// Memory for cells in flight to disks, and for the extra cells that a degraded read needs.
     ///
     /// Lock order: reserve from `stripe_budget` first, then from here while still holding that memory. This
     /// cannot deadlock, because transfers to and from disks always release this memory within a limited time.
@@ -170,6 +171,7 @@ impl Engine {
                 shards: parts.shards,
                 topology: parts.topology,
                 cpu: parts.cpu,
+                hash_queue: HashQueue::default(),
                 clock: parts.clock,
                 tasks: parts.tasks,
                 stripe_budget: StripeBudget::new(config.budget_bytes / 2, used.clone()),

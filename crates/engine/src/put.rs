@@ -2,7 +2,7 @@
 //! version or part.
 
 mod blob;
-mod digest;
+pub(crate) mod digest;
 pub(crate) mod recode;
 mod shard_uploads;
 pub(crate) mod stragglers;
@@ -87,8 +87,8 @@ impl Engine {
     /// When this returns, the shards are durable on a write quorum of disks. A body of up to `inline_len_max`
     /// bytes has no shards: it stays in memory until the commit stores it in the metadata record.
     ///
-    /// Memory: the stripe that is being received, and one or two stripes in flight to the disks, all
-    /// from the budget. Dropping the future abandons what was written.
+    /// Memory: the stripe that is being received, and up to two stripes that are being hashed or sent to the
+    /// disks, all from the budget. Dropping the future abandons what was written.
     ///
     /// # Errors
     /// No error leaves a visible effect.
@@ -227,7 +227,7 @@ impl Engine {
         let mut body = Body::new(source, length);
         // The drop guard must exist before the first side effect.
         let mut uncommitted = shared.abandoned.guard(group);
-        let mut digest = Md5Digest::new();
+        let mut digest = Md5Digest::default();
         let content = match length {
             BodyLength::Known(len) => match inline_len(shared, len) {
                 Some(len) => read_inline(shared, &mut body, len, &mut digest).await?,
@@ -315,7 +315,10 @@ async fn keep_inline<E: std::error::Error + Send + Sync + 'static>(
     let (budget, timeout) = (&shared.stripe_budget, shared.config.budget_timeout);
     let memory = budget.take(buffer.capacity(), timeout, false).await?;
     let bytes = memory.attach_to(buffer);
-    digest.update(&shared.cpu, vec![bytes.clone()]).await;
+    digest
+        .push(&shared.hash_queue, &shared.cpu, vec![bytes.clone()])
+        .await;
+    digest.flush(&shared.cpu).await;
     Ok(Content::Inline(bytes))
 }
 

@@ -10,7 +10,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cairn_types::id::BlobId;
-use xxhash_rust::xxh3::{Xxh3Default, xxh3_64, xxh3_128_with_seed};
+use twox_hash::XxHash3_128;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 /// Length of a frame in bytes; the last frame of a cell may be shorter.
 pub const FRAME_LEN: usize = 64 * 1024;
@@ -52,7 +53,8 @@ pub fn frame_hash(blob: BlobId, stripe: u32, shard: u8, frame: u32, data: &[u8])
     rest.put_u32(stripe);
     rest.put_u32(frame);
     rest.put_u8(shard);
-    xxh3_128_with_seed(data, xxh3_64(&place)).to_be_bytes()
+    // Unlike `xxhash_rust`, this implementation selects AVX2 at run time, which makes it twice as fast.
+    XxHash3_128::oneshot_with_seed(xxh3_64(&place), data).to_be_bytes()
 }
 
 /// Computes the hashes of all frames of a cell: 16 bytes each, in order.
@@ -196,6 +198,21 @@ mod tests {
             data[bit / 8] ^= 1 << (bit % 8);
             let frame = u32::try_from(bit / 8 / FRAME_LEN).unwrap();
             prop_assert_eq!(verify_frames(BLOB, 0, 0, 0, &data, &hashes), Err(FrameError::Mismatch(frame)));
+        }
+    }
+
+    #[test]
+    fn both_implementations_of_xxh3_agree_for_every_class_of_lengths() {
+        let data: Vec<u8> = (0..=250).cycle().take(FRAME_LEN).collect();
+        for len in (0..2100).chain([FRAME_LEN - 1, FRAME_LEN]) {
+            for seed in [0, 1, xxh3_64(&data[..len])] {
+                let stored = xxhash_rust::xxh3::xxh3_128_with_seed(&data[..len], seed);
+                assert_eq!(
+                    XxHash3_128::oneshot_with_seed(seed, &data[..len]),
+                    stored,
+                    "{len}"
+                );
+            }
         }
     }
 }

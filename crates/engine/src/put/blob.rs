@@ -2,6 +2,7 @@
 //! group.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::geometry::STRIPES_MAX;
@@ -10,7 +11,9 @@ use cairn_runtime::random;
 use cairn_types::cluster::Profile;
 use cairn_types::id::BlobId;
 use cairn_types::object::Extent;
-use tokio::sync::Notify;
+use futures::FutureExt;
+use futures::future::OptionFuture;
+use tokio::sync::watch;
 
 use super::digest::Md5Digest;
 use super::shard_uploads::{DurableShards, EncodedStripe, NoQuorum, ShardUploads};
@@ -27,9 +30,12 @@ use crate::source::{Body, Source};
 /// handing the work to the CPU pool costs more time than it saves.
 const ASYNC_ENCODING_LEN: usize = 64 * 1024;
 
-/// Number of extra copies of a cell that exist while it is being sent: one in the connection's buffer, and
-/// one that the storage role assembles if it runs in this process.
+/// Number of copies of a cell that are reserved while it is in flight: the cell itself, and one for the buffers of the
+/// connection, or for the queue of a disk in this process.
 const IN_FLIGHT_COPIES: usize = 2;
+
+/// Maximum time that a stripe waits to be hashed together with those of other bodies.
+const HASHING_GRACE: Duration = Duration::from_millis(50);
 
 /// Maximum number of attempts to write a blob. A retry is possible only while the bytes read so far are still
 /// in memory.
@@ -75,7 +81,7 @@ pub(super) async fn write<S: Source>(
         let placement = find_placement(shared)
             .await
             .map_err(|error| unavailable(&error))?;
-        let mut md5 = digest.clone();
+        let mut md5 = digest.fork();
         let length = limit_stripes(length, &placement);
         let written = write_to(&placement, shared, body, length, &mut md5, uncommitted);
         let failed = match written.await {
@@ -146,16 +152,15 @@ async fn write_to<S: Source>(
     while let Some(stripe) = current.take() {
         let plain_bytes = stripe.plain_bytes();
         blob_len += u64::try_from(stripe.plain_len).expect("a stripe has a few MiB");
-        let next_is_read = Notify::new();
+        let next_is_read = watch::Sender::new(false);
         let next = (!stripe.is_last).then_some(stripe.number + 1);
         let read_next = async {
-            let Some(next) = next else {
-                next_is_read.notify_one();
-                return Ok(None);
-            };
-            let stripe = read_stripe(shared, body, &geometry, next, length).await;
-            next_is_read.notify_one();
-            stripe.map(Some).map_err(FailedAttempt::from)
+            let stripe = OptionFuture::from(
+                next.map(|next| read_stripe(shared, body, &geometry, next, length)),
+            )
+            .await;
+            next_is_read.send_replace(true);
+            stripe.transpose().map_err(FailedAttempt::from)
         };
         let encode_and_send = async {
             let memory = reserve_transfer(shared, placement.profile, &stripe, &mut uploads).await?;
@@ -166,24 +171,51 @@ async fn write_to<S: Source>(
             }
             // If the client is slow to send the next stripe, drop the stalled disks after a timeout.
             // Otherwise their cells would stay in memory until that stripe arrives.
-            let timeout = shared.config.stragglers.quorum_timeout;
-            let read = tokio::time::timeout(timeout, next_is_read.notified());
-            if read.await.is_err() {
+            if !is_set_within(&next_is_read, shared.config.stragglers.quorum_timeout).await {
                 uploads.leave_out_stalled();
             }
             Ok(())
         };
-        let update_digest = async {
-            digest.update(&shared.cpu, plain_bytes).await;
-            Ok(())
-        };
-        (current, (), ()) = futures::try_join!(read_next, encode_and_send, update_digest)?;
+        let hash = hash_stripe(shared, digest, plain_bytes, &next_is_read).map(Ok);
+        (current, (), ()) = futures::try_join!(read_next, encode_and_send, hash)?;
     }
-    let durable = match uploads.finish().await {
+    let (durable, ()) = futures::join!(uploads.finish(), digest.flush(&shared.cpu));
+    let durable = match durable {
         Ok(durable) => durable,
         Err(error) => return Err(without_quorum(shared, error, whole_blob.as_ref()).await),
     };
     Ok(extent(placement, blob, blob_len, durable))
+}
+
+/// Adds a stripe to the digest. Leaves it queued only if other bodies may take it along, and if the next stripe,
+/// which could be waiting for its memory, arrives soon.
+async fn hash_stripe(
+    shared: &SharedEngine,
+    digest: &mut Md5Digest,
+    stripe: Vec<Bytes>,
+    next_is_read: &watch::Sender<bool>,
+) {
+    digest.push(&shared.hash_queue, &shared.cpu, stripe).await;
+    let may_wait = digest.has_company() && !shared.stripe_budget.common().is_scarce();
+    let grace = if may_wait {
+        HASHING_GRACE
+    } else {
+        Duration::ZERO
+    };
+    if !is_set_within(next_is_read, grace).await {
+        digest.flush(&shared.cpu).await;
+    }
+}
+
+/// Waits for a flag, for `timeout` at most. Returns whether it is set.
+async fn is_set_within(flag: &watch::Sender<bool>, timeout: Duration) -> bool {
+    if timeout.is_zero() {
+        return *flag.borrow();
+    }
+    let mut flag = flag.subscribe();
+    tokio::time::timeout(timeout, flag.wait_for(|is_set| *is_set))
+        .await
+        .is_ok()
 }
 
 fn extent(placement: &Placement, blob: BlobId, len: u64, durable: DurableShards) -> Extent {
@@ -201,7 +233,7 @@ fn extent(placement: &Placement, blob: BlobId, len: u64, durable: DurableShards)
     }
 }
 
-/// Reserves memory for the parity of a stripe and for the copies that exist while it is sent.
+/// Reserves memory for the data and parity cells of a stripe, for as long as they are in flight.
 ///
 /// This memory is released only as disks accept data. If too little is free after `StragglerLimits::grace`,
 /// the disks that have stalled in this write are left out, because their cells may be holding the memory. The
@@ -212,8 +244,7 @@ async fn reserve_transfer(
     stripe: &PlainStripe,
     uploads: &mut ShardUploads<'_>,
 ) -> Result<Reservation, BudgetExhausted> {
-    let cells = profile.m() + IN_FLIGHT_COPIES * profile.width();
-    let needed = stripe.cells.first().map_or(0, Bytes::len) * cells;
+    let needed = stripe.cells.first().map_or(0, Bytes::len) * IN_FLIGHT_COPIES * profile.width();
     let grace = shared.config.stragglers.grace;
     if let Ok(reservation) = shared.transfer_budget.take(needed, grace).await {
         return Ok(reservation);
@@ -247,23 +278,19 @@ fn encode_blocking(
     mut memory: Reservation,
 ) -> Result<EncodedStripe, CodecError> {
     let cell_len = stripe.cells.first().map_or(0, Bytes::len);
-    let parity = codec(profile).encode(&stripe.cells)?;
-    let parity = parity
-        .into_iter()
-        .map(|cell| memory.split(cell_len).attach_to(cell));
     let mut cells = stripe.cells;
-    cells.extend(parity);
+    cells.extend(codec(profile).encode(&cells)?);
     let hashed = (0..).zip(cells).map(|(shard, cell)| {
         let hashes = frame::frame_hashes(blob, stripe.number, shard, &cell);
         (cell, hashes)
     });
     let cells: Vec<_> = hashed.collect();
-    let copy_memory = cells
+    let cell_memory = cells
         .iter()
         .map(|_| Arc::new(memory.split(IN_FLIGHT_COPIES * cell_len)));
     Ok(EncodedStripe {
         number: stripe.number,
-        copy_memory: copy_memory.collect(),
+        cell_memory: cell_memory.collect(),
         cells,
         is_last: stripe.is_last,
     })

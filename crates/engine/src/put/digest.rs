@@ -1,65 +1,196 @@
-//! MD5 of a body, computed on the CPU pool.
+//! MD5 of bodies, computed on the CPU pool for several bodies at once.
+//!
+//! Hashing eight streams costs little more than hashing one, but only if their bytes are there at the same time. So a
+//! stripe waits in a queue until the body's next stripe has arrived. Whichever body first needs its result then
+//! hashes the queued stripes of the others too.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use cairn_md5::Md5;
 use cairn_runtime::CpuPool;
-use md5::{Digest as _, Md5};
+use tokio::sync::oneshot;
 
 /// Maximum number of bytes that are hashed directly on the async thread. For so few bytes, handing the work
 /// to the CPU pool costs more time than it saves. Hashing 16 KiB takes about 30 µs.
 const ASYNC_HASHING_LEN: usize = 32 * 1024;
 
-/// MD5 state of the bytes so far, cloned for each attempt to write a blob.
-#[derive(Clone)]
+/// Bytes of all bodies that wait to be hashed, oldest first. Each body has at most one job. Clones share the queue.
+#[derive(Clone, Default)]
+pub(crate) struct HashQueue {
+    jobs: Arc<Mutex<VecDeque<Job>>>,
+    /// Token of which each body holds a clone while it is hashed through the queue.
+    members: Arc<()>,
+}
+
+struct Job {
+    /// Identity of the job, shared with its `QueuedJob`.
+    id: Arc<()>,
+    md5: Md5,
+    pieces: VecDeque<Bytes>,
+    result: oneshot::Sender<Md5>,
+}
+
+/// MD5 of the bytes of one body so far. Its methods are not cancel safe: dropping their futures loses the state.
+#[derive(Default)]
 pub(super) struct Md5Digest {
-    state: Md5,
+    /// State of the hash, unless a job has it.
+    md5: Md5,
+    queued: Option<QueuedJob>,
+    membership: Option<Arc<()>>,
+}
+
+/// Handle of a job. Dropping it removes the job from the queue, and so releases its memory.
+struct QueuedJob {
+    id: Arc<()>,
+    jobs: Arc<Mutex<VecDeque<Job>>>,
+    result: oneshot::Receiver<Md5>,
 }
 
 impl Md5Digest {
-    pub(super) fn new() -> Self {
-        Self { state: Md5::new() }
+    /// Returns a copy, from which an attempt to write a blob continues. Nothing may be queued.
+    pub(super) fn fork(&self) -> Self {
+        assert!(self.queued.is_none(), "the digest must be flushed");
+        Self {
+            md5: self.md5.clone(),
+            ..Self::default()
+        }
     }
 
-    /// Hashes the next bytes, in order. Not cancel safe: dropping the future loses the hash state.
-    pub(super) async fn update(&mut self, cpu: &CpuPool, pieces: Vec<Bytes>) {
-        let len: usize = pieces.iter().map(Bytes::len).sum();
-        let mut state = std::mem::take(&mut self.state);
-        let update = move || {
-            for piece in pieces {
-                state.update(&piece);
-            }
-            state
-        };
-        self.state = if len <= ASYNC_HASHING_LEN {
-            update()
-        } else {
-            cpu.run(update).await
-        };
+    /// Hashes the bytes that were queued before, and queues these. They stay in memory until `flush` or the next
+    /// call, unless another body takes them along.
+    pub(super) async fn push(&mut self, queue: &HashQueue, cpu: &CpuPool, pieces: Vec<Bytes>) {
+        self.flush(cpu).await;
+        if pieces.iter().map(Bytes::len).sum::<usize>() <= ASYNC_HASHING_LEN {
+            return pieces.iter().for_each(|piece| self.md5.update(piece));
+        }
+        self.membership
+            .get_or_insert_with(|| Arc::clone(&queue.members));
+        let (id, (sender, result)) = (Arc::new(()), oneshot::channel());
+        lock(&queue.jobs).push_back(Job {
+            id: Arc::clone(&id),
+            md5: std::mem::take(&mut self.md5),
+            pieces: pieces.into(),
+            result: sender,
+        });
+        let jobs = Arc::clone(&queue.jobs);
+        self.queued = Some(QueuedJob { id, jobs, result });
     }
 
+    /// Whether other bodies are being hashed, for which the queued bytes may wait.
+    pub(super) fn has_company(&self) -> bool {
+        // The queue and this body have one reference each.
+        self.membership
+            .as_ref()
+            .is_some_and(|members| Arc::strong_count(members) > 2)
+    }
+
+    /// Hashes the queued bytes now.
+    pub(super) async fn flush(&mut self, cpu: &CpuPool) {
+        let Some(mut queued) = self.queued.take() else {
+            return;
+        };
+        let (id, jobs) = (Arc::clone(&queued.id), Arc::clone(&queued.jobs));
+        // The jobs are taken on the pool, so that none is lost if this future is dropped.
+        let hashing = cpu.run(move || hash(take_batch(&jobs, &id)));
+        let result = tokio::select! {
+            biased;
+            result = &mut queued.result => result,
+            () = hashing => (&mut queued.result).await,
+        };
+        self.md5 = result.expect("a job is dropped only with its handle");
+    }
+
+    /// Returns the digest. Nothing may be queued.
     pub(super) fn finish(self) -> [u8; 16] {
-        self.state.finalize().into()
+        self.fork().md5.finish()
     }
+}
+
+impl Drop for QueuedJob {
+    fn drop(&mut self) {
+        lock(&self.jobs).retain(|job| !Arc::ptr_eq(&job.id, &self.id));
+    }
+}
+
+/// Takes the job `id` and the oldest others, one for each lane. Takes nothing if that job has been taken already.
+fn take_batch(jobs: &Mutex<VecDeque<Job>>, id: &Arc<()>) -> Vec<Job> {
+    let mut jobs = lock(jobs);
+    let position = jobs.iter().position(|job| Arc::ptr_eq(&job.id, id));
+    let Some(own) = position.and_then(|position| jobs.remove(position)) else {
+        return Vec::new();
+    };
+    let others = jobs.len().min(cairn_md5::lane_count() - 1);
+    jobs.drain(..others).chain([own]).collect()
+}
+
+/// Hashes one piece of each job at a time, so that a short job does not wait for the end of a long one.
+fn hash(mut jobs: Vec<Job>) {
+    while !jobs.is_empty() {
+        let pieces: Vec<Bytes> = jobs
+            .iter_mut()
+            .map(|job| job.pieces.pop_front().unwrap_or_default())
+            .collect();
+        let states = jobs.iter_mut().map(|job| &mut job.md5);
+        cairn_md5::update_all(states.zip(pieces.iter().map(Bytes::as_ref)));
+        drop(pieces);
+        for job in jobs.extract_if(.., |job| job.pieces.is_empty()) {
+            // Sending fails if the upload was cancelled.
+            let _ = job.result.send(job.md5);
+        }
+    }
+}
+
+fn lock(jobs: &Mutex<VecDeque<Job>>) -> MutexGuard<'_, VecDeque<Job>> {
+    jobs.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
 mod tests {
+    use md5::Digest as _;
+
     use super::*;
 
+    fn stripe(seed: u8, piece_count: u8) -> Vec<Bytes> {
+        let piece =
+            |number| Bytes::from(vec![seed ^ number; ASYNC_HASHING_LEN + usize::from(seed)]);
+        (0..piece_count).map(piece).collect()
+    }
+
     #[tokio::test]
-    async fn digest_does_not_depend_on_the_size_of_the_pieces() {
-        let cpu = CpuPool::new(1).unwrap();
-        let bytes = Bytes::from(vec![b'a'; 3 * ASYNC_HASHING_LEN]);
-        let mut whole = Md5Digest::new();
-        whole.update(&cpu, vec![bytes.clone()]).await;
-        let mut pieces = Md5Digest::new();
-        pieces.update(&cpu, vec![bytes.slice(..7)]).await;
-        let rest = vec![bytes.slice(7..100), bytes.slice(100..)];
-        pieces.update(&cpu, rest).await;
-        assert_eq!(whole.finish(), pieces.finish());
-        let mut abc = Md5Digest::new();
-        abc.update(&cpu, vec![Bytes::from_static(b"abc")]).await;
-        // Test vector from RFC 1321, appendix A.5.
-        let expected = 0x9001_5098_3cd2_4fb0_d696_3f7d_28e1_7f72_u128;
-        assert_eq!(u128::from_be_bytes(abc.finish()), expected);
+    async fn bodies_that_are_hashed_together_get_their_own_digests() {
+        let (queue, cpu) = (HashQueue::default(), CpuPool::new(2).unwrap());
+        let body = async |seed: u8| {
+            let stripes = [
+                stripe(seed, 4),
+                vec![Bytes::from_static(b"short")],
+                stripe(!seed, 1 + seed % 3),
+            ];
+            let mut digest = Md5Digest::default();
+            for pieces in stripes.clone() {
+                digest.push(&queue, &cpu, pieces).await;
+                tokio::task::yield_now().await;
+            }
+            digest.flush(&cpu).await;
+            let expected: [u8; 16] = md5::Md5::digest(stripes.concat().concat()).into();
+            assert_eq!(digest.finish(), expected, "{seed}");
+        };
+        futures::future::join_all((0..40).map(body)).await;
+    }
+
+    #[tokio::test]
+    async fn flush_takes_other_bodies_along_and_a_dropped_body_leaves_the_queue() {
+        let (queue, cpu) = (HashQueue::default(), CpuPool::new(1).unwrap());
+        let [mut first, mut second, mut dropped] = std::array::from_fn(|_| Md5Digest::default());
+        first.push(&queue, &cpu, stripe(1, 2)).await;
+        assert!(!first.has_company());
+        second.push(&queue, &cpu, stripe(2, 2)).await;
+        dropped.push(&queue, &cpu, stripe(3, 2)).await;
+        drop(dropped);
+        assert!(first.has_company());
+        assert_eq!(lock(&queue.jobs).len(), 2);
+        first.flush(&cpu).await;
+        assert!(lock(&queue.jobs).is_empty());
     }
 }

@@ -101,7 +101,7 @@ impl Engine {
             StageError::Source(error) => RecodeError::Read(error),
             error => RecodeError::Write(error),
         };
-        let mut digest = Md5Digest::new();
+        let mut digest = Md5Digest::default();
         let written = write_blobs(&self.shared, &mut body, len, &mut digest, uncommitted);
         let content = written.await.map_err(failed)?;
         body.finish().await.map_err(failed)?;

@@ -26,8 +26,8 @@ pub(super) struct EncodedStripe {
     pub(super) number: u32,
     /// Each cell with its frame hashes, indexed by shard number.
     pub(super) cells: Vec<(Bytes, Bytes)>,
-    /// Memory reserved for the copies that are made of each cell while it is sent, indexed by shard number.
-    pub(super) copy_memory: Vec<Arc<Reservation>>,
+    /// Memory reserved for each cell while it is in flight, indexed by shard number.
+    pub(super) cell_memory: Vec<Arc<Reservation>>,
     /// Whether this is the last stripe of the blob.
     pub(super) is_last: bool,
 }
@@ -59,9 +59,9 @@ pub(super) struct ShardUploads<'a> {
     uploads: Vec<ShardUpload>,
     quorum: usize,
     last_error: Option<ShardError>,
-    /// `EncodedStripe::copy_memory` of the last stripe, held until the shards are durable. A slow client cannot
+    /// `EncodedStripe::cell_memory` of the last stripe, held until the shards are durable. A slow client cannot
     /// prolong this: once that stripe is sent, the write waits only for disks.
-    last_copy_memory: Vec<Arc<Reservation>>,
+    last_cell_memory: Vec<Arc<Reservation>>,
 }
 
 struct ShardUpload {
@@ -71,7 +71,7 @@ struct ShardUpload {
     root: ShardRoot,
     /// Stream to the disk; `None` once the shard is left out of the write.
     stream: Option<UploadStream>,
-    /// Reservation for the send buffers of the newest cell. It is alive only while that cell is in flight, so
+    /// Reservation for the newest cell. It is alive only while that cell is in flight, so
     /// `leave_out_stalled` uses it to detect a stalled disk.
     in_flight: Weak<Reservation>,
 }
@@ -106,7 +106,7 @@ impl<'a> ShardUploads<'a> {
             uploads: uploads.collect(),
             quorum: placement.profile.write_quorum(),
             last_error: None,
-            last_copy_memory: Vec::new(),
+            last_cell_memory: Vec::new(),
         }
     }
 
@@ -143,16 +143,16 @@ impl<'a> ShardUploads<'a> {
         for (upload, (_, hashes)) in self.uploads.iter_mut().zip(&stripe.cells) {
             upload.root.update(hashes);
         }
-        for (upload, memory) in self.uploads.iter_mut().zip(&stripe.copy_memory) {
+        for (upload, memory) in self.uploads.iter_mut().zip(&stripe.cell_memory) {
             upload.in_flight = Arc::downgrade(memory);
         }
         if stripe.is_last {
-            self.last_copy_memory.clone_from(&stripe.copy_memory);
+            self.last_cell_memory.clone_from(&stripe.cell_memory);
         }
         let sends: FuturesUnordered<_> = self
             .uploads
             .iter()
-            .zip(stripe.cells.into_iter().zip(stripe.copy_memory))
+            .zip(stripe.cells.into_iter().zip(stripe.cell_memory))
             .filter_map(|(upload, ((data, frame_hashes), memory))| {
                 let stream = upload.stream.as_ref()?;
                 let cell = Cell {

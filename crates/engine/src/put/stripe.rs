@@ -29,6 +29,9 @@ pub(super) struct PlainStripe {
     pub(super) number: u32,
     /// The `k` data cells, all of equal length, padded with zeros after the end of the blob.
     pub(super) cells: Vec<Bytes>,
+    /// The same cells, tied to their memory in the budget. The disks get `cells` instead, so that a disk in this
+    /// process cannot hold that memory while it hangs.
+    reserved_cells: Vec<Bytes>,
     /// Number of bytes in `cells` that belong to the body, excluding padding.
     pub(super) plain_len: usize,
     pub(super) is_last: bool,
@@ -38,7 +41,7 @@ impl PlainStripe {
     /// Returns the stripe's bytes without the padding. Copies nothing.
     pub(super) fn plain_bytes(&self) -> Vec<Bytes> {
         let mut rest = self.plain_len;
-        let pieces = self.cells.iter().map(|cell| {
+        let pieces = self.reserved_cells.iter().map(|cell| {
             let len = cell.len().min(rest);
             rest -= len;
             cell.slice(..len)
@@ -92,11 +95,14 @@ pub(super) async fn read_stripe<S: Source>(
     cells.resize(k, Vec::new());
     let cells = cells.into_iter().map(|mut cell| {
         cell.resize(cell_len, 0);
-        memory.split(cell_len).attach_to(cell)
+        let cell = Bytes::from(cell);
+        (cell.clone(), memory.split(cell_len).attach_to(cell))
     });
+    let (cells, reserved_cells) = cells.unzip();
     Ok(PlainStripe {
         number,
-        cells: cells.collect(),
+        cells,
+        reserved_cells,
         plain_len,
         is_last: number + 1 == geometry.stripe_count() || (may_end && !body.has_more().await?),
     })
