@@ -7,6 +7,7 @@ use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 
+mod direct;
 pub(crate) mod memory;
 pub mod posix;
 
@@ -76,6 +77,14 @@ pub trait Disk: Send + Sync + Debug + 'static {
     /// # Errors
     /// `NotFound`, or another I/O error.
     fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.read(segment, offset, len)
+    }
+
+    /// Like `read`, for bytes that will probably not be read again. They are not cached, if that is cheaper.
+    ///
+    /// # Errors
+    /// `NotFound`, or another I/O error.
+    fn read_once(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         self.read(segment, offset, len)
     }
 
@@ -163,7 +172,7 @@ pub trait Disk: Send + Sync + Debug + 'static {
 /// If the sync of another thread received the error, the writer's next sync would succeed although bytes were
 /// lost.
 pub trait SegmentFile: Send + Debug {
-    /// Writes like [`Disk::write`].
+    /// Writes like [`Disk::write`]. The last bytes may not be readable before the next `sync` or `truncate`.
     ///
     /// # Errors
     /// An I/O error, after which any part of the data may have been written.

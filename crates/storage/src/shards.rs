@@ -31,6 +31,7 @@ mod pacing;
 mod probe;
 mod ranges;
 mod reader;
+mod recent_reads;
 mod scrub;
 mod writer;
 
@@ -50,6 +51,7 @@ use metrics::DiskMetrics;
 use pacing::Pacing;
 use probe::Probes;
 use ranges::RangeReaders;
+use recent_reads::RecentReads;
 use scrub::Scrub;
 use writer::{CellRecord, Command, Failure, SegmentWriter};
 
@@ -138,6 +140,7 @@ pub(crate) struct Core {
     damaged: DamagedCells,
     faults: Faults,
     probes: Probes,
+    recent_reads: RecentReads,
     scrub: Scrub,
     /// Time when the disk was opened, in milliseconds of the monotonic clock.
     opened_at: u64,
@@ -178,6 +181,7 @@ impl Shards {
             metrics: disk_metrics,
             faults: Faults::default(),
             probes: Probes::default(),
+            recent_reads: RecentReads::default(),
             opened_at,
             space: Mutex::new(space),
             min_reserve_bytes: OnceLock::new(),

@@ -1,10 +1,10 @@
 //! Thread pool for blocking calls to one disk. Each disk has its own pool, so a slow disk does not delay the
 //! others.
 
+use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
 use tokio::sync::{Semaphore, oneshot};
@@ -17,12 +17,24 @@ type Job = Box<dyn FnOnce() + Send>;
 /// Threads of one disk with their job queue.
 #[derive(Debug)]
 pub struct DiskThreads {
-    /// Queue of jobs. The channel is unbounded, but `permits` limits it: each job holds a permit until it is
-    /// finished. Sending `None` stops one thread.
-    jobs: Sender<Option<Job>>,
+    /// Queue of jobs, limited by `permits`: each job holds a permit until it is finished.
+    jobs: Arc<JobQueue>,
     permits: Arc<Semaphore>,
     finished: Arc<AtomicU64>,
     threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+/// Queue from which each job wakes one thread. Behind a shared receiver of a channel, it would wake two.
+#[derive(Default)]
+struct JobQueue {
+    state: Mutex<QueueState>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct QueueState {
+    jobs: VecDeque<Job>,
+    is_closed: bool,
 }
 
 /// The threads were closed, or the job panicked.
@@ -36,16 +48,16 @@ impl DiskThreads {
     /// # Errors
     /// The system cannot start more threads.
     pub fn new(name: &str, threads: usize) -> std::io::Result<Self> {
-        let (jobs, receiver) = channel();
-        let receiver = Arc::new(Mutex::new(receiver));
+        let jobs = Arc::new(JobQueue::default());
         let threads = (0..threads)
             .map(|_| {
-                let receiver = Arc::clone(&receiver);
+                let jobs = Arc::clone(&jobs);
                 std::thread::Builder::new()
                     .name(name.to_owned())
-                    .spawn(move || work(&receiver))
+                    .spawn(move || jobs.work())
             })
-            .collect::<Result<_, _>>()?;
+            .collect::<Result<_, _>>()
+            .inspect_err(|_| jobs.close())?;
         Ok(Self {
             jobs,
             permits: Arc::new(Semaphore::new(JOBS_MAX)),
@@ -73,7 +85,7 @@ impl DiskThreads {
             let _ = reply.send(result);
             drop(permit);
         });
-        self.jobs.send(Some(job)).map_err(|_| ThreadsClosed)?;
+        self.jobs.push(job)?;
         answer.await.map_err(|_| ThreadsClosed)
     }
 
@@ -88,10 +100,7 @@ impl DiskThreads {
         self.permits.close();
         let threads =
             std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
-        for _ in &threads {
-            // Sending fails only if all threads have already ended.
-            let _ = self.jobs.send(None);
-        }
+        self.jobs.close();
         for thread in threads {
             // Joining cannot fail, because the threads catch the panics of jobs.
             let _ = thread.join();
@@ -101,29 +110,52 @@ impl DiskThreads {
 
 impl Drop for DiskThreads {
     fn drop(&mut self) {
-        let threads = self
-            .threads
-            .get_mut()
-            .unwrap_or_else(PoisonError::into_inner);
-        for _ in threads {
-            let _ = self.jobs.send(None);
-        }
+        self.jobs.close();
     }
 }
 
-fn work(receiver: &Mutex<Receiver<Option<Job>>>) {
-    loop {
-        let job = receiver
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .recv();
-        match job {
-            Ok(Some(job)) => {
-                // After a panic the caller finds its reply channel closed.
-                let _ = catch_unwind(AssertUnwindSafe(job));
-            }
-            Ok(None) | Err(_) => return,
+impl JobQueue {
+    fn push(&self, job: Job) -> Result<(), ThreadsClosed> {
+        let mut state = self.lock();
+        if state.is_closed {
+            return Err(ThreadsClosed);
         }
+        state.jobs.push_back(job);
+        drop(state);
+        self.changed.notify_one();
+        Ok(())
+    }
+
+    /// Makes the threads end once the queue is empty.
+    fn close(&self) {
+        self.lock().is_closed = true;
+        self.changed.notify_all();
+    }
+
+    fn work(&self) {
+        while let Some(job) = self.pop() {
+            // After a panic the caller finds its reply channel closed.
+            let _ = catch_unwind(AssertUnwindSafe(job));
+        }
+    }
+
+    fn pop(&self) -> Option<Job> {
+        let is_idle = |state: &mut QueueState| state.jobs.is_empty() && !state.is_closed;
+        let state = self.changed.wait_while(self.lock(), is_idle);
+        state
+            .unwrap_or_else(PoisonError::into_inner)
+            .jobs
+            .pop_front()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl std::fmt::Debug for JobQueue {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("JobQueue").finish_non_exhaustive()
     }
 }
 

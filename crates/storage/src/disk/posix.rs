@@ -11,6 +11,7 @@
 //! index/                 RocksDB; see `index`
 //! ```
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice, Write};
@@ -20,16 +21,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rustix::buffer::spare_capacity;
-use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfsMountFlags};
+use rustix::fs::{Advice, FallocateFlags, FlockOperation, StatVfsMountFlags};
 use rustix::io::Errno;
 
+use super::direct::{self, BLOCK_LEN, Buffers, DirectAppender};
 use super::{Disk, SegmentFile, Space, is_full};
 
 /// Maximum number of segment files that are kept open, not counting the files that the segment writers hold.
 const OPEN_FILES_MAX: usize = 128;
-
-/// Alignment in bytes of the offset, length and buffer of a read that bypasses the page cache.
-const BLOCK_LEN: usize = 4096;
 
 const PROBE_FILE: &str = "probe";
 
@@ -52,6 +51,9 @@ pub struct PosixDisk {
     index_dir: PathBuf,
     /// Whether space is preallocated for segments. It is not on a tmpfs, where that would only waste memory.
     preallocates: bool,
+    /// Whether long writes, and long reads of rarely read cells, bypass the page cache.
+    has_direct_io: bool,
+    buffers: Buffers,
     open_files: Mutex<OpenFiles>,
     /// Whether the last attempt to create a file found no room. A file system without free inodes has free bytes.
     refuses_files: AtomicBool,
@@ -96,6 +98,8 @@ impl PosixDisk {
             segments_dir: dir.join("segments"),
             index_dir: dir.join("index"),
             preallocates: !is_on_tmpfs(dir),
+            has_direct_io: direct::is_suitable(dir),
+            buffers: Buffers::default(),
             open_files: Mutex::default(),
             refuses_files: AtomicBool::default(),
             _lock: lock,
@@ -138,9 +142,15 @@ impl PosixDisk {
         self.refuses_files.load(Ordering::Relaxed)
     }
 
-    fn segment_file(&self, file: File) -> Box<dyn SegmentFile> {
-        let preallocates = self.preallocates;
-        Box::new(PosixSegment { file, preallocates })
+    fn segment_file(&self, segment: u32, file: File) -> Box<dyn SegmentFile> {
+        let direct = self
+            .has_direct_io
+            .then(|| DirectAppender::open(&self.path(segment), self.buffers.clone()));
+        Box::new(PosixSegment {
+            file,
+            direct: RefCell::new(direct.flatten()),
+            preallocates: self.preallocates,
+        })
     }
 
     fn path(&self, segment: u32) -> PathBuf {
@@ -228,12 +238,12 @@ impl Disk for PosixDisk {
         // Sync the directory, so that the file's name is durable before any write to the file is
         // acknowledged.
         sync_dir(&self.segments_dir)?;
-        Ok(self.segment_file(file))
+        Ok(self.segment_file(segment, file))
     }
 
     fn reopen_segment(&self, segment: u32) -> io::Result<Box<dyn SegmentFile>> {
         let file = OpenOptions::new().write(true).open(self.path(segment))?;
-        Ok(self.segment_file(file))
+        Ok(self.segment_file(segment, file))
     }
 
     fn remove_segment(&self, segment: u32) -> io::Result<()> {
@@ -262,7 +272,14 @@ impl Disk for PosixDisk {
     }
 
     fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        read_uncached(&self.path(segment), offset, len)
+        direct::read(&self.buffers, &self.path(segment), offset, len)
+    }
+
+    fn read_once(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        if self.has_direct_io {
+            return self.read_medium(segment, offset, len);
+        }
+        self.read(segment, offset, len)
     }
 
     fn evict(&self, segment: u32) {
@@ -347,7 +364,7 @@ impl Disk for PosixDisk {
     }
 
     fn probe_read(&self) -> io::Result<()> {
-        read_uncached(&self.dir.join(PROBE_FILE), 0, BLOCK_LEN).map(drop)
+        direct::read(&self.buffers, &self.dir.join(PROBE_FILE), 0, BLOCK_LEN).map(drop)
     }
 
     fn index_dir(&self) -> &Path {
@@ -359,15 +376,29 @@ impl Disk for PosixDisk {
 #[derive(Debug)]
 struct PosixSegment {
     file: File,
+    direct: RefCell<Option<DirectAppender>>,
     preallocates: bool,
+}
+
+impl PosixSegment {
+    fn flush(&self) -> io::Result<()> {
+        let mut direct = self.direct.borrow_mut();
+        direct
+            .as_mut()
+            .map_or(Ok(()), |direct| direct.flush(&self.file))
+    }
 }
 
 impl SegmentFile for PosixSegment {
     fn write(&self, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
-        write_parts(&self.file, offset, parts)
+        match &mut *self.direct.borrow_mut() {
+            Some(direct) => direct.write(&self.file, offset, parts),
+            None => write_parts(&self.file, offset, parts),
+        }
     }
 
     fn sync(&self) -> io::Result<()> {
+        self.flush()?;
         Ok(rustix::fs::fdatasync(&self.file)?)
     }
 
@@ -375,12 +406,19 @@ impl SegmentFile for PosixSegment {
         if !self.preallocates {
             return Ok(());
         }
-        ignore_unsupported(rustix::io::retry_on_intr(|| {
+        let allocated = rustix::io::retry_on_intr(|| {
             rustix::fs::fallocate(&self.file, FallocateFlags::KEEP_SIZE, offset, len)
-        }))
+        });
+        if allocated == Err(Errno::OPNOTSUPP) {
+            // ext3 has the type number of ext4. Without preallocation, a late write could run out of space.
+            self.flush()?;
+            self.direct.take();
+        }
+        ignore_unsupported(allocated)
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
+        self.flush()?;
         Ok(rustix::fs::ftruncate(&self.file, len)?)
     }
 }
@@ -399,32 +437,6 @@ pub(super) fn read_at(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8
     // The allocator may have reserved more capacity than `len`, and the read filled it.
     bytes.truncate(len);
     Ok(bytes)
-}
-
-/// Like `read_at`, but bypasses the page cache if the file system supports that.
-fn read_uncached(path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-    let skip = usize::try_from(offset % BLOCK_LEN as u64).expect("less than a block");
-    let blocks_len = (skip + len).next_multiple_of(BLOCK_LEN);
-    let mut buffer = vec![0; blocks_len + BLOCK_LEN];
-    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK_LEN;
-    let blocks = buffer.get_mut(start..start + blocks_len);
-    let blocks = blocks.expect("the buffer has one block to spare");
-    let read = rustix::io::retry_on_intr(|| {
-        let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
-        let file = rustix::fs::open(path, flags, Mode::empty())?;
-        rustix::io::pread(&file, &mut *blocks, offset - skip as u64)
-    });
-    match read {
-        Ok(read) if read >= skip + len => {
-            buffer.truncate(start + skip + len);
-            // Copies the bytes to the front, which costs far less than reading them.
-            buffer.drain(..start + skip);
-            Ok(buffer)
-        }
-        // A normal read shows whether a short read has reached the end of the file or a bad sector.
-        Ok(_) | Err(Errno::INVAL | Errno::OPNOTSUPP) => read_at(&File::open(path)?, offset, len),
-        Err(errno) => Err(errno.into()),
-    }
 }
 
 pub(super) fn punch_hole(file: &File, offset: u64, len: u64) -> io::Result<()> {

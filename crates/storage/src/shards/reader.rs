@@ -312,14 +312,17 @@ impl DataRange {
         located: &LocatedShard,
         location: CellLocation,
     ) -> io::Result<Result<CellFrames, Cause>> {
-        let fetch = |offset, len| match finder {
-            Finder::Read => core
-                .disk
-                .read(location.segment, offset, len)
-                .inspect(|bytes| {
-                    core.metrics.read_bytes.inc_by(to_u64(bytes.len()));
-                }),
-            Finder::Scrub => core.disk.read_medium(location.segment, offset, len),
+        let (disk, segment) = (&core.disk, location.segment);
+        let fetch = |offset, len| {
+            let bytes = match finder {
+                Finder::Scrub => return disk.read_medium(segment, offset, len),
+                Finder::Read if core.recent_reads.should_bypass_cache(location, len) => {
+                    disk.read_once(segment, offset, len)?
+                }
+                Finder::Read => disk.read(segment, offset, len)?,
+            };
+            core.metrics.read_bytes.inc_by(to_u64(bytes.len()));
+            Ok(bytes)
         };
         let stripe = self.slice.stripe;
         let expected = ExpectedCell {

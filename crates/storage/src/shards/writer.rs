@@ -20,7 +20,7 @@ use crate::ledger::BlobRemoval;
 use crate::record::{HEADER_LEN, Header, RECORD_LEN_MAX, RecordKind};
 
 /// Maximum total length in bytes of the commands queued for one writer; when the queue is full, callers wait.
-const QUEUE_LEN: usize = 8 << 20;
+const QUEUE_LEN: usize = 4 << 20;
 
 /// Minimum number of bytes that a command takes up in the queue. This also bounds the number of queued
 /// commands.
@@ -644,10 +644,11 @@ impl WriterThread {
 
 /// Handles a failed write. A full disk stays in service, and the partial record is cut off; other errors take
 /// the disk out of service.
-fn handle_append_error(core: &Core, open: &OpenSegment, error: &std::io::Error) -> WriteError {
+fn handle_append_error(core: &Core, open: &mut OpenSegment, error: &std::io::Error) -> WriteError {
     if !is_full(error) {
         return core.take_out_of_service("write segment", error).into();
     }
+    open.allocated_to = open.end;
     match open.file.truncate(open.end) {
         Ok(()) => WriteError::Full,
         Err(error) => core.take_out_of_service("truncate segment", &error).into(),

@@ -1,0 +1,188 @@
+//! Reads and writes that bypass the page cache (`O_DIRECT`).
+//!
+//! Their offset, length and buffer must be aligned to blocks, but records are aligned to 64 bytes only.
+
+mod buffers;
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+use bytes::BufMut;
+use rustix::fs::{FsWord, Mode, OFlags};
+use rustix::io::Errno;
+
+use super::posix::{read_at, write_parts};
+pub(super) use buffers::Buffers;
+
+/// Alignment in bytes of the offset, the length and the buffer.
+pub(super) const BLOCK_LEN: usize = 4096;
+
+/// Length in bytes from which a write bypasses the page cache. Shorter writes are cheaper through the cache,
+/// which passes them to the disk together.
+const WRITE_LEN_MIN: usize = 256 * 1024;
+
+/// Type numbers of ext4 and XFS, from statfs(2).
+const FILE_SYSTEMS: [FsWord; 2] = [0xef53, 0x5846_5342];
+
+/// Whether the data of clients bypasses the page cache on the file system of `dir`. [`DirectAppender`] writes some
+/// bytes late, so that requires a file system on which a write to preallocated space cannot run out of space.
+pub(super) fn is_suitable(dir: &Path) -> bool {
+    rustix::fs::statfs(dir).is_ok_and(|stats| FILE_SYSTEMS.contains(&stats.f_type))
+}
+
+/// Appends to a file: long writes directly, all else through the page cache.
+///
+/// The bytes of a long write after its last whole block, the *tail*, wait in memory to begin the next long write.
+/// So the disk gets one contiguous stream, and no byte is written twice.
+#[derive(Debug)]
+pub(super) struct DirectAppender {
+    direct: File,
+    buffers: Buffers,
+    tail: Vec<u8>,
+    tail_offset: u64,
+}
+
+impl DirectAppender {
+    /// Opens the file a second time. Returns `None` if that fails.
+    pub(super) fn open(path: &Path, buffers: Buffers) -> Option<Self> {
+        Some(Self {
+            direct: open(path, OFlags::WRONLY).ok()?,
+            buffers,
+            tail: Vec::new(),
+            tail_offset: 0,
+        })
+    }
+
+    /// Writes `parts` from `offset` on, except for a tail. `cached` is the same file without `O_DIRECT`. After an
+    /// error, the tail of the previous write is not lost.
+    pub(super) fn write(&mut self, cached: &File, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+        let len: usize = parts.iter().map(|part| part.len()).sum();
+        if len < WRITE_LEN_MIN || offset != self.tail_offset + self.tail.len() as u64 {
+            self.flush(cached)?;
+        }
+        if len < WRITE_LEN_MIN {
+            return write_parts(cached, offset, parts);
+        }
+        let start = offset - self.tail.len() as u64;
+        let head_len = within_block(start.wrapping_neg());
+        let blocks_offset = start + head_len as u64;
+        // The padding puts the first whole block at an aligned address.
+        let padding = within_block(start);
+        let tail = &mut self.tail;
+        let blocks_len = self.buffers.with(padding + tail.len() + len, |buffer| {
+            let bytes = buffer.split_at_mut(padding).1;
+            let mut unfilled = &mut *bytes;
+            for part in [tail.as_slice()].iter().chain(parts) {
+                unfilled.put_slice(part);
+            }
+            let (head, rest) = bytes.split_at(head_len);
+            let (blocks, new_tail) = rest.split_at(rest.len() - rest.len() % BLOCK_LEN);
+            write_parts(cached, start, &[head])?;
+            match write_parts(&self.direct, blocks_offset, &[blocks]) {
+                Err(error) if is_unsupported(&error) => {
+                    write_parts(cached, blocks_offset, &[blocks])?;
+                }
+                written => written?,
+            }
+            new_tail.clone_into(tail);
+            Ok(blocks.len())
+        })?;
+        self.tail_offset = blocks_offset + blocks_len as u64;
+        Ok(())
+    }
+
+    /// Writes the tail through the page cache.
+    pub(super) fn flush(&mut self, cached: &File) -> io::Result<()> {
+        write_parts(cached, self.tail_offset, &[&self.tail])?;
+        self.tail.clear();
+        Ok(())
+    }
+}
+
+/// Like `read_at`, but bypasses the page cache if the file system supports that.
+pub(super) fn read(buffers: &Buffers, path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    let skip = within_block(offset);
+    let read = buffers.with((skip + len).next_multiple_of(BLOCK_LEN), |blocks| {
+        let file = open(path, OFlags::RDONLY)?;
+        let read = rustix::io::retry_on_intr(|| {
+            rustix::io::pread(&file, &mut *blocks, offset - skip as u64)
+        })?;
+        Ok(blocks
+            .split_at(read)
+            .0
+            .get(skip..skip + len)
+            .map(<[u8]>::to_vec))
+    });
+    match read {
+        Ok(Some(bytes)) => Ok(bytes),
+        Err(error) if !is_unsupported(&error) => Err(error),
+        // A normal read shows whether a short read has reached the end of the file or a bad sector.
+        Ok(None) | Err(_) => read_at(&File::open(path)?, offset, len),
+    }
+}
+
+/// Whether the file system has no direct I/O, or the device has larger blocks.
+fn is_unsupported(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::INVAL | Errno::OPNOTSUPP)
+    )
+}
+
+fn open(path: &Path, access: OFlags) -> Result<File, Errno> {
+    rustix::fs::open(
+        path,
+        access | OFlags::DIRECT | OFlags::CLOEXEC,
+        Mode::empty(),
+    )
+    .map(File::from)
+}
+
+fn within_block(offset: u64) -> usize {
+    usize::try_from(offset % BLOCK_LEN as u64).expect("less than a block")
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::{ProptestConfig, any};
+    use proptest::{prop_oneof, proptest};
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(40))]
+        #[test]
+        fn any_mix_of_writes_and_flushes_gives_the_same_bytes_through_both_kinds_of_reads(
+            writes in vec((prop_oneof![1..9000_usize, WRITE_LEN_MIN - 2..WRITE_LEN_MIN + 9000], any::<bool>()), 1..8),
+        ) {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("segment");
+            let cached = File::create(&path).unwrap();
+            // On a file system without `O_DIRECT`, the test still covers the arithmetic.
+            let buffers = Buffers::default();
+            let mut appender = DirectAppender::open(&path, buffers.clone()).unwrap_or_else(|| DirectAppender {
+                direct: cached.try_clone().unwrap(),
+                buffers: buffers.clone(),
+                tail: Vec::new(),
+                tail_offset: 0,
+            });
+            let mut expected = Vec::new();
+            for (seed, (len, is_flushed)) in (0..).zip(writes) {
+                let bytes: Vec<u8> = (seed..=250).cycle().take(len).collect();
+                let (first, second) = bytes.split_at(len / 3);
+                appender.write(&cached, expected.len() as u64, &[first, second]).unwrap();
+                expected.extend(bytes);
+                if is_flushed {
+                    appender.flush(&cached).unwrap();
+                }
+            }
+            appender.flush(&cached).unwrap();
+            assert!(std::fs::read(&path).unwrap() == expected);
+            let from = expected.len() / 3;
+            assert!(read(&buffers, &path, from as u64, expected.len()).unwrap() == expected[from..]);
+            assert!(read(&buffers, &path, from as u64, from).unwrap() == expected[from..2 * from]);
+        }
+    }
+}
