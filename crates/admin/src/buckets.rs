@@ -470,8 +470,8 @@ mod tests {
     use std::time::Duration;
 
     use cairn_client::MetaClient;
-    use cairn_rpc::channel::in_process;
     use cairn_rpc::identity::{CallerIdentity, Role};
+    use cairn_rpc::in_process::{Services, in_process};
     use cairn_rpc::proto::meta::meta_server::MetaServer;
     use cairn_runtime::{Metrics, SystemClock, Tasks};
     use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
@@ -515,9 +515,9 @@ mod tests {
     fn bucket_admin(node: FullNode, tasks: &Tasks) -> BucketAdmin {
         let (connection, incoming) = in_process();
         let service = MetaServer::new(MetadataService(node));
-        let server = cairn_rpc::server::builder(&Metrics::new()).add_service(service);
+        let server = Services::new(&Metrics::new()).add_service(service);
         tasks.spawn("serve", async move {
-            server.serve_with_incoming(incoming).await.unwrap();
+            server.serve(incoming).await;
         });
         let caller = CallerIdentity::new(CLUSTER, NodeId::new(2), Role::Gateway);
         let nodes = vec![(NodeId::new(1), connection.channel())];

@@ -41,6 +41,8 @@ struct Node {
     /// Address as `host:port`; `None` if the node is in this process.
     address: Option<String>,
     channel: Channel,
+    /// Identity for calls to this node.
+    caller: CallerIdentity,
     stub: NodeStub,
 }
 
@@ -250,7 +252,7 @@ impl MetaClient {
     /// Returns the channel to each known node, with the identity for calls to that node.
     pub(crate) fn channels(&self) -> Vec<(Channel, CallerIdentity)> {
         let nodes = self.shared.nodes.load();
-        let channel = |node: &Node| (node.channel.clone(), self.shared.caller.to(node.id));
+        let channel = |node: &Node| (node.channel.clone(), node.caller.clone());
         nodes.iter().map(channel).collect()
     }
 
@@ -309,11 +311,7 @@ impl MetaClient {
         let mut may_be_applied = false;
         let mut attempts = Attempts::new(&self.shared, group, self.deadline);
         while let Some(attempt) = attempts.next().await {
-            let mut stub = attempt.stub();
-            let reply = attempt
-                .reply(stub.mutate(attempt.request(message(&request, !may_be_applied))))
-                .await;
-            match reply {
+            match attempt.mutate(message(&request, !may_be_applied)).await {
                 Ok(response) => {
                     attempts.record_reply();
                     match mutation_result(response, may_be_applied, group) {
@@ -346,7 +344,7 @@ impl MetaClient {
     /// # Errors
     /// `Refused` is a definite result, for example that the requested item does not exist.
     pub async fn query(&self, group: GroupId, query: &Query) -> Result<Indexed<View>, QueryError> {
-        let message = QueryRequest {
+        let message = || QueryRequest {
             group: group.get().into(),
             query: Some(query.into()),
             guard: self
@@ -357,11 +355,7 @@ impl MetaClient {
         };
         let mut attempts = Attempts::new(&self.shared, group, self.deadline);
         while let Some(attempt) = attempts.next().await {
-            let mut stub = attempt.stub();
-            let reply = attempt
-                .reply(stub.query(attempt.request(message.clone())))
-                .await;
-            match reply {
+            match attempt.query(message()).await {
                 Ok(response) => {
                     attempts.record_reply();
                     return query_result(response);
@@ -446,6 +440,7 @@ fn node(caller: &CallerIdentity, id: NodeId, address: Option<String>, channel: C
         id,
         address,
         channel,
+        caller: caller.to(id),
         stub,
     }
 }

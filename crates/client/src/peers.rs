@@ -20,7 +20,7 @@ use cairn_types::id::NodeId;
 /// Maximum number of connections to one node. With more disks than that, disks share connections.
 pub(crate) const CONNECTIONS_MAX: usize = 64;
 
-/// Channels to the storage nodes: in memory for nodes in this process, over TCP for all others. Clones share
+/// Channels to the storage nodes: direct for nodes in this process, over TCP for all others. Clones share
 /// the channels.
 #[derive(Clone)]
 pub struct Peers {
@@ -46,7 +46,7 @@ struct DialedNode {
 impl Peers {
     /// Creates the set of channels. `caller` is the identity that is sent with each call.
     ///
-    /// `in_process` lists the nodes in this process, which should have one channel for each of their disks.
+    /// `in_process` lists the nodes in this process with their channels, over which the disks are spread.
     /// All other nodes are dialled at their address in the topology.
     pub fn new(
         caller: CallerIdentity,

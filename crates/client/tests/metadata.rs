@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use cairn_client::meta::NodeError;
 use cairn_client::{Buckets, MetaClient, MutateError, Objects, QueryError, TopologyCache, Uploads};
-use cairn_rpc::channel::{InProcess, in_process};
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, META_CALLERS, Role};
+use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_rpc::proto::meta::GroupStatus;
 use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::socket::{Dialer, listen};
@@ -156,9 +156,9 @@ fn nodes<const N: usize>(tasks: &Tasks, request_timeout: Duration) -> ([Node; N]
     let channels = (1..).zip(&nodes).map(|(id, node)| {
         let (connection, incoming) = in_process();
         let service = MetaServer::new(MetadataService(node.clone()));
-        let server = cairn_rpc::server::builder(&Metrics::new()).add_service(service);
+        let server = Services::new(&Metrics::new()).add_service(service);
         tasks.spawn("serve", async move {
-            server.serve_with_incoming(incoming).await.unwrap();
+            server.serve(incoming).await;
         });
         (NodeId::new(id), connection.channel())
     });

@@ -1,15 +1,17 @@
 //! gRPC transport between Cairn processes. Independent of the content of the messages.
 //!
 //! The crate `client` calls the services in `meta::service` and `storage::service`. `meta` also calls other
-//! metadata nodes, for Raft. Calls travel over sockets or, within one process, over memory
-//! (`channel::in_process`), so a single process uses the same code as a cluster.
+//! metadata nodes, for Raft. Calls travel over sockets, or reach the same services within one process
+//! (`in_process`). Those that carry object data have a codec of their own (`bulk`).
 
+pub mod bulk;
 pub mod bytes;
 mod certificate_check;
 pub mod channel;
 pub mod compute;
 mod connector;
 pub mod identity;
+pub mod in_process;
 pub mod server;
 pub mod socket;
 pub mod status;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cairn_runtime::Metrics;
 use cairn_runtime::metrics::Counter;
+use tonic::Status;
 use tonic::transport::Server;
 use tower::layer::util::{Identity, Stack};
 use tower::{Layer, Service};
@@ -19,7 +20,7 @@ pub use crate::certificate_check::{CertificateLayer, CertificateService};
 const STREAM_WINDOW: u32 = 2 * 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 
-/// Maximum size in bytes of an incoming HTTP/2 frame. It is large enough for one message of a shard.
+/// Maximum size in bytes of an incoming HTTP/2 frame. A cell takes several frames.
 pub(crate) const MAX_FRAME_LEN: u32 = 256 * 1024;
 
 /// Maximum number of calls on a connection. An upload keeps a call open for as long as its client takes, so
@@ -56,6 +57,13 @@ pub fn builder(metrics: &Metrics) -> Server<Stack<CertificateLayer, Stack<CountL
         .layer(CertificateLayer)
 }
 
+/// Returns the error for a message of `len` bytes, which exceeds `MAX_MESSAGE_LEN`.
+pub(crate) fn too_long(len: usize) -> Status {
+    Status::out_of_range(format!(
+        "the message has {len} bytes, but the limit is {MAX_MESSAGE_LEN}"
+    ))
+}
+
 /// Middleware that counts requests by service and method.
 #[derive(Clone)]
 pub struct CountLayer {
@@ -72,7 +80,7 @@ pub struct CountService<S> {
 /// Request counters by URL path. Paths that do not start with `/cairn.` share one counter, as do all new
 /// paths once `MAX_PATHS` is reached. This keeps requests from creating an unlimited number of metrics.
 #[derive(Clone)]
-struct Counters {
+pub(crate) struct Counters {
     metrics: Metrics,
     by_path: Arc<RwLock<HashMap<String, Counter>>>,
 }
@@ -82,14 +90,14 @@ struct Counters {
 const MAX_PATHS: usize = 64;
 
 impl Counters {
-    fn new(metrics: Metrics) -> Self {
+    pub(crate) fn new(metrics: Metrics) -> Self {
         Self {
             metrics,
             by_path: Arc::default(),
         }
     }
 
-    fn count(&self, path: &str) {
+    pub(crate) fn count(&self, path: &str) {
         let known = {
             let by_path = self
                 .by_path
@@ -160,6 +168,7 @@ where
 mod tests {
     use std::convert::Infallible;
 
+    use futures::{StreamExt, stream};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tonic::body::Body;
     use tonic::server::NamedService;
@@ -189,7 +198,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn connection_is_closed_when_client_stops_answering_pings() {
-        let (mut client, incoming) = crate::channel::pipe();
+        let (mut client, connection) = tokio::io::duplex(4096);
+        let incoming = stream::iter([std::io::Result::Ok(connection)]).chain(stream::pending());
         let server = builder(&Metrics::new()).add_service(Nothing);
         let tasks = cairn_runtime::Tasks::new();
         tasks.spawn("serve", async move {

@@ -8,8 +8,8 @@ use cairn_admin::Admin;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{Accounts, MetaClient, Peers, TopologyCache};
 use cairn_engine::Engine;
-use cairn_rpc::channel::{Incoming, in_process};
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
+use cairn_rpc::in_process::{Listener, Services, in_process};
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::Tasks;
 use cairn_storage::{Compute, Repair, Storage, StorageConfig};
@@ -56,7 +56,7 @@ impl Roles {
         let meta = MetaClient::new(caller, replicas.channels(), clock, DEFAULT_REQUEST_TIMEOUT);
 
         let storage = open_storage(config, directories, cluster, context, &server_tasks).await?;
-        let (peers, incoming) = connect_storage(&storage, cluster, context);
+        let (peers, listener) = connect_storage(cluster, context);
         let registering = async {
             register_disks(&meta, &storage).await?;
             let topology = TopologyCache::load(meta.clone())
@@ -81,7 +81,7 @@ impl Roles {
         let topology = clients.topology.clone();
         let share = move || topology.current().controls().repair_share_percent;
         let work = (compute, Repair::new(None, share, &context.metrics));
-        serve_storage(&storage, work, cluster, incoming, context, &server_tasks);
+        serve_storage(&storage, work, cluster, listener, context, &server_tasks);
         clients.start_converter(engine.clone(), Arc::new(|_| true), context, &client_tasks);
         clients.start_workers(config, Arc::new(|_| true), context, &client_tasks);
         Ok(Self {
@@ -179,12 +179,12 @@ async fn open_storage(
     Ok(opening.await.context("open the disks")??)
 }
 
-/// Serves the disks over in-memory connections.
+/// Serves the disks to the other roles of this process.
 fn serve_storage(
     storage: &Storage,
     (compute, repair): (Compute, Repair),
     cluster: ClusterId,
-    incoming: Incoming,
+    listener: Listener,
     context: &ProcessContext,
     tasks: &Tasks,
 ) {
@@ -192,34 +192,23 @@ fn serve_storage(
     let compute = storage.compute_service(compute);
     // The workers share the gateway's connections, and so its role.
     let repair = InterceptedService::new(storage.repair_service(repair), check(STORAGE_CALLERS));
-    let router = cairn_rpc::server::builder(&context.metrics)
+    let services = Services::new(&context.metrics)
         .add_service(repair)
         .add_service(InterceptedService::new(
             storage.service(),
             check(STORAGE_CALLERS),
         ))
         .add_service(InterceptedService::new(compute, check(COMPUTE_CALLERS)));
-    clients::spawn_service(
-        "storage service",
-        tasks,
-        router.serve_with_incoming(incoming),
-    );
+    tasks.spawn_essential("storage service", services.serve(listener));
 }
 
-/// Returns both ends of the in-memory connections to the disks. Calls wait until the disks are served.
-fn connect_storage(
-    storage: &Storage,
-    cluster: ClusterId,
-    context: &ProcessContext,
-) -> (Peers, Incoming) {
-    let (connector, incoming) = in_process();
-    // Each disk has its own channel. If the disks shared one, a hung disk would delay the others through flow
-    // control.
-    let channels = (0..storage.disks().len().max(1)).map(|_| connector.channel());
-    let channels = channels.collect();
+/// Returns both ends of the channel to the disks. Calls wait until the disks are served.
+fn connect_storage(cluster: ClusterId, context: &ProcessContext) -> (Peers, Listener) {
+    let (connector, listener) = in_process();
+    let channels = vec![connector.channel()];
     let caller = CallerIdentity::new(cluster, NODE, Role::Gateway);
     let dialer = Dialer::new(&context.metrics);
-    (Peers::new(caller, dialer, [(NODE, channels)]), incoming)
+    (Peers::new(caller, dialer, [(NODE, channels)]), listener)
 }
 
 async fn register_disks(client: &MetaClient, storage: &Storage) -> Result<()> {

@@ -12,12 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_rpc::bulk::{self, BulkServer};
 use cairn_rpc::bytes::{blob, disk, from_u128};
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 
 pub use self::compute::ComputeService;
@@ -55,14 +56,29 @@ pub struct StorageService {
 
 impl Storage {
     /// Creates the gRPC service for these disks, with Cairn's message size limits.
-    pub fn service(&self) -> StorageServer<StorageService> {
-        StorageServer::new(StorageService::new(self.clone()))
+    pub fn service(&self) -> BulkServer<StorageServer<StorageService>> {
+        let service = StorageService::new(self.clone());
+        let generated = StorageServer::new(service.clone())
             .max_decoding_message_size(MAX_MESSAGE_LEN)
-            .max_encoding_message_size(MAX_MESSAGE_LEN)
+            .max_encoding_message_size(MAX_MESSAGE_LEN);
+        let reader = service.clone();
+        BulkServer::new(generated)
+            .with_download(bulk::READ_SHARD, move |request| {
+                reader.clone().send_shard(request)
+            })
+            .with_upload(bulk::WRITE_SHARD, move |messages| {
+                let service = service.clone();
+                async move { service.receive_shard(messages).await }
+            })
     }
 }
 
 type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+/// Messages of a write, from either codec.
+trait ShardMessages: Stream<Item = Result<proto::WriteShardRequest, Status>> + Unpin {}
+
+impl<S: Stream<Item = Result<proto::WriteShardRequest, Status>> + Unpin> ShardMessages for S {}
 
 impl StorageService {
     /// Creates the service for these disks.
@@ -70,29 +86,13 @@ impl StorageService {
         Self { storage }
     }
 
-    fn shards(&self, id: &[u8]) -> Result<Arc<Shards>, Status> {
-        let id = disk(id)?;
-        let slot = self.storage.slot(id);
-        let slot = slot.ok_or_else(|| {
-            Status::unavailable("the disk does not belong to this node, or has not responded yet")
-        })?;
-        slot.shards().map_err(|error| out_of_service_status(&error))
-    }
-}
-
-#[tonic::async_trait]
-impl proto::storage_server::Storage for StorageService {
-    type ReadShardStream = ResponseStream<proto::ReadShardResponse>;
-    type ListBlobsStream = ResponseStream<proto::ListBlobsResponse>;
-
-    async fn write_shard(
+    async fn receive_shard(
         &self,
-        request: Request<Streaming<proto::WriteShardRequest>>,
-    ) -> Result<Response<proto::WriteShardResponse>, Status> {
+        mut messages: impl ShardMessages,
+    ) -> Result<proto::WriteShardResponse, Status> {
         use proto::write_shard_request::Message;
         let admitted = self.storage.intake().admit();
         let _admitted = admitted.ok_or_else(|| Status::unavailable("the node is stopping"))?;
-        let mut messages = request.into_inner();
         let Message::Header(header) = next(&mut messages).await? else {
             return Err(Status::invalid_argument(
                 "the first message must be a header",
@@ -135,9 +135,42 @@ impl proto::storage_server::Storage for StorageService {
             .finish()
             .await
             .map_err(|error| write_status(&error))?;
-        Ok(Response::new(proto::WriteShardResponse {
+        Ok(proto::WriteShardResponse {
             root: Bytes::copy_from_slice(&root),
-        }))
+        })
+    }
+
+    /// Serves a read for [`BulkServer::with_download`].
+    async fn send_shard(
+        self,
+        request: proto::ReadShardRequest,
+    ) -> Result<ResponseStream<proto::ReadShardResponse>, Status> {
+        let reading = proto::storage_server::Storage::read_shard(&self, Request::new(request));
+        reading.await.map(Response::into_inner)
+    }
+
+    fn shards(&self, id: &[u8]) -> Result<Arc<Shards>, Status> {
+        let id = disk(id)?;
+        let slot = self.storage.slot(id);
+        let slot = slot.ok_or_else(|| {
+            Status::unavailable("the disk does not belong to this node, or has not responded yet")
+        })?;
+        slot.shards().map_err(|error| out_of_service_status(&error))
+    }
+}
+
+#[tonic::async_trait]
+impl proto::storage_server::Storage for StorageService {
+    type ReadShardStream = ResponseStream<proto::ReadShardResponse>;
+    type ListBlobsStream = ResponseStream<proto::ListBlobsResponse>;
+
+    async fn write_shard(
+        &self,
+        request: Request<Streaming<proto::WriteShardRequest>>,
+    ) -> Result<Response<proto::WriteShardResponse>, Status> {
+        self.receive_shard(request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn read_shard(
@@ -263,9 +296,9 @@ impl proto::storage_server::Storage for StorageService {
 /// Returns the next message of a write. Reaching the end of the stream is an error. A writer must finish with
 /// an explicit end message, because a cancelled stream cannot be distinguished from one that ended normally.
 async fn next(
-    messages: &mut Streaming<proto::WriteShardRequest>,
+    messages: &mut impl ShardMessages,
 ) -> Result<proto::write_shard_request::Message, Status> {
-    let message = tokio::time::timeout(WRITER_IDLE_TIMEOUT, messages.message())
+    let message = tokio::time::timeout(WRITER_IDLE_TIMEOUT, messages.try_next())
         .await
         .map_err(|_| Status::aborted("timed out waiting for the next message"))??
         .ok_or_else(|| Status::aborted("the stream ended without an end message"))?;

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::{Config, DeclaredChecksums, Dependencies, Engine, Source, Target};
-use cairn_rpc::channel::in_process;
 use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Clock, CpuPool, Metrics, SharedClock, SystemClock, Tasks};
@@ -84,11 +84,11 @@ impl Cluster {
             Storage::open(&config, NODE, CLUSTER, clock(hours), &tasks, &metrics).unwrap();
         let disks: Vec<DiskId> = storage.disks().iter().map(|disk| disk.id).collect();
         let (connection, incoming) = in_process();
-        let server = cairn_rpc::server::builder(&metrics)
+        let server = Services::new(&metrics)
             .add_service(MetaServer::new(MetadataService(metadata.clone())))
             .add_service(storage.service());
         tasks.spawn("serve", async move {
-            server.serve_with_incoming(incoming).await.unwrap();
+            server.serve(incoming).await;
         });
         let caller = CallerIdentity::new(CLUSTER, NODE, Role::Gateway);
         let nodes = vec![(NODE, connection.channel())];

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_rpc::proto::meta::{MutateRequest, MutateResponse, QueryRequest, QueryResponse};
 use cairn_rpc::status;
 use cairn_runtime::random;
 use cairn_types::id::{GroupId, NodeId};
 use tonic::{Code, Request, Response, Status};
 
-use super::{Node, NodeStub, SharedMetaClient};
+use super::{Node, SharedMetaClient};
 
 /// Timeout of the first attempt. It is short, so that a paused leader does not delay a request for long. It
 /// doubles after each attempt that times out, so that a slow leader has time to reply.
@@ -38,8 +39,8 @@ pub(super) struct Attempts<'a> {
 }
 
 /// One attempt at one node.
-pub(super) struct Attempt {
-    stub: NodeStub,
+pub(super) struct Attempt<'a> {
+    node: &'a Node,
     timeout: Duration,
 }
 
@@ -71,7 +72,7 @@ impl<'a> Attempts<'a> {
 
     /// Returns the next attempt, pausing after every `nodes.len()` attempts. Returns `None` when the deadline
     /// has passed or the last error makes retrying pointless.
-    pub(super) async fn next(&mut self) -> Option<Attempt> {
+    pub(super) async fn next(&mut self) -> Option<Attempt<'_>> {
         if self.has_final_status {
             return None;
         }
@@ -87,7 +88,7 @@ impl<'a> Attempts<'a> {
         }
         self.count += 1;
         Some(Attempt {
-            stub: self.node().stub.clone(),
+            node: self.node(),
             timeout: self.timeout.min(remaining),
         })
     }
@@ -155,20 +156,39 @@ impl<'a> Attempts<'a> {
     }
 }
 
-impl Attempt {
-    pub(super) fn stub(&self) -> NodeStub {
-        self.stub.clone()
+// The calls over gRPC are boxed, because their futures are large, and would be part of every caller's future.
+impl Attempt<'_> {
+    pub(super) async fn query(
+        self,
+        message: QueryRequest,
+    ) -> Result<Response<QueryResponse>, Status> {
+        if let Some(direct) = self.node.channel.direct_metadata() {
+            return self.reply(direct.query(&self.node.caller, message)).await;
+        }
+        let call = async { self.node.stub.clone().query(self.request(message)).await };
+        self.reply(Box::pin(call)).await
+    }
+
+    pub(super) async fn mutate(
+        self,
+        message: MutateRequest,
+    ) -> Result<Response<MutateResponse>, Status> {
+        if let Some(direct) = self.node.channel.direct_metadata() {
+            return self.reply(direct.mutate(&self.node.caller, message)).await;
+        }
+        let call = async { self.node.stub.clone().mutate(self.request(message)).await };
+        self.reply(Box::pin(call)).await
     }
 
     /// Creates a request that carries the timeout of this attempt.
-    pub(super) fn request<T>(&self, message: T) -> Request<T> {
+    fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.set_timeout(self.timeout);
         request
     }
 
     /// Waits for the reply until the timeout of this attempt.
-    pub(super) async fn reply<T>(
+    async fn reply<T>(
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<Response<T>, Status> {

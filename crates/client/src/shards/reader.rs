@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_rpc::proto::storage::peer_reads_client::PeerReadsClient;
+use cairn_rpc::bulk::{self, Messages};
 use cairn_rpc::proto::storage::{
     CellSlice, ListBlobsResponse, ReadShardRequest, ReadShardResponse,
     ShardSummary as ShardSummaryMessage,
 };
 use cairn_types::id::{BlobId, DiskId};
-use tonic::{Request, Streaming};
+use futures::{TryStreamExt, stream};
+use tonic::Streaming;
 
 use super::{
     SMALL_REQUEST_TIMEOUT, ShardAddress, ShardClient, ShardError, ShardSummary, blob_bytes,
@@ -47,7 +48,7 @@ pub struct Frames {
 pub struct FrameStream {
     client: ShardClient,
     disk: DiskId,
-    messages: Streaming<ReadShardResponse>,
+    messages: Messages<ReadShardResponse>,
 }
 
 /// Stream of the shards on a disk, in pages.
@@ -72,16 +73,10 @@ impl ShardClient {
         slices: &[Slice],
         timeout: Duration,
     ) -> Result<FrameStream, ShardError> {
-        let request = read_request(ShardAddress { disk, blob, shard }, slices);
-        let mut stub = self.stub_of(disk)?;
-        let reply = tokio::time::timeout(timeout, stub.read_shard(request))
+        let reading = self.open_read(bulk::READ_SHARD, ShardAddress { disk, blob, shard }, slices);
+        tokio::time::timeout(timeout, reading)
             .await
-            .map_err(|_| ShardError::late(disk))?;
-        Ok(FrameStream {
-            messages: self.record_reply(disk, reply)?,
-            client: self.clone(),
-            disk,
-        })
+            .map_err(|_| ShardError::late(disk))?
     }
 
     /// Reads one slice of a shard on behalf of another storage node. Has no timeout.
@@ -94,18 +89,29 @@ impl ShardClient {
         slice: Slice,
     ) -> Result<Frames, ShardError> {
         let disk = address.disk;
-        let (channel, caller) = self.route_to(disk)?;
-        let mut stub = PeerReadsClient::with_interceptor(channel, caller);
-        let reply = stub.read_peer_shard(read_request(address, &[slice])).await;
-        let mut stream = FrameStream {
-            messages: self.record_reply(disk, reply)?,
-            client: self.clone(),
-            disk,
-        };
+        let mut stream = self
+            .open_read(bulk::READ_PEER_SHARD, address, &[slice])
+            .await?;
         match (stream.next().await?, stream.next().await?) {
             (Some(frames), None) => Ok(frames),
             _ => Err(ShardError::malformed(disk, "not one message for one slice")),
         }
+    }
+
+    async fn open_read(
+        &self,
+        path: &'static str,
+        address: ShardAddress,
+        slices: &[Slice],
+    ) -> Result<FrameStream, ShardError> {
+        let disk = address.disk;
+        let request = stream::iter([read_request(address, slices)]);
+        let reply = bulk::call(self.route_to(disk)?, path, request).await;
+        Ok(FrameStream {
+            messages: reply.map_err(|status| self.record_failure(disk, &status))?,
+            client: self.clone(),
+            disk,
+        })
     }
 }
 
@@ -117,7 +123,7 @@ impl FrameStream {
     pub async fn next(&mut self) -> Result<Option<Frames>, ShardError> {
         let message = self
             .messages
-            .message()
+            .try_next()
             .await
             .map_err(|status| self.client.record_failure(self.disk, &status))?;
         Ok(message.map(|message| Frames {
@@ -150,18 +156,18 @@ impl ShardList {
     }
 }
 
-fn read_request(address: ShardAddress, slices: &[Slice]) -> Request<ReadShardRequest> {
+fn read_request(address: ShardAddress, slices: &[Slice]) -> ReadShardRequest {
     let slices = slices.iter().map(|slice| CellSlice {
         stripe: slice.stripe,
         first_frame: slice.first_frame,
         frame_count: slice.frame_count,
     });
-    Request::new(ReadShardRequest {
+    ReadShardRequest {
         disk: id_bytes(address.disk),
         blob: blob_bytes(&address.blob),
         shard: address.shard.into(),
         slices: slices.collect(),
-    })
+    }
 }
 
 fn shard_summary(disk: DiskId, message: &ShardSummaryMessage) -> Result<ShardSummary, ShardError> {

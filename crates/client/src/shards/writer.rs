@@ -6,15 +6,15 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_rpc::bulk;
 use cairn_rpc::proto::storage::{
     Cell as CellMessage, End as EndMessage, ShardHeader as HeaderMessage, WriteShardRequest,
-    write_shard_request,
+    WriteShardResponse, write_shard_request,
 };
 use cairn_types::id::{BlobId, DiskId, Epoch};
 use futures::Stream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Sleep;
-use tonic::Request;
 
 use super::{ShardClient, ShardError, blob_bytes, id_bytes};
 
@@ -63,10 +63,10 @@ enum QueueItem {
 /// Value that the caller attached to a cell, dropped once the cell has left this process.
 type DropToken = Box<dyn Any + Send>;
 
-/// Maximum number of cell bytes in one gRPC message. It is small because each side of a stream keeps a buffer
-/// twice as large as the longest message. No memory budget counts these buffers, and they stay allocated
-/// while the upload waits for its client or for memory.
-const MESSAGE_LEN: usize = 32 * 1024;
+/// Maximum number of cell bytes in one message over a socket. It is small for two reasons. HTTP/2 accepts a whole
+/// message even if the connection is stalled, and the message then leaves the memory budget. And a storage node of
+/// an earlier release keeps a buffer twice as large for each stream, also while the upload waits for its client.
+const MESSAGE_LEN: usize = 64 * 1024;
 
 /// Message size limit for the last cell of a shard. It can exceed `MESSAGE_LEN` because the stream ends after
 /// this cell, which frees its buffers.
@@ -127,8 +127,7 @@ impl ShardClient {
     /// The future resolves to the shard's root hash (the hash of all frame hashes in order) once all cells
     /// are on stable storage.
     ///
-    /// The first poll of the future starts the transfer, which then continues between polls. Dropping the
-    /// future aborts the upload.
+    /// The transfer may pause while the future is not polled. Dropping the future aborts the upload.
     pub fn write_shard(
         &self,
         header: ShardHeader,
@@ -141,10 +140,18 @@ impl ShardClient {
         let (on_start, reached) = oneshot::channel();
         let client = self.clone();
         let upload = async move {
-            let messages = ShardMessages::new(header, on_start, cells);
-            let mut stub = client.stub_of(header.disk)?;
-            let reply = stub.write_shard(Request::new(messages)).await;
-            let reply = client.record_reply(header.disk, reply)?;
+            let route = client.route_to(header.disk)?;
+            let mut messages = ShardMessages::new(header, on_start, cells);
+            messages.splits_cells = !route.0.is_in_process();
+            let call = async {
+                bulk::call(route, bulk::WRITE_SHARD, messages)
+                    .await?
+                    .single()
+                    .await
+            };
+            let reply: WriteShardResponse = call
+                .await
+                .map_err(|status| client.record_failure(header.disk, &status))?;
             <[u8; 16]>::try_from(reply.root.as_ref())
                 .map_err(|_| ShardError::malformed(header.disk, "the root of a shard"))
         };
@@ -161,6 +168,8 @@ struct ShardMessages {
     header: Option<(ShardHeader, oneshot::Sender<()>)>,
     cells: mpsc::Receiver<QueueItem>,
     has_ended: bool,
+    /// Whether long cells are sent in several messages, which the receiver then has to copy.
+    splits_cells: bool,
     /// Unsent rest of the current cell.
     rest: Option<Cell>,
     /// `DropToken` of the newest cell, held until that cell has been sent.
@@ -219,6 +228,7 @@ impl ShardMessages {
             header: Some((header, on_start)),
             cells,
             has_ended: false,
+            splits_cells: true,
             rest: None,
             in_flight: None,
             sent_timer: None,
@@ -228,7 +238,9 @@ impl ShardMessages {
     /// Returns the next part of the current cell, or `None` if all of it was returned.
     fn next_cell_message(&mut self) -> Option<WriteShardRequest> {
         let cell = self.rest.as_mut()?;
-        let len_max = if cell.is_followed {
+        let len_max = if !self.splits_cells {
+            usize::MAX
+        } else if cell.is_followed {
             MESSAGE_LEN
         } else {
             LAST_CELL_MESSAGE_LEN

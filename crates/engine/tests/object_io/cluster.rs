@@ -11,8 +11,8 @@ use cairn_engine::{
     BodyLength, Config, CopyFrom, DeclaredChecksums, Dependencies, Download, Engine,
     ObjectMetadata, ReadError, Source, StageError, Target,
 };
-use cairn_rpc::channel::in_process;
 use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::proto::storage::compute_server::ComputeServer;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
@@ -88,7 +88,7 @@ impl Cluster {
         let disks = Disks::new(ids.clone());
         let compute = ComputeNode::new(disks.clone());
         let (connection, incoming) = in_process();
-        let server = cairn_rpc::server::builder(&metrics)
+        let server = Services::new(&metrics)
             .add_service(MetaServer::new(MetadataService(metadata.clone())))
             .add_service(ComputeServer::new(compute.clone()))
             .add_service(
@@ -96,7 +96,7 @@ impl Cluster {
                     .max_decoding_message_size(cairn_rpc::server::MAX_MESSAGE_LEN),
             );
         tasks.spawn("serve", async move {
-            server.serve_with_incoming(incoming).await.unwrap();
+            server.serve(incoming).await;
         });
         let caller = CallerIdentity::new(CLUSTER, NODE, Role::Gateway);
         let meta = MetaClient::new(

@@ -129,8 +129,8 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};
 
-    use cairn_rpc::channel::in_process;
     use cairn_rpc::identity::{self, CallerIdentity};
+    use cairn_rpc::in_process::{Services, in_process};
     use cairn_rpc::proto::meta::reports_server::{self, ReportsServer};
     use cairn_rpc::proto::meta::{
         ListProcessesRequest, ProcessList, ReportResponse, UpgradeWithoutRequest,
@@ -174,9 +174,9 @@ mod tests {
     fn reporter(active: &Arc<AtomicU32>, tasks: &Tasks) -> Reporter {
         let (connection, incoming) = in_process();
         let service = ReportsServer::new(ActiveFormat(Arc::clone(active)));
-        let server = cairn_rpc::server::builder(&Metrics::new()).add_service(service);
+        let server = Services::new(&Metrics::new()).add_service(service);
         tasks.spawn("serve", async move {
-            server.serve_with_incoming(incoming).await.unwrap();
+            server.serve(incoming).await;
         });
         let role = identity::Role::Gateway;
         let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(2), role);

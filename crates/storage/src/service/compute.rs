@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_client::shards::{CellRange, Decoding, ShardAddress};
 use cairn_compute::Reduction;
 use cairn_erasure::CELL_LEN_MAX;
+use cairn_rpc::bulk::{self, BulkServer};
 use cairn_rpc::bytes::{blob, disk};
 use cairn_rpc::compute::PIECES_MAX;
 use cairn_rpc::proto::storage as proto;
@@ -38,8 +39,12 @@ impl Storage {
     }
 
     /// Creates the gRPC service through which other storage nodes read these disks.
-    pub fn peer_service(&self) -> PeerReadsServer<StorageService> {
-        PeerReadsServer::new(StorageService::new(self.clone()))
+    pub fn peer_service(&self) -> BulkServer<PeerReadsServer<StorageService>> {
+        let service = StorageService::new(self.clone());
+        BulkServer::new(PeerReadsServer::new(service.clone()))
+            .with_download(bulk::READ_PEER_SHARD, move |request| {
+                service.clone().send_shard(request)
+            })
     }
 }
 

@@ -10,8 +10,8 @@ use cairn_compute::{
     ReductionSpec,
 };
 use cairn_rpc::bytes::from_u128;
-use cairn_rpc::channel::{InProcess, in_process};
 use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{LowPriorityPool, Metrics, SystemClock, Tasks};
@@ -56,13 +56,15 @@ impl Cluster {
         for ((number, storage), incoming) in (0_u8..).zip(&nodes).zip(listeners) {
             let peers = Some(client(&nodes, &connectors));
             let compute = Compute::new(pool.clone(), MEMORY_BYTES, peers, &metrics);
-            let is_new = number < 2;
-            let router = cairn_rpc::server::builder(&metrics)
-                .add_service(storage.service())
-                .add_optional_service(is_new.then(|| storage.compute_service(compute)))
-                .add_optional_service(is_new.then(|| storage.peer_service()));
+            let mut router = Services::new(&metrics).add_service(storage.service());
+            // The last node runs a release without reductions.
+            if number < 2 {
+                router = router
+                    .add_service(storage.compute_service(compute))
+                    .add_service(storage.peer_service());
+            }
             tasks.spawn("serve", async move {
-                router.serve_with_incoming(incoming).await.unwrap();
+                router.serve(incoming).await;
             });
             let shard = TestShard::new(blob(number.into()), number, &CELL_LENS);
             let messages = messages(from_u128(storage.disks()[0].id.get()), &shard);

@@ -9,8 +9,8 @@ use cairn_client::shards::{Rebuild, Rebuilt, RootedShard, ShardSummary, Slice};
 use cairn_client::{Peers, ShardClient, ShardError, ShardErrorKind, TopologyCache};
 use cairn_erasure::{Geometry, codec};
 use cairn_rpc::bytes::from_u128;
-use cairn_rpc::channel::{InProcess, in_process};
 use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::proto::storage::write_shard_request::Message;
 use cairn_rpc::socket::Dialer;
@@ -114,12 +114,12 @@ impl Cluster {
             let share = Arc::clone(&share_percent);
             let share = move || share.load(Ordering::SeqCst);
             let repair = Repair::new(Some(client(&nodes, &connectors)), share, &metrics);
-            let router = cairn_rpc::server::builder(&metrics)
+            let router = Services::new(&metrics)
                 .add_service(storage.service())
                 .add_service(storage.repair_service(repair))
                 .add_service(storage.peer_service());
             tasks.spawn("serve", async move {
-                router.serve_with_incoming(incoming).await.unwrap();
+                router.serve(incoming).await;
             });
         }
         Self {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_rpc::bytes::from_u128;
 use cairn_rpc::channel::Channel;
-use cairn_rpc::channel::in_process;
+use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
@@ -59,8 +59,8 @@ impl Node {
         let (to, incoming) = in_process();
         let service = storage.service();
         tasks.spawn("serve", async move {
-            let server = cairn_rpc::server::builder(&Metrics::new()).add_service(service);
-            server.serve_with_incoming(incoming).await.unwrap();
+            let server = Services::new(&Metrics::new()).add_service(service);
+            server.serve(incoming).await;
         });
         Self {
             storage,

@@ -2,10 +2,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_rpc::channel::in_process;
 use cairn_rpc::proto::raft;
 use cairn_rpc::proto::raft::raft_server::{Raft, RaftServer};
 use cairn_rpc::server::MAX_MESSAGE_LEN;
+use cairn_rpc::socket::{connect, listen};
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_types::id::{ClusterId, NodeId};
 use openraft::network::RPCOption;
@@ -108,14 +108,14 @@ async fn send_until_stalled(peers: &Peers, group: u16, tasks: &Tasks) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_snapshots_do_not_delay_heartbeats() {
-    let (channels, incoming) = in_process();
+    let (address, incoming) = listen("127.0.0.1:0", &Metrics::new()).await.unwrap();
     let tasks = Tasks::new();
     let service = RaftServer::new(StalledReceiver).max_decoding_message_size(MAX_MESSAGE_LEN);
     let server = cairn_rpc::server::builder(&Metrics::new()).add_service(service);
     tasks.spawn("serve", async move {
         server.serve_with_incoming(incoming).await.unwrap();
     });
-    let dial: Dial = Arc::new(move |_, _| Ok(channels.channel()));
+    let dial: Dial = Arc::new(move |_, _| connect(&address.to_string()));
     let peers = Peers::new(dial, Arc::new(ClockSkew::new(SystemClock::shared())));
     peers.caller(ClusterId::new(1), NodeId::new(1));
     for group in [1, 2] {
