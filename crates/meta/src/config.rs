@@ -9,6 +9,7 @@ use cairn_rpc::channel::{AddressError, connect};
 use cairn_types::id::NodeId;
 
 use crate::consensus::RaftSettings;
+use crate::frontier::Frontiers;
 
 /// Function that opens a channel to another metadata node, without waiting for the connection. Its arguments
 /// are the node's id and the address from the Raft membership; the function may use a newer address instead.
@@ -29,6 +30,9 @@ pub struct MetaConfig {
     pub memory: Option<MeasureMemory>,
     /// Whether the node accepts the purge of a bucket, which ignores object lock. Only `cairn dev` sets this.
     pub allows_purge: bool,
+    /// Progress that the nodes share if all nodes of the cluster run in this process. Most reads then need no
+    /// messages. Setting this while a node runs elsewhere causes stale reads.
+    pub frontiers: Option<Frontiers>,
     /// Name that operators give this node, returned by `identify`. May be empty.
     pub name: String,
     /// Node id to use if the directory is new; `None` generates a random id. The id must never have been used
@@ -67,6 +71,7 @@ impl MetaConfig {
             dir: dir.into(),
             memory: None,
             allows_purge: false,
+            frontiers: None,
             name: String::new(),
             proposed_node: None,
             data_groups: 8,

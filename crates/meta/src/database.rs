@@ -389,6 +389,11 @@ pub(crate) fn write_ahead_logs(dir: &Path) -> Vec<PathBuf> {
     logs
 }
 
+/// Creates a batch with room for rows of these lengths and a few short ones, so that it need not grow.
+pub(crate) fn batch_for(row_lens: impl Iterator<Item = usize>) -> WriteBatch {
+    WriteBatch::with_capacity_bytes(row_lens.map(|len| len + 16).sum::<usize>() + 256)
+}
+
 pub(crate) fn row_key(group: u16, row: GroupRow) -> [u8; 3] {
     let [high, low] = group.to_be_bytes();
     [high, low, row as u8]

@@ -1,6 +1,7 @@
 //! A Raft group that runs on this node.
 
 mod members;
+mod proposals;
 mod quorum_loss;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +27,7 @@ use crate::service::GroupStatus;
 use crate::state::{self, Tables};
 
 pub(crate) use members::{ChangeError, TransferError};
+pub(crate) use proposals::Proposals;
 
 /// Maximum length of an encoded command, in bytes. A log entry must fit into one message to a follower,
 /// together with other entries.
@@ -39,6 +41,7 @@ const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub(crate) struct Group {
     id: GroupId,
     raft: GroupRaft,
+    proposals: Proposals,
     tables: Arc<Tables>,
     log: GroupLog,
     clock: SharedClock,
@@ -57,6 +60,7 @@ pub(crate) struct Group {
 pub(crate) struct GroupParts {
     pub(crate) id: GroupId,
     pub(crate) raft: GroupRaft,
+    pub(crate) proposals: Proposals,
     pub(crate) tables: Arc<Tables>,
     pub(crate) log: GroupLog,
     pub(crate) clock: SharedClock,
@@ -110,6 +114,7 @@ impl Group {
         Self {
             id: parts.id,
             raft: parts.raft,
+            proposals: parts.proposals,
             tables: parts.tables,
             log: parts.log,
             clock: parts.clock,
@@ -160,7 +165,7 @@ impl Group {
     }
 
     /// Whether this node believes that it leads. Another node may have replaced it already: only a successful
-    /// `propose` or `read_barrier` proves that it leads. Cheap.
+    /// `propose` or `confirm_leadership` proves that it leads. Cheap.
     pub(crate) fn is_leader(&self) -> bool {
         self.raft.is_leader()
     }
@@ -238,17 +243,30 @@ impl Group {
         if encoded.len() > MAX_COMMAND_LEN {
             return Err(ProposeError::TooLong(encoded.len()));
         }
-        let written = self.raft.client_write(Proposal(encoded)).await;
+        let written = self.proposals.write(Proposal(encoded)).await;
+        let written = written.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
         let response = written.map_err(not_written)?;
-        match response.data {
+        match response.response {
             Answer::Applied(result) => Ok((response.log_id.index, result)),
             Answer::Nothing => Err(ProposeError::Stopped("a command had no result".to_owned())),
         }
     }
 
     /// Waits until the tables on this node have everything that was acknowledged before this call. Concurrent
-    /// reads share one round trip to the other nodes.
+    /// reads share one round trip to the other nodes; replicas in one process rarely need any (see `frontier`).
     pub(crate) async fn read_barrier(&self) -> Result<(), ReadError> {
+        let Some(frontier) = self.tables.frontier() else {
+            return self.confirm_leadership().await;
+        };
+        if !(self.is_leader() && frontier.is_reached_by(self.tables.applied_index())) {
+            Box::pin(self.confirm_leadership()).await?;
+            frontier.confirm(self.tables.applied_index());
+        }
+        Ok(())
+    }
+
+    /// Lets a majority confirm that this node leads, and waits until it has applied all committed entries.
+    pub(crate) async fn confirm_leadership(&self) -> Result<(), ReadError> {
         if self.quorum_loss.is_paused() {
             return Err(ReadError::NoQuorum);
         }
@@ -360,14 +378,11 @@ impl Group {
     }
 }
 
-fn not_written(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ProposeError {
+fn not_written(error: ClientWriteError<TypeConfig>) -> ProposeError {
     match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            ProposeError::NotLeader(leader_of(&forward))
-        }
-        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => ProposeError::Discarded,
-        RaftError::APIError(error) => ProposeError::Stopped(error.to_string()),
-        RaftError::Fatal(fatal) => ProposeError::Stopped(fatal.to_string()),
+        ClientWriteError::ForwardToLeader(forward) => ProposeError::NotLeader(leader_of(&forward)),
+        ClientWriteError::LogEntryDiscarded(_) => ProposeError::Discarded,
+        error => ProposeError::Stopped(error.to_string()),
     }
 }
 

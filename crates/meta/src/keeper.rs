@@ -73,7 +73,7 @@ impl Keeper {
         };
         // Leadership is confirmed with a majority first. Otherwise another node might already be the leader,
         // and this node's list of registered members might be out of date.
-        if !root.is_leader() || root.read_barrier().await.is_err() {
+        if !root.is_leader() || root.confirm_leadership().await.is_err() {
             self.announced.clear();
             self.uneven_since = None;
             return Ok(());

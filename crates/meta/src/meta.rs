@@ -31,7 +31,8 @@ use crate::open::{OpenError, Opened, open};
 use crate::service::members::Members;
 use crate::service::processes;
 use crate::service::{
-    self, GroupStatus, MetadataServer, ReplicationServer, ReportServer, ReportService,
+    self, GroupStatus, MetadataServer, MetadataService, RaftService, ReplicationServer,
+    ReportServer, ReportService,
 };
 use crate::{damage, monitor, scrub, space, upgrade};
 
@@ -330,6 +331,14 @@ impl Meta {
     /// server of its own, on the runtime that `raft_handle` returns.
     pub fn services(&self) -> (MetadataServer, ReplicationServer) {
         service::servers(&self.node)
+    }
+
+    /// Returns the same services without servers around them, for callers in this process.
+    pub fn direct_services(&self) -> (MetadataService, RaftService) {
+        (
+            MetadataService::new(Arc::clone(&self.node)),
+            RaftService::new(Arc::clone(&self.node)),
+        )
     }
 
     /// Returns the service for the reports of processes. Nodes that are registered in the root group must

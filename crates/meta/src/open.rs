@@ -260,6 +260,7 @@ pub(crate) async fn open(
     let starter = GroupStarter::new(StarterParts {
         storage: recovered.storage,
         raft_config: Arc::new(raft_config),
+        frontiers: config.frontiers,
         heartbeat: config.heartbeat,
         election_max: config.election_max,
         clock: Arc::clone(&clock),

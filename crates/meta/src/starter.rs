@@ -14,7 +14,8 @@ use tokio::runtime::Handle;
 
 use crate::consensus::GroupRaft;
 use crate::database::{AccessError, Database};
-use crate::group::{Group, GroupParts};
+use crate::frontier::Frontiers;
+use crate::group::{Group, GroupParts, Proposals};
 use crate::log::{GroupLog, Writer};
 use crate::node::Node;
 use crate::open::OpenError;
@@ -34,6 +35,8 @@ pub(crate) struct StarterParts {
     pub(crate) storage: NodeStorage,
     /// openraft's configuration.
     pub(crate) raft_config: Arc<Config>,
+    /// See `MetaConfig::frontiers`.
+    pub(crate) frontiers: Option<Frontiers>,
     /// Time between two heartbeats of a leader.
     pub(crate) heartbeat: Duration,
     /// Upper limit of the random election timeout.
@@ -130,7 +133,8 @@ impl GroupStarter {
             )?;
             let tables = Tables::recover(group, Arc::clone(database), reads.clone());
             let tables = tables.map_err(|error| broken(group, error))?;
-            groups.push((log, Arc::new(tables)));
+            let frontier = self.parts.frontiers.as_ref().map(|all| all.of(group));
+            groups.push((log, Arc::new(tables.with_frontier(frontier))));
         }
         Ok(groups)
     }
@@ -165,6 +169,7 @@ impl GroupStarter {
         raft.runtime_config().heartbeat(false);
         let group = Group::new(GroupParts {
             id,
+            proposals: Proposals::start(raft.clone(), self.runtime()),
             raft,
             tables,
             log,

@@ -116,8 +116,7 @@ impl Watermark {
         let mut state = self.state();
         let before = state.positions.clone();
         change(&mut state.positions);
-        if before != state.positions {
-            state.is_dirty = true;
+        if before != state.positions && !std::mem::replace(&mut state.is_dirty, true) {
             self.shared.changed.notify_all();
         }
     }

@@ -1,4 +1,4 @@
-//! Metadata replicas of `cairn dev`: as many as the directories allow, connected by in-memory gRPC.
+//! Metadata replicas of `cairn dev`: as many as the directories allow, which call each other within the process.
 //!
 //! This module decides which replicas should vote. The keeper of `cairn_meta` then changes the groups.
 //!
@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use cairn_meta::{ClusterIdentity, GroupStatus, Meta};
+use cairn_meta::{ClusterIdentity, Frontiers, GroupStatus, Meta};
 use cairn_rpc::channel::Channel;
-use cairn_rpc::channel::InProcess;
+use cairn_rpc::in_process::InProcess;
 use cairn_runtime::{Tasks, random};
 use cairn_types::id::{ClusterId, NodeId};
 use futures::StreamExt;
@@ -86,6 +86,7 @@ impl Replicas {
             config,
             directories,
             connectors: Connectors::default(),
+            frontiers: Frontiers::default(),
             context,
             tasks,
         };

@@ -100,6 +100,9 @@ impl Tuning {
         options.set_max_write_buffer_number(3);
         if name.starts_with("group-") {
             blocks.set_bloom_filter(10.0, false);
+            // Most keys that a command looks up do not exist. This filter spares them the search of the write buffers.
+            options.set_memtable_whole_key_filtering(true);
+            options.set_memtable_prefix_bloom_ratio(0.02);
             options.set_compression_type(DBCompressionType::Lz4);
             options.set_enable_blob_files(true);
             options.set_min_blob_size(MIN_BLOB_LEN);

@@ -113,10 +113,12 @@ impl Tail {
         if start >= end {
             return (start..start, Vec::new());
         }
+        let older = state
+            .recent
+            .partition_point(|entry| entry.log_id.index < start);
         let recent = state
             .recent
-            .iter()
-            .skip_while(|entry| entry.log_id.index < start)
+            .range(older..)
             .take_while(|entry| entry.log_id.index < end)
             .cloned()
             .collect();

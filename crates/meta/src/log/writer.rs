@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::entry_key;
 use super::tail::Tail;
 use crate::consensus::{LogId, TypeConfig, Vote};
-use crate::database::{AccessError, Database, GroupRow, row_key};
+use crate::database::{AccessError, Database, GroupRow, batch_for, row_key};
 use crate::failure::FailureCell;
 use crate::service::messages::Stored;
 use crate::watermark::{Position, Watermark};
@@ -31,6 +31,9 @@ const QUEUE_LEN: usize = 1024;
 
 /// Length in bytes at which a batch is complete.
 const BATCH_LEN: usize = 16 * 1024 * 1024;
+
+/// Bytes that the key and the lengths of an entry take in a batch, rounded up.
+const ROW_OVERHEAD_LEN: usize = 24;
 
 /// Change of a log that must become durable.
 pub(super) enum Job {
@@ -165,7 +168,7 @@ impl WriterThread {
     fn write(&self, jobs: &[Job]) -> Result<(), AccessError> {
         // Updates the free space for `space::admit`, and releases ballast if the disk has just filled up.
         self.database.space().measure();
-        let mut batch = WriteBatch::default();
+        let mut batch = batch_for(jobs.iter().map(job_len));
         for job in jobs {
             self.add(job, &mut batch)?;
         }
@@ -260,7 +263,10 @@ fn advance(job: &Job, positions: &mut BTreeMap<u16, Position>) {
 
 fn job_len(job: &Job) -> usize {
     match job {
-        Job::Append { rows, .. } => rows.iter().map(|(_, row)| row.len()).sum(),
+        Job::Append { rows, .. } => rows
+            .iter()
+            .map(|(_, row)| row.len() + ROW_OVERHEAD_LEN)
+            .sum(),
         Job::Vote { .. } | Job::Truncate { .. } | Job::Purge { .. } => 64,
     }
 }

@@ -242,12 +242,19 @@ impl Peers {
 
     fn client(&self, purpose: Purpose, group: u16, node: u64) -> Result<Client, RpcError> {
         let connection = self.connection_for(purpose, group, node);
-        let (channel, caller) =
-            connection.map_err(|reason| RPCError::Unreachable(Unreachable::from_string(reason)))?;
-        Ok(RaftClient::with_interceptor(channel, caller)
-            .max_decoding_message_size(MAX_MESSAGE_LEN)
-            .max_encoding_message_size(MAX_MESSAGE_LEN))
+        let (channel, caller) = connection.map_err(unreachable)?;
+        Ok(client(channel, caller))
     }
+}
+
+fn client(channel: Channel, caller: CallerIdentity) -> Client {
+    RaftClient::with_interceptor(channel, caller)
+        .max_decoding_message_size(MAX_MESSAGE_LEN)
+        .max_encoding_message_size(MAX_MESSAGE_LEN)
+}
+
+fn unreachable(reason: &str) -> RpcError {
+    RPCError::Unreachable(Unreachable::from_string(reason))
 }
 
 impl SharedPeers {
@@ -394,11 +401,16 @@ impl GroupRouter<TypeConfig, u16> for Peers {
                 .send_heartbeat((group, target), &request, option.soft_ttl())
                 .await;
         }
-        let mut client = self.client(Purpose::Messages, group, target)?;
         let request = self
             .shared
             .request(messages::append_request(group, &request));
-        let call = client.append_entries(request);
+        let (channel, caller) = self.connection(group, target).map_err(unreachable)?;
+        let call = async {
+            match channel.direct_metadata() {
+                Some(direct) => direct.append_entries(&caller, request).await,
+                None => client(channel, caller).append_entries(request).await,
+            }
+        };
         let timeout = option.hard_ttl() * APPEND_TIMEOUT_FACTOR;
         let response = self.shared.response((group, target), timeout, call).await?;
         messages::read_append_response(response).map_err(|error| malformed(&error))

@@ -39,7 +39,7 @@ impl ReportService {
         let Some(root) = self.node.root().filter(|root| root.is_leader()) else {
             return false;
         };
-        let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, root.read_barrier()).await;
+        let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, root.confirm_leadership()).await;
         matches!(confirmed, Ok(Ok(())))
     }
 }

@@ -9,7 +9,8 @@ use cairn_runtime::metrics::Counter;
 use rocksdb::{BoundColumnFamily, DBRawIteratorWithThreadMode, SnapshotWithThreadMode, WriteBatch};
 
 use crate::consensus::{LogId, StoredMembership};
-use crate::database::{AccessError, Database, GroupRow, Rocks, row_key};
+use crate::database::{AccessError, Database, GroupRow, Rocks, batch_for, row_key};
+use crate::frontier::Frontier;
 use crate::service::messages::Stored;
 
 /// Counters of the reads that queries cause.
@@ -40,6 +41,7 @@ pub(crate) struct Tables {
     applied: RwLock<Applied>,
     snapshot_error: Mutex<Option<String>>,
     reads: ReadCounters,
+    frontier: Option<Arc<Frontier>>,
 }
 
 impl Tables {
@@ -66,7 +68,17 @@ impl Tables {
             applied: RwLock::new(applied),
             snapshot_error: Mutex::default(),
             reads,
+            frontier: None,
         })
+    }
+
+    /// Makes the tables report their progress to the other replicas in this process.
+    pub(crate) fn with_frontier(self, frontier: Option<Arc<Frontier>>) -> Self {
+        Self { frontier, ..self }
+    }
+
+    pub(crate) fn frontier(&self) -> Option<&Frontier> {
+        self.frontier.as_deref()
     }
 
     pub(crate) fn group(&self) -> u16 {
@@ -86,7 +98,8 @@ impl Tables {
 
     /// Returns the index of the last applied entry; 0 before the first.
     pub(crate) fn applied_index(&self) -> u64 {
-        self.applied().log_id.map_or(0, |log_id| log_id.index)
+        let applied = self.applied.read().unwrap_or_else(PoisonError::into_inner);
+        applied.log_id.map_or(0, |log_id| log_id.index)
     }
 
     /// Returns a consistent view of the current state, for queries. Reads through the view are counted.
@@ -114,7 +127,13 @@ impl Tables {
 
     /// Writes the effects of applied entries and the new applied position in one batch. Does not sync.
     pub(crate) fn write(&self, writes: Writes, applied: Applied) -> Result<(), AccessError> {
-        let mut batch = WriteBatch::default();
+        if let (Some(frontier), Some(log_id)) = (&self.frontier, applied.log_id) {
+            frontier.advance(log_id.index);
+        }
+        let lens = writes
+            .iter()
+            .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        let mut batch = batch_for(lens);
         let family = self.family();
         for (key, value) in writes {
             match value {

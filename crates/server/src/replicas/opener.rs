@@ -6,8 +6,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_meta::{Dial, Meta, MetaConfig, OpenError};
-use cairn_rpc::channel::{InProcess, in_process};
+use cairn_meta::{Dial, Frontiers, Meta, MetaConfig, OpenError};
+use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_runtime::Tasks;
 use cairn_types::id::NodeId;
 
@@ -28,6 +28,7 @@ pub(super) struct Opener<'a> {
     pub(super) config: &'a Config,
     pub(super) directories: &'a Directories,
     pub(super) connectors: Connectors,
+    pub(super) frontiers: Frontiers,
     pub(super) context: &'a ProcessContext,
     pub(super) tasks: &'a Tasks,
 }
@@ -45,7 +46,7 @@ impl Opener<'_> {
     pub(super) async fn open(&self, node: NodeId, dir: &Path) -> Result<Replica, OpenError> {
         // A replica that was opened before but never joined a cluster keeps the id that it got then.
         let node = cairn_meta::node_of(dir)?.unwrap_or(node);
-        let (connector, incoming) = in_process();
+        let (connector, listener) = in_process();
         self.connectors
             .write()
             .unwrap_or_else(PoisonError::into_inner)
@@ -60,6 +61,7 @@ impl Opener<'_> {
             .set_election_timeout(Duration::from_millis(self.config.meta.election_timeout_ms));
         meta_config.scrub_period = self.config.meta.scrub_period.get();
         meta_config.allows_purge = true;
+        meta_config.frontiers = Some(self.frontiers.clone());
         if let Some(memory) = self.directories.memory.clone() {
             meta_config.memory = Some(Arc::new(move || {
                 let space = memory.space();
@@ -71,11 +73,12 @@ impl Opener<'_> {
         let metrics = &self.context.metrics;
         let meta = Meta::open(meta_config, clock, self.tasks, metrics).await?;
         let (metadata, replication) = meta.services();
-        let router = cairn_rpc::server::builder(metrics)
+        let services = Services::new(metrics)
             .add_service(metadata)
-            .add_service(replication);
-        let serving = router.serve_with_incoming(incoming);
-        crate::clients::spawn_service("meta service", self.tasks, serving);
+            .add_service(replication)
+            .with_direct_metadata(meta.direct_services());
+        self.tasks
+            .spawn_essential("meta service", services.serve(listener));
         let meta = Arc::new(meta);
         self.close_on_failure_or_stop(&meta);
         Ok(Replica {

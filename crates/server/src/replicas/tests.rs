@@ -111,6 +111,7 @@ async fn no_empty_cluster_is_created_over_used_disks() {
         config: &config,
         directories: &Directories::prepare(&[]).unwrap(),
         connectors: Connectors::default(),
+        frontiers: Frontiers::default(),
         context: &context,
         tasks: &context.tasks,
     };
