@@ -33,6 +33,10 @@ use anyhow::Result;
 use arguments::{Arguments, Command};
 use roles::Role;
 
+/// Also replaces `malloc` for RocksDB.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let arguments = Arguments::of_process();
     let done = match &arguments.command {
