@@ -22,7 +22,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
-.PHONY: active-storage faults
+.PHONY: active-storage faults profile
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -54,9 +54,20 @@ run: build ## run a development server: S3 on :9000, console on :9001 (DATA=.cai
 test: setup-test ## check formatting and lints, run all tests; the last line is `N passed, N failed`
 	@.ci/test
 
-bench: build ## run the benchmark suite against a new server (ARGS=--help)
+ifeq ($(firstword $(ARGS)),peers)
+bench: $(BUILD_UNLESS_GIVEN)
+	@.ci/setup peers
+	tests/bench/tools/$(ARGS)
+else
+bench: build ## run the benchmark suite against a new server (ARGS=--help), or compare it with others (ARGS='peers --help')
 	$(if $(findstring active-storage,$(ARGS)),@.ci/setup active-storage-bench)
 	$(CARGO) run --release $$LOCKED -p cairn-bench -- $(or $(ARGS),suite)
+endif
+
+profile: $(BUILD_UNLESS_GIVEN) ## print where a server spends its CPU time (WORK=put-64m ARGS=--help)
+	@.ci/setup profile
+	$(if $(findstring --warp,$(ARGS)),,$(CARGO) build --release $$LOCKED -p cairn-bench)
+	$(TEST_AS_ROOT) tests/bench/tools/profile $(or $(WORK),put-64m) $(ARGS)
 
 races: build ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
 	export CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED -p cairn-cluster-tests --test cluster races -- --nocapture

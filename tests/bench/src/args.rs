@@ -118,6 +118,9 @@ pub(crate) struct RunArgs {
     /// Bucket to use; by default a new one, which is removed at the end.
     #[arg(long)]
     pub(crate) bucket: Option<String>,
+    /// Do not remove the new bucket at the end.
+    #[arg(long)]
+    pub(crate) keep: bool,
 }
 
 #[derive(Debug, Clone, Group)]

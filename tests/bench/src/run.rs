@@ -39,7 +39,7 @@ pub(crate) async fn perform(target: &TargetArgs, args: &RunArgs) -> Result<Vec<R
             reports.push(measure(&target, &workload, plan, name).await);
         }
     }
-    if args.bucket.is_none() {
+    if args.bucket.is_none() && !args.keep {
         remove_bucket(&client, &bucket).await?;
     }
     Ok(reports)
