@@ -123,6 +123,8 @@ impl MetadataNode for Node {
 
     async fn query(&self, _: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
         self.queries.fetch_add(1, Ordering::SeqCst);
+        // A real node takes time to reply, during which other calls begin.
+        tokio::task::yield_now().await;
         let result = match (self.next_answer().await?, query) {
             (Answer::Refusal(refusal), _) => Err(refusal),
             (Answer::View(view), _) => Ok(view),

@@ -107,7 +107,7 @@ impl Services {
         }
     }
 
-    /// Adds a service.
+    /// Serves the calls whose path begins with the name of `service`.
     #[must_use]
     pub fn add_service<S, B>(mut self, service: S) -> Self
     where

@@ -2,6 +2,8 @@
 
 use std::any::Any;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -143,15 +145,21 @@ impl ShardClient {
             let route = client.route_to(header.disk)?;
             let mut messages = ShardMessages::new(header, on_start, cells);
             messages.splits_cells = !route.0.is_in_process();
+            let is_aborted = Arc::clone(&messages.is_aborted);
             let call = async {
                 bulk::call(route, bulk::WRITE_SHARD, messages)
                     .await?
                     .single()
                     .await
             };
-            let reply: WriteShardResponse = call
-                .await
-                .map_err(|status| client.record_failure(header.disk, &status))?;
+            let reply: WriteShardResponse = call.await.map_err(|status| {
+                // A disk must not be avoided because it has rejected an upload that the sender gave up.
+                if is_aborted.load(Ordering::SeqCst) {
+                    ShardError::from_status(header.disk, &status)
+                } else {
+                    client.record_failure(header.disk, &status)
+                }
+            })?;
             <[u8; 16]>::try_from(reply.root.as_ref())
                 .map_err(|_| ShardError::malformed(header.disk, "the root of a shard"))
         };
@@ -168,6 +176,8 @@ struct ShardMessages {
     header: Option<(ShardHeader, oneshot::Sender<()>)>,
     cells: mpsc::Receiver<QueueItem>,
     has_ended: bool,
+    /// Whether the messages have ended because the `CellSender` was dropped.
+    is_aborted: Arc<AtomicBool>,
     /// Whether long cells are sent in several messages, which the receiver then has to copy.
     splits_cells: bool,
     /// Unsent rest of the current cell.
@@ -208,6 +218,7 @@ impl Stream for ShardMessages {
         match self.cells.poll_recv(cx) {
             Poll::Ready(item) => {
                 self.sent_timer = None;
+                self.is_aborted.store(item.is_none(), Ordering::SeqCst);
                 Poll::Ready(item.and_then(|item| self.message_for(item)))
             }
             Poll::Pending => {
@@ -228,6 +239,7 @@ impl ShardMessages {
             header: Some((header, on_start)),
             cells,
             has_ended: false,
+            is_aborted: Arc::default(),
             splits_cells: true,
             rest: None,
             in_flight: None,
@@ -297,7 +309,6 @@ impl ShardMessages {
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
-    use std::sync::Arc;
 
     use futures::StreamExt;
 

@@ -72,6 +72,7 @@ pub(crate) struct Cluster {
     pub(crate) metrics: Metrics,
     pub(crate) bucket: Arc<BucketEntry>,
     pub(crate) meta: MetaClient,
+    pub(crate) shards: ShardClient,
     /// The engine's topology. Nothing refreshes it in the background.
     pub(crate) topology: TopologyCache,
 }
@@ -123,7 +124,7 @@ impl Cluster {
         let bucket = buckets.create(&name, "somebody").await.unwrap();
         let parts = Dependencies {
             buckets,
-            shards,
+            shards: shards.clone(),
             topology: topology.clone(),
             cpu: CpuPool::new(2).unwrap(),
             clock,
@@ -132,6 +133,7 @@ impl Cluster {
         };
         Self {
             engine: Engine::new(parts, setup.config),
+            shards,
             metadata,
             disks,
             compute,

@@ -1,4 +1,4 @@
-//! Object I/O over real gRPC, against the real metadata state machine and disks with simulated faults.
+//! Object I/O through the gRPC services, against the real metadata state machine and disks with simulated faults.
 #![expect(
     clippy::unwrap_used,
     clippy::indexing_slicing,

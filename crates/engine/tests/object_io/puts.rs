@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use cairn_client::shards::ShardHeader;
 use cairn_client::{MutateError, TopologyCache};
 use cairn_engine::{ObjectMetadata, StageError};
 use cairn_types::etag::ETag;
+use cairn_types::id::{BlobId, Epoch};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::WriteCondition;
 use cairn_types::object::Content;
@@ -301,6 +303,21 @@ async fn write_without_quorum_fails_and_leaves_no_object_or_shards() {
     })
     .await;
     cluster.put("key", &pattern(500_000)).await.unwrap();
+}
+
+#[tokio::test]
+async fn upload_that_its_sender_aborts_does_not_count_against_the_disk() {
+    let cluster = Cluster::start(Setup::default()).await;
+    let header = ShardHeader {
+        disk: disk(0),
+        blob: BlobId::from_bits(1),
+        shard: 0,
+        epoch: Epoch::new(1),
+    };
+    let (cells, upload) = cluster.shards.write_shard(header, 1);
+    drop(cells);
+    assert!(upload.await.is_err());
+    assert!(cluster.shards.is_writable(disk(0)));
 }
 
 /// Returns the profile of the only blob of an object.
