@@ -81,6 +81,8 @@ pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
 /// Changes the configuration so that the server writes nothing to a disk, and returns the memory for object
 /// data. `directory` is on a file system in memory, and takes the few files that the server still needs.
 fn use_memory(config: &mut Config, directory: &Path) -> Memory {
+    // Resident memory counts against the room for objects, so the allocator must not keep freed pages for later.
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let memory = Memory::new(Some(config.dev.memory_limit_bytes).filter(|limit| *limit > 0));
     config.dev.directories = vec![directory.to_owned()];
     if !config.is_set("engine.spool_directory") {
