@@ -33,7 +33,8 @@ fn start(label: &str, runtime: &Runtime) -> Option<(SmallDisk, Scratch, Server)>
     Some((disk, scratch, server))
 }
 
-/// Sends a request for each numbered object, from eight clients. All objects have `len` bytes.
+/// Sends a request for each numbered object, from eight clients. All objects have `len` bytes. The clients take
+/// turns, so that objects are written roughly in the order of their numbers.
 fn for_each(
     runtime: &Runtime,
     server: &Server,
@@ -42,8 +43,9 @@ fn for_each(
     len: u64,
 ) {
     let numbers: Vec<u64> = numbers.collect();
-    let clients = numbers.chunks(numbers.len().div_ceil(8)).map(|numbers| {
-        let (client, numbers) = (server.client().with_unsigned_bodies(), numbers.to_vec());
+    let clients = (0..8).map(|first| {
+        let client = server.client().with_unsigned_bodies();
+        let numbers: Vec<u64> = numbers.iter().skip(first).step_by(8).copied().collect();
         runtime.spawn(async move {
             for key in numbers.iter().map(u64::to_string) {
                 let (mut request, body) = (
@@ -86,12 +88,9 @@ fn space_between_small_objects_comes_back() {
     let (live, used) = (count / 4 * len, || {
         disk_usage(&disk.path().join("segments"))
     });
-    assert!(
-        until(TIMEOUT, || used() <= live * 13 / 10),
-        "{} for {live}",
-        used()
-    );
-    assert!(metric("cairn_disk_compacted_bytes_total") > 0);
+    let is_compacted =
+        || metric("cairn_disk_compacted_bytes_total") > 0 && used() <= live * 13 / 10;
+    assert!(until(TIMEOUT, is_compacted), "{} for {live}", used());
     for_each(&runtime, &server, "GET", (0..count).step_by(4), len);
     assert_eq!(server.error_lines(), Vec::<String>::new());
 }
