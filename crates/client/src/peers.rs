@@ -30,7 +30,7 @@ pub struct Peers {
 struct SharedPeers {
     caller: CallerIdentity,
     dialer: Dialer,
-    in_process: HashMap<NodeId, Vec<Channel>>,
+    in_process: HashMap<NodeId, Channel>,
     /// Channels to the remote nodes. A node's entry is replaced when its address or name changes.
     dialed: Mutex<HashMap<NodeId, DialedNode>>,
 }
@@ -46,12 +46,12 @@ struct DialedNode {
 impl Peers {
     /// Creates the set of channels. `caller` is the identity that is sent with each call.
     ///
-    /// `in_process` lists the nodes in this process with their channels, over which the disks are spread.
-    /// All other nodes are dialled at their address in the topology.
+    /// `in_process` lists the nodes in this process with their channels. All other nodes are dialled at their
+    /// address in the topology.
     pub fn new(
         caller: CallerIdentity,
         dialer: Dialer,
-        in_process: impl IntoIterator<Item = (NodeId, Vec<Channel>)>,
+        in_process: impl IntoIterator<Item = (NodeId, Channel)>,
     ) -> Self {
         Self {
             shared: Arc::new(SharedPeers {
@@ -81,8 +81,8 @@ impl Peers {
     /// Returns the channel for the disk at `slot` of `node`, or `None` if the node's address is invalid.
     /// Never blocks: a channel connects on first use.
     pub(crate) fn channel(&self, node: &StorageNode, slot: usize) -> Option<Channel> {
-        if let Some(channels) = self.shared.in_process.get(&node.id) {
-            return channels.get(slot.checked_rem(channels.len())?).cloned();
+        if let Some(channel) = self.shared.in_process.get(&node.id) {
+            return Some(channel.clone());
         }
         let mut nodes = self
             .shared

@@ -205,10 +205,12 @@ fn serve_storage(
 /// Returns both ends of the channel to the disks. Calls wait until the disks are served.
 fn connect_storage(cluster: ClusterId, context: &ProcessContext) -> (Peers, Listener) {
     let (connector, listener) = in_process();
-    let channels = vec![connector.channel()];
     let caller = CallerIdentity::new(cluster, NODE, Role::Gateway);
     let dialer = Dialer::new(&context.metrics);
-    (Peers::new(caller, dialer, [(NODE, channels)]), listener)
+    (
+        Peers::new(caller, dialer, [(NODE, connector.channel())]),
+        listener,
+    )
 }
 
 async fn register_disks(client: &MetaClient, storage: &Storage) -> Result<()> {

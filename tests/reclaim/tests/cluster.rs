@@ -94,8 +94,11 @@ impl Cluster {
         let nodes = vec![(NODE, connection.channel())];
         let meta = MetaClient::new(caller.clone(), nodes, clock(0), Duration::from_secs(30));
         let topology = create_topology(&meta, &disks).await;
-        let channels = disks.iter().map(|_| connection.channel()).collect();
-        let peers = Peers::new(caller, Dialer::new(&metrics), [(NODE, channels)]);
+        let peers = Peers::new(
+            caller,
+            Dialer::new(&metrics),
+            [(NODE, connection.channel())],
+        );
         let name = BucketName::parse("bucket").unwrap();
         let bucket = Buckets::new(meta.clone()).create(&name, "owner").await;
         Self {

@@ -108,8 +108,11 @@ impl Cluster {
         );
         create_topology(&meta, &setup, profile, &ids).await;
         let topology = TopologyCache::load(meta.clone()).await.unwrap();
-        let channels = ids.iter().map(|_| connection.channel()).collect();
-        let peers = Peers::new(caller, Dialer::new(&metrics), [(NODE, channels)]);
+        let peers = Peers::new(
+            caller,
+            Dialer::new(&metrics),
+            [(NODE, connection.channel())],
+        );
         let shards = ShardClient::new(peers, topology.clone(), clock.clone());
         if let Some(read_grace) = setup.read_grace {
             disks.set_read_grace(read_grace);

@@ -253,7 +253,11 @@ fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
         maintenance: Maintenance::default(),
     });
     let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Meta);
-    let channels = ids().zip(connectors.iter().map(|connector| vec![connector.channel()]));
+    let channels = ids().zip(
+        connectors
+            .iter()
+            .map(cairn_rpc::in_process::InProcess::channel),
+    );
     let peers = Peers::new(caller, Dialer::new(&Metrics::new()), channels);
     ShardClient::new(peers, topology, SystemClock::shared())
 }
