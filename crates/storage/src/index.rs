@@ -11,6 +11,8 @@
 //! and no reader sees half of a change.
 
 use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
@@ -264,6 +266,24 @@ impl Index {
     /// The index cannot be written.
     pub fn sync(&self) -> Result<(), IndexError> {
         self.with_db(|db| Ok(db.flush_wal(self.is_durable)?))
+    }
+
+    /// Like `sync`, for a database that refuses all requests since it ran out of space.
+    ///
+    /// # Errors
+    /// The files cannot be synced.
+    pub fn sync_log_files(&self) -> io::Result<()> {
+        let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
+        let Some(db) = db.as_ref().filter(|_| self.is_durable) else {
+            return Ok(());
+        };
+        for entry in fs::read_dir(db.path())? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == "log") {
+                File::open(path)?.sync_data()?;
+            }
+        }
+        File::open(db.path())?.sync_all()
     }
 
     /// Writes rows from memory to table files, so that the index opens quickly next time.

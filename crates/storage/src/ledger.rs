@@ -497,12 +497,28 @@ impl Ledger {
         self.lock_state().usage.sealed_segment(segment)
     }
 
-    /// Returns whether the index covers all these cells as synced.
-    pub fn are_settled(&self, cells: &[CellLocation]) -> bool {
+    /// Keeps only the rows whose cells the index covers as synced.
+    ///
+    /// # Errors
+    /// The index cannot be read.
+    pub fn retain_settled(&self, rows: &mut Vec<GarbageRow>) -> Result<(), IndexError> {
         // Waits until a change of the state has reached the index.
         let _changes = self.lock_changes();
-        let state = self.lock_state();
-        cells.iter().all(|cell| state.usage.is_settled(*cell))
+        if self.is_stalled() {
+            // The state in memory is ahead of the index.
+            let segments = self.index.segments()?;
+            let is_indexed = |cell: &CellLocation| {
+                let end = u64::from(cell.offset) + cell.record_len();
+                let row = segments.get(&cell.segment);
+                row.is_none_or(|row| row.sealed || end <= u64::from(row.indexed_up_to))
+            };
+            // The cells of a removed shard were synced when it was committed.
+            rows.retain(|row| row.tombstone_segment.is_some() || row.cells.iter().all(is_indexed));
+        } else {
+            let state = self.lock_state();
+            rows.retain(|row| row.cells.iter().all(|cell| state.usage.is_settled(*cell)));
+        }
+        Ok(())
     }
 
     /// Deletes the row of a segment whose file was deleted.

@@ -113,11 +113,18 @@ pub(super) fn free_rows(
         .filter(|(row, _)| !core.ledger.is_pinned(row.blob, now))
         .unzip();
     let runs = merge_adjacent(core, cells.concat())?;
-    if !runs.is_empty() && !core.ledger.is_stalled() {
-        let synced = core.ledger.index().sync();
-        synced.map_err(|error| core.handle_index_error(&error))?;
+    if runs.is_empty() {
+        return Ok(rows);
     }
-    match free_space(core, &runs) {
+    let index = core.ledger.index();
+    let synced = if core.ledger.is_stalled() {
+        index.sync_log_files()
+    } else {
+        let synced = index.sync();
+        synced.map_err(|error| core.handle_index_error(&error))?;
+        Ok(())
+    };
+    match synced.and_then(|()| free_space(core, &runs)) {
         Ok(()) => Ok(rows),
         // A concurrent round has processed the same rows and deleted a segment.
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
@@ -164,9 +171,9 @@ pub(super) fn collectable_rows(
             .garbage(until, limit)
             .map_err(|error| core.handle_index_error(&error))?;
         let is_last = rows.len() < limit;
-        rows.retain(|row| {
-            !core.ledger.is_pinned(row.blob, now) && core.ledger.are_settled(&row.cells)
-        });
+        rows.retain(|row| !core.ledger.is_pinned(row.blob, now));
+        let settled = core.ledger.retain_settled(&mut rows);
+        settled.map_err(|error| core.handle_index_error(&error))?;
         if is_last || !rows.is_empty() {
             return Ok(rows);
         }

@@ -95,3 +95,36 @@ async fn disk_stays_readable_while_index_has_no_space_and_then_resumes() {
     assert!(begin().is_ok());
     shards.close();
 }
+
+#[tokio::test]
+async fn aborted_cells_that_a_stalled_index_does_not_cover_are_not_settled() {
+    let dir = tempfile::tempdir().unwrap();
+    let shards = open(dir.path());
+    let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
+    let mut writer = shards.begin(blob, 0, Epoch::new(1)).unwrap();
+    let hashes = frame_hashes(blob, 0, 0, &cell);
+    writer.write_cell(0, cell, hashes).await.unwrap();
+    writer.finish().await.unwrap();
+    let ledger = &shards.core.ledger;
+    let indexed = ledger.index().shards_of(blob).unwrap()[0].1.cells[0];
+    let mut later = indexed;
+    later.offset += 4096;
+    let row = |cell| crate::index::rows::GarbageRow {
+        since: 0,
+        sequence: 1,
+        blob,
+        shard: 0,
+        tombstone_segment: None,
+        cells: vec![cell],
+    };
+
+    ledger.stall();
+    ledger.seal_segment(indexed.segment, 8192).unwrap();
+
+    let mut removed = row(later);
+    removed.tombstone_segment = Some(indexed.segment);
+    let mut rows = vec![row(indexed), row(later), removed.clone()];
+    ledger.retain_settled(&mut rows).unwrap();
+    assert_eq!(rows, [row(indexed), removed]);
+    shards.close();
+}
