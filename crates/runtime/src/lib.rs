@@ -6,6 +6,7 @@
 pub mod clock;
 pub mod cpu;
 mod error_chain;
+pub mod huge_pages;
 pub mod log_filter;
 pub mod low_priority;
 pub mod metrics;

@@ -7,7 +7,6 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use memmap2::{Advice, MmapMut};
-use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
 
 const HUGE_PAGE_LEN: usize = 2 * 1024 * 1024;
 
@@ -51,19 +50,11 @@ impl Buffers {
 }
 
 impl HugePage {
-    /// Gets small pages instead if the kernel has no huge one, so all errors of the requests for one are ignored.
+    /// Gets small pages instead if the kernel has no huge one, so a refused request for one is ignored.
     fn new() -> io::Result<Self> {
-        /// Held while the setting of the process is changed.
-        static SETTING: Mutex<()> = Mutex::new(());
         let mut page = Self(MmapMut::map_anon(2 * HUGE_PAGE_LEN)?);
         let _ = page.0.advise(Advice::HugePage);
-        // The allocator disables huge pages for the whole process, because they would inflate its heap. The setting
-        // matters only at the first access.
-        let _setting = SETTING.lock().unwrap_or_else(PoisonError::into_inner);
-        let were_disabled = transparent_huge_pages_are_disabled().unwrap_or(false);
-        let _ = disable_transparent_huge_pages(false);
-        std::hint::black_box(page.bytes()).fill(0);
-        let _ = disable_transparent_huge_pages(were_disabled);
+        cairn_runtime::huge_pages::populate(page.bytes());
         Ok(page)
     }
 
