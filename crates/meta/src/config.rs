@@ -31,7 +31,8 @@ pub struct MetaConfig {
     /// Whether the node accepts the purge of a bucket, which ignores object lock. Only `cairn dev` sets this.
     pub allows_purge: bool,
     /// Progress that the nodes share if all nodes of the cluster run in this process. Most reads then need no
-    /// messages. Setting this while a node runs elsewhere causes stale reads.
+    /// messages, and most commands are executed only twice. Setting this while a node runs elsewhere causes stale
+    /// reads.
     pub frontiers: Option<Frontiers>,
     /// Name that operators give this node, returned by `identify`. May be empty.
     pub name: String,

@@ -49,7 +49,7 @@ impl fmt::Display for Proposal {
 /// Result of applying a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// The entry was not a command.
+    /// The entry was not a command, or nobody waits for its result.
     Nothing,
     /// Result of a command; refusals are results, too.
     Applied(Result<Reply, Refusal>),

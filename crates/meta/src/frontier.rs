@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::state::SharedEffects;
+
 /// Progress of the groups of a cluster whose metadata nodes all run in this process. Each of them needs a clone.
 #[derive(Debug, Clone, Default)]
 pub struct Frontiers(Arc<Mutex<BTreeMap<u16, Arc<Frontier>>>>);
@@ -18,16 +20,27 @@ pub(crate) struct Frontier {
     index: AtomicU64,
     /// Whether `index` also covers what was acknowledged before this process started.
     is_confirmed: AtomicBool,
+    /// Number of replicas that have been opened.
+    replicas: AtomicU64,
+    effects: SharedEffects,
 }
 
 impl Frontiers {
+    /// Returns the frontier of a group for one more replica.
     pub(crate) fn of(&self, group: u16) -> Arc<Frontier> {
         let mut groups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(groups.entry(group).or_default())
+        let frontier = groups.entry(group).or_default();
+        frontier.replicas.fetch_add(1, Ordering::Relaxed);
+        Arc::clone(frontier)
     }
 }
 
 impl Frontier {
+    /// Returns the effects of the commands just below the frontier, unless there is nobody to share them with.
+    pub(crate) fn shared_effects(&self) -> Option<&SharedEffects> {
+        (self.replicas.load(Ordering::Relaxed) > 1).then_some(&self.effects)
+    }
+
     /// Records that a replica is about to apply the entries up to `index`. Must precede the write to its tables.
     pub(crate) fn advance(&self, index: u64) {
         self.index.fetch_max(index, Ordering::SeqCst);

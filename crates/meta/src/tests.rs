@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use crate::consensus::TypeConfig;
 use crate::database::Database;
 use crate::failure::FailureCell;
+use crate::frontier::Frontiers;
 use crate::log::{GroupLog, Writer, WriterCounters};
 use crate::state::{ReadCounters, StateMachine, Tables};
 use crate::watermark::Watermark;
@@ -31,6 +32,11 @@ pub(crate) struct Storage {
 
 impl Storage {
     pub(crate) fn open(dir: &Path) -> Self {
+        Self::open_beside(dir, &Frontiers::default())
+    }
+
+    /// Opens a replica in the same process as the others that got these `frontiers`.
+    pub(crate) fn open_beside(dir: &Path, frontiers: &Frontiers) -> Self {
         let database = Database::open_for_test(&dir.join("db"), Some(GROUP)).unwrap();
         let (failure, syncs) = (FailureCell::new(), Counter::default());
         let (watermark, durable, keeper) =
@@ -48,7 +54,7 @@ impl Storage {
         let tables = Tables::recover(GROUP, Arc::clone(&database), read_counters()).unwrap();
         Self {
             log,
-            tables: Arc::new(tables),
+            tables: Arc::new(tables.with_frontier(Some(frontiers.of(GROUP)))),
             syncs,
             closing: Closing {
                 database,

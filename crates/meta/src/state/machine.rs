@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use cairn_catalog::Overlay;
+use cairn_catalog::{Overlay, Txn};
 use cairn_runtime::metrics::Counter;
 use cairn_schema::decode_command;
 use cairn_types::id::GroupId;
@@ -12,7 +12,9 @@ use cairn_types::namespace::{Query, RootQuery, RootView, View};
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use tokio::sync::MutexGuard;
 
+use super::shared_effects::{Effects, SharedEffects};
 use super::snapshot::{self, SnapshotData};
 use super::tables::{Applied, Tables};
 use crate::blocking::blocking;
@@ -78,8 +80,7 @@ impl StateMachine {
         let mut overlay = Overlay::new(&view);
         let mut applied = self.tables.applied();
         let mut answers = Vec::with_capacity(entries.len());
-        let group = GroupId::new(self.tables.group());
-        for (entry, _) in entries {
+        for (entry, responder) in entries {
             let answer = match &entry.payload {
                 EntryPayload::Blank => Answer::Nothing,
                 EntryPayload::Membership(membership) => {
@@ -87,12 +88,33 @@ impl StateMachine {
                         StoredMembership::new(Some(entry.log_id), membership.clone());
                     Answer::Nothing
                 }
-                EntryPayload::Normal(Proposal(bytes)) => {
-                    let command = decode_command(bytes.clone()).map_err(io::Error::other)?;
-                    let done = cairn_catalog::apply(&mut overlay, group, &command)
-                        .map_err(io::Error::other)?;
-                    Answer::Applied(done.result)
-                }
+                EntryPayload::Normal(proposal) => match self.shared_effects() {
+                    None => self.execute(&mut overlay, proposal)?,
+                    Some(shared) => {
+                        let log_id = entry.log_id;
+                        let hash_before =
+                            cairn_catalog::state_hash(&overlay).map_err(io::Error::other)?;
+                        // The effects lack the reply.
+                        if responder.is_none()
+                            && let Some(effects) = shared.get(log_id, hash_before)
+                        {
+                            effects.copy_to(&mut overlay);
+                            Answer::Nothing
+                        } else {
+                            let mut own = Overlay::new(&overlay);
+                            let answer = self.execute(&mut own, proposal)?;
+                            let writes = own.into_writes();
+                            let effects = Effects {
+                                log_id,
+                                hash_before,
+                                writes,
+                            };
+                            effects.copy_to(&mut overlay);
+                            shared.publish(effects);
+                            answer
+                        }
+                    }
+                },
             };
             applied.log_id = Some(entry.log_id);
             answers.push(answer);
@@ -102,6 +124,26 @@ impl StateMachine {
         }
         self.tables.write(overlay.into_writes(), applied)?;
         Ok(answers)
+    }
+
+    fn execute(&self, txn: &mut impl Txn, Proposal(bytes): &Proposal) -> io::Result<Answer> {
+        let command = decode_command(bytes.clone()).map_err(io::Error::other)?;
+        let done = cairn_catalog::apply(txn, GroupId::new(self.tables.group()), &command);
+        Ok(Answer::Applied(done.map_err(io::Error::other)?.result))
+    }
+
+    fn shared_effects(&self) -> Option<&SharedEffects> {
+        self.tables.frontier()?.shared_effects()
+    }
+
+    /// Lets followers go one at a time, so that the later ones find shared effects. The leader never waits: it must
+    /// execute the commands anyway in order to reply.
+    async fn take_turn(&self, batch: &[EntryItem]) -> Option<MutexGuard<'_, ()>> {
+        let (shared, (last, _)) = (self.shared_effects()?, batch.last()?);
+        if batch.iter().any(|(_, responder)| responder.is_some()) {
+            return None;
+        }
+        shared.take_turn(last.log_id.index).await
     }
 
     fn load_activated_version(&self) -> io::Result<()> {
@@ -158,7 +200,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             if batch.is_empty() {
                 return Ok(());
             }
+            let turn = self.take_turn(&batch).await;
             let answers = blocking(|| self.apply_batch(&batch))?;
+            drop(turn);
             // Replies are sent only after the write, so that later reads see everything that was
             // acknowledged.
             for ((_, responder), answer) in batch.into_iter().zip(answers) {

@@ -16,6 +16,7 @@ use openraft::storage::RaftStateMachine;
 use super::snapshot::create;
 use super::{SnapshotBatch, SnapshotData, StageError, Staging, Tables, applied_hash};
 use crate::consensus::{Entry, LogId, Proposal};
+use crate::frontier::Frontiers;
 use crate::tests::Storage;
 
 const BUCKET: BucketId = BucketId::new(1);
@@ -209,4 +210,72 @@ async fn effects_and_log_position_are_written_together() {
     let storage = Storage::open(dir.path());
     assert_eq!(applied_hash(&storage.tables).unwrap(), hash);
     storage.close();
+}
+
+/// Runs `test` with three replicas that share their effects.
+async fn with_replicas(test: impl AsyncFnOnce(&[Storage; 3])) {
+    let (dirs, frontiers) = (
+        [(); 3].map(|()| tempfile::tempdir().unwrap()),
+        Frontiers::default(),
+    );
+    let replicas = dirs
+        .each_ref()
+        .map(|dir| Storage::open_beside(dir.path(), &frontiers));
+    test(&replicas).await;
+    replicas.into_iter().for_each(Storage::close);
+}
+
+/// Applies an entry without its command, which succeeds only with shared effects.
+fn copies_effects(storage: &Storage, index: u64) -> bool {
+    let payload = EntryPayload::Normal(Proposal(Bytes::from_static(b"\xff")));
+    let unreadable = Entry::new(entry(index).log_id, payload);
+    storage.machine().apply_batch(&[(unreadable, None)]).is_ok()
+}
+
+#[tokio::test]
+async fn replica_copies_recent_effects_that_two_others_have_computed() {
+    with_replicas(async |[first, second, third]| {
+        apply(first, 0..700, 50).await;
+        apply(second, 0..699, 7).await;
+        // The effects of 700 objects of 8 KiB are more than what is kept.
+        assert!(!copies_effects(third, 0));
+        apply(third, 0..690, 64).await;
+        assert!((690..699).all(|index| copies_effects(third, index)));
+        assert_eq!(rows(&second.tables), rows(&third.tables));
+        assert!(!copies_effects(third, 699));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn divergence_of_a_replica_neither_spreads_nor_is_hidden() {
+    with_replicas(async |replicas| {
+        let [wrong, second, third] = replicas;
+        for replica in replicas {
+            apply(replica, 0..2, 1).await;
+        }
+        // Everything but the state hash is lost.
+        let hash = |storage: &Storage| applied_hash(&storage.tables).unwrap();
+        let is_hash = |(key, _): &(Vec<u8>, Vec<u8>)| {
+            let view = wrong.tables.freeze();
+            let mut without = cairn_catalog::Overlay::new(&view);
+            cairn_catalog::Txn::delete(&mut without, key.clone());
+            cairn_catalog::state_hash(&without).unwrap() == 0
+        };
+        let lost = rows(&wrong.tables).into_iter().filter(|row| !is_hash(row));
+        let deletions = lost.map(|(key, _)| (key, None)).collect();
+        wrong
+            .tables
+            .write(deletions, wrong.tables.applied())
+            .unwrap();
+
+        apply(wrong, 2..3, 1).await;
+        apply(second, 2..4, 1).await;
+        apply(third, 2..4, 1).await;
+        apply(wrong, 3..4, 1).await;
+
+        assert_eq!(rows(&second.tables), rows(&third.tables));
+        assert_ne!(hash(wrong), hash(second));
+    })
+    .await;
 }

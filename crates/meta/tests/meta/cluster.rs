@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_meta::{ClusterIdentity, GroupStatus, MetaConfig};
+use cairn_meta::{ClusterIdentity, Frontiers, GroupStatus, MetaConfig};
 use cairn_rpc::proto::meta::{ChangeMembersRequest, Member, TransferLeaderRequest};
 use cairn_rpc::proto::raft::raft_client::RaftClient;
 use cairn_rpc::proto::raft::{Vote, VoteRequest};
 use cairn_rpc::status::outcome;
 use cairn_runtime::{SharedClock, SystemClock};
 
-use cairn_types::namespace::{DataReply, Reply};
+use cairn_types::id::BucketId;
+use cairn_types::namespace::{DataMutation, DataReply, Mutation, Reply};
 use cairn_types::outcome::Outcome;
 use tempfile::TempDir;
 use tonic::Code;
@@ -25,6 +26,7 @@ struct Cluster {
     dirs: Vec<TempDir>,
     nodes: Vec<Running>,
     snapshot_entries: u64,
+    frontiers: Option<Frontiers>,
 }
 
 impl Cluster {
@@ -34,11 +36,21 @@ impl Cluster {
 
     /// Starts a cluster whose third node has the clock `third`.
     async fn start_with_clock(third: &SharedClock, snapshot_entries: u64) -> Self {
+        Self::start_with(third, snapshot_entries, None).await
+    }
+
+    /// Starts a cluster whose nodes share `frontiers`, as in `cairn dev`.
+    async fn start_with(
+        third: &SharedClock,
+        snapshot_entries: u64,
+        frontiers: Option<Frontiers>,
+    ) -> Self {
         let mut cluster = Self {
             net: Net::default(),
             dirs: (0..4).map(|_| tempfile::tempdir().unwrap()).collect(),
             nodes: Vec::new(),
             snapshot_entries,
+            frontiers,
         };
         for id in 1..=3 {
             let clock = match id {
@@ -63,6 +75,7 @@ impl Cluster {
         let dir = self.dirs.get(usize::try_from(id).unwrap() - 1).unwrap();
         MetaConfig {
             snapshot_entries: self.snapshot_entries,
+            frontiers: self.frontiers.clone(),
             // A small budget, so that entries are purged soon after a snapshot.
             log_bytes: if self.snapshot_entries < 100 {
                 64 * 1024
@@ -418,4 +431,45 @@ async fn raft_messages_without_an_identity_are_refused() {
     assert_eq!(outcome(&refused), Outcome::Refused);
     let terms = cluster.data().into_iter().map(|group| group.term);
     assert!(terms.max().unwrap() < 1_000);
+}
+
+/// Overwrites a key of its own, or in every third round one in a missing bucket, and checks each result.
+async fn write_and_read(mut client: RetryingClient, number: u32, rounds: std::ops::Range<u32>) {
+    let name = format!("key-{number}");
+    for round in rounds {
+        let (content, is_refused) = (round.to_string(), (number + round).is_multiple_of(3));
+        let mut request = put_request(&name, &content);
+        if is_refused
+            && let Mutation::Data(DataMutation::PutObject { bucket, .. }) = &mut request.mutation
+        {
+            *bucket = BucketId::new(2);
+        }
+        assert_eq!(client.mutate(&request).await.1.is_err(), is_refused);
+        let last_written = round.checked_sub(u32::from(is_refused));
+        assert_eq!(
+            client.get(&name).await,
+            last_written.map(|round| round.to_string())
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn batched_writers_in_one_process_get_their_own_results_and_read_them() {
+    let frontiers = Some(Frontiers::default());
+    let mut cluster = Cluster::start_with(&SystemClock::shared(), 10_000, frontiers).await;
+    let client = cluster.client();
+    let load = |rounds: std::ops::Range<u32>| {
+        futures::future::join_all(
+            (0..48).map(|number| write_and_read(client.clone(), number, rounds.clone())),
+        )
+    };
+    load(0..8).await;
+    let leader = cluster.leader().await;
+    let replace_leader = async {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        cluster.take(leader).kill();
+        cluster.restart(leader).await;
+    };
+    tokio::join!(load(8..24), replace_leader);
+    cluster.check_agreement().await;
 }
