@@ -50,7 +50,14 @@ SCALED = {
     "get-640m": Workload("get", 640 * MIB, 4, 4),
     "list-objects": Workload("list", KIB, 4, 100_000),
 }
-WORKLOADS = STANDARD | SCALED | {"put-1m": Workload("put", MIB, 16), "get-1m": Workload("get", MIB, 16, 200)}
+OTHER = {
+    "put-1m": Workload("put", MIB, 16),
+    "get-1m": Workload("get", MIB, 16, 200),
+    # These need a measurement of about a minute.
+    "put-5g": Workload("put", 5 * GIB, 1),
+    "get-5g": Workload("get", 5 * GIB, 1, 1),
+}
+WORKLOADS = STANDARD | SCALED | OTHER
 
 
 @dataclass(frozen=True)
@@ -62,6 +69,13 @@ class Measurement:
     end: float
     server_cpu_seconds: float
     tool_cpu_seconds: float
+    # Bytes on the loopback interface: between the load tool and the server, and between the server's processes.
+    network_bytes: float
+
+    @property
+    def traffic(self) -> float:
+        """Bytes on the network per byte of the objects."""
+        return self.network_bytes / (self.objects * self.workload.object_bytes)
 
     @property
     def rate(self) -> float:
@@ -85,18 +99,20 @@ def units(workload: Workload) -> tuple[str, str]:
 
 @dataclass(frozen=True)
 class ToolRun:
-    """Output of a load tool, and CPU times that were sampled while it ran."""
+    """Output of a load tool, and counters that were sampled while it ran."""
 
     output: str
     times: list[float]
     server_cpu: list[float]
     tool_cpu: list[float]
+    network: list[float]
 
     def measurement(self, workload: Workload, objects: float, start: float, end: float) -> Measurement:
         if not objects:
             raise SystemExit("no request has finished: measure for more seconds")
-        server, tool = (self.at(cpu, end) - self.at(cpu, start) for cpu in (self.server_cpu, self.tool_cpu))
-        return Measurement(workload, objects, start, end, server, tool)
+        counters = (self.server_cpu, self.tool_cpu, self.network)
+        increases = (self.at(counter, end) - self.at(counter, start) for counter in counters)
+        return Measurement(workload, objects, start, end, *increases)
 
     def at(self, values: list[float], moment: float) -> float:
         """Interpolates between two samples."""
@@ -105,16 +121,22 @@ class ToolRun:
         return values[after - 1] + min(max(share, 0), 1) * (values[after] - values[after - 1])
 
 
+def loopback_bytes() -> int:
+    interfaces = dict(line.strip().split(":") for line in Path("/proc/net/dev").read_text().splitlines()[2:])
+    return int(interfaces["lo"].split()[0])
+
+
 def run_tool(command: list[str | Path | int], server: Server) -> ToolRun:
     keys = ["--access-key", server.access_key, "--secret-key", server.secret_key]
-    samples: list[tuple[float, float, float]] = []
+    samples: list[tuple[float, ...]] = []
     with tempfile.TemporaryDirectory() as directory, tempfile.TemporaryFile("w+") as output:
         tool = subprocess.Popen([*map(str, command), *keys], cwd=directory, stdout=output, stdin=subprocess.DEVNULL)
         has_ended = False
         while not has_ended:
             # The process is not reaped yet, so its times stay readable for a last sample.
             has_ended = os.waitid(os.P_PID, tool.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
-            samples.append((time.monotonic(), server.cpu_seconds(), Server([], [tool.pid]).cpu_seconds()))
+            tool_cpu = Server([], [tool.pid]).cpu_seconds()
+            samples.append((time.monotonic(), server.cpu_seconds(), tool_cpu, loopback_bytes()))
             time.sleep(0 if has_ended else SAMPLE_INTERVAL_SECONDS)
         output.seek(0)
         text = output.read()
