@@ -164,6 +164,7 @@ impl proto::storage_server::Storage for StorageService {
     type ReadShardStream = ResponseStream<proto::ReadShardResponse>;
     type ListBlobsStream = ResponseStream<proto::ListBlobsResponse>;
 
+    /// Required by the trait. `Storage::service` sends these calls through the bulk codec instead.
     async fn write_shard(
         &self,
         request: Request<Streaming<proto::WriteShardRequest>>,
