@@ -3,6 +3,7 @@
 //! Processes with the master key seal (encrypt) a secret before it is stored in the metadata, and open
 //! (decrypt) it when it is needed. The metadata only contains the sealed [`package`].
 
+mod aead;
 mod key_ring;
 mod master_key;
 pub mod package;

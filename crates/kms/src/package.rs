@@ -16,24 +16,20 @@
 //! Random nonces are safe, because a cluster has at most 80,000 access keys. Even among 2³² packages under
 //! one key, the probability that any two share a nonce is at most 2⁻³² (NIST SP 800-38D, 8.3).
 
-use aes_gcm::aead::{Aead, Payload};
-use aes_gcm::{Aes256Gcm, KeyInit};
-use cairn_runtime::{Secret, random};
+use cairn_runtime::Secret;
 use cairn_types::account::{AccessKeyId, CanonicalId};
 
+use crate::aead::{Cipher, NONCE_LEN, TAG_LEN};
 use crate::{KeyId, MasterKey};
 
 /// Version of the package format.
 const VERSION: u8 = 1;
 
-/// Length of a nonce in bytes.
-const NONCE_LEN: usize = 12;
-
 /// Length in bytes of everything before the sealed bytes.
 const HEAD_LEN: usize = 1 + 8 + NONCE_LEN;
 
 /// Number of bytes by which a package is longer than its plaintext.
-pub const OVERHEAD: usize = HEAD_LEN + 16;
+pub const OVERHEAD: usize = HEAD_LEN + TAG_LEN;
 
 /// Intended use of a sealed secret. A package can be opened only with the same purpose that it was sealed
 /// with.
@@ -89,17 +85,10 @@ impl MasterKey {
     /// # Panics
     /// The system provides no randomness, or `plain` has 64 GiB or more.
     pub fn seal(&self, purpose: Purpose<'_>, plain: &[u8]) -> Vec<u8> {
-        let nonce: [u8; NONCE_LEN] = random::bytes();
-        let payload = Payload {
-            msg: plain,
-            aad: &self.associated_data(purpose),
-        };
-        let sealed = self.cipher().encrypt(&nonce.into(), payload);
-        let sealed = sealed.expect("AES-GCM seals anything below 64 GiB");
-        let mut package = Vec::with_capacity(HEAD_LEN + sealed.len());
+        let sealed = Cipher::new(self.bytes()).seal(&self.associated_data(purpose), plain);
+        let mut package = Vec::with_capacity(OVERHEAD + plain.len());
         package.push(VERSION);
         package.extend(self.id().as_bytes());
-        package.extend(nonce);
         package.extend(sealed);
         package
     }
@@ -115,8 +104,10 @@ impl MasterKey {
         if *version != VERSION {
             return Err(OpenError::UnknownVersion { version: *version });
         }
-        let (id, rest) = rest.split_first_chunk::<8>().ok_or(short)?;
-        let (nonce, sealed) = rest.split_first_chunk::<NONCE_LEN>().ok_or(short)?;
+        let (id, sealed) = rest.split_first_chunk::<8>().ok_or(short)?;
+        if sealed.len() < NONCE_LEN {
+            return Err(short);
+        }
         let sealed_under = KeyId::from_bytes(*id);
         if sealed_under != self.id() {
             return Err(OpenError::OtherKey {
@@ -124,16 +115,8 @@ impl MasterKey {
                 own: self.id(),
             });
         }
-        let payload = Payload {
-            msg: sealed,
-            aad: &self.associated_data(purpose),
-        };
-        let plain = self.cipher().decrypt(&(*nonce).into(), payload);
-        plain.map(Secret::new).map_err(|_| OpenError::Damaged)
-    }
-
-    fn cipher(&self) -> Aes256Gcm {
-        Aes256Gcm::new(self.bytes().into())
+        let plain = Cipher::new(self.bytes()).open(&self.associated_data(purpose), sealed);
+        plain.ok_or(OpenError::Damaged)
     }
 
     fn associated_data(&self, purpose: Purpose<'_>) -> Vec<u8> {

@@ -1,0 +1,1 @@
+//! Key management: the providers that seal the data keys of objects.

@@ -1,0 +1,1 @@
+//! Clients of servers outside the cluster: HTTP and S3.
