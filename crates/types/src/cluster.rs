@@ -3,7 +3,10 @@
 mod maintenance;
 mod voters;
 
+use std::collections::BTreeMap;
+
 use crate::id::{ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
+use crate::storage_class::{ClassTarget, StorageClass};
 
 pub use maintenance::{Controls, DiskCondition, DiskHealth, Maintenance, MemberMove};
 pub use voters::ChosenVoters;
@@ -144,6 +147,8 @@ pub struct Disk {
     pub node: NodeId,
     /// Total size in bytes.
     pub capacity_bytes: u64,
+    /// Class of the disk, such as `hdd`, in the format of a node's name; empty for the default class.
+    pub class: String,
 }
 
 /// Pool: placement groups that share an erasure profile.
@@ -160,6 +165,9 @@ pub struct Pool {
     /// Whether this is a fallback pool, which receives blobs only while the write pool has too many
     /// unavailable disks. Its placement groups are created on demand from live disks.
     pub is_fallback: bool,
+    /// Class of the disks that a pool for storage classes uses. `None` for write pools and fallback pools,
+    /// which use the default class.
+    pub disk_class: Option<String>,
 }
 
 /// Placement group: an ordered list of disks. Disk `i` holds shard `i` of each blob in the group.
@@ -199,6 +207,8 @@ pub struct Topology {
     pub write_pool: PoolId,
     /// Conditions of disks, open moves and the operator's controls.
     pub maintenance: Maintenance,
+    /// Targets of the storage classes that have one. `STANDARD` has none: it uses the write pool.
+    pub storage_classes: BTreeMap<StorageClass, ClassTarget>,
 }
 
 /// Whether `text` is a valid name of a node: 1 to 63 characters of a–z, 0–9, `.` and `-`. The catalog applies

@@ -5,8 +5,10 @@
 
 pub mod account;
 pub mod acl;
+pub mod archive;
 pub mod checksum;
 pub mod cluster;
+pub mod encryption;
 pub mod etag;
 pub mod id;
 pub mod lock;

@@ -15,7 +15,9 @@ use crate::id::{BucketId, Epoch, RequestId};
 use crate::time::Timestamp;
 
 pub use account::{AccountMutation, AccountRefusal, ResealedKey};
-pub use apply_version::{APPLY_VERSION, MAINTENANCE_VERSION};
+pub use apply_version::{
+    APPLY_VERSION, ENCRYPTION_VERSION, LIFECYCLE_VERSION, MAINTENANCE_VERSION,
+};
 pub use data::{DataMutation, DataQuery, DataReply, DataView};
 pub use maintenance::{Control, MaintenanceMutation, WorkRecord};
 pub use refusal::Refusal;

@@ -3,8 +3,10 @@
 use bytes::Bytes;
 
 use crate::account::CanonicalId;
+use crate::archive::Archive;
 use crate::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use crate::cluster::Profile;
+use crate::encryption::Encryption;
 use crate::etag::ETag;
 use crate::id::{BlobId, UploadId, VersionId};
 use crate::name::ObjectKey;
@@ -35,6 +37,9 @@ pub struct ObjectHeaders {
     pub user: Vec<(String, String)>,
     /// `x-amz-storage-class`.
     pub storage_class: StorageClass,
+    /// `x-amz-server-side-encryption*`, with the sealed data key; `None` if the bytes are not encrypted. All
+    /// bodies of an encrypted version or upload are encrypted, also inline ones.
+    pub encryption: Option<Box<Encryption>>,
 }
 
 /// Range of an object's bytes, stored as one blob.
@@ -55,7 +60,7 @@ pub struct Extent {
     pub erasure_code: u8,
     /// Compression; 0 = none.
     pub codec: u8,
-    /// Encryption; 0 = none.
+    /// Encryption: 0 for none, or [`AES_256_GCM`](crate::encryption::AES_256_GCM).
     pub cipher: u8,
     /// Root hash of each shard, computed over the hashes of its frames; `profile.width()` entries.
     pub roots: Vec<[u8; 16]>,
@@ -86,6 +91,8 @@ pub enum Content {
         /// Parts, ascending by number.
         parts: Vec<PartSpan>,
     },
+    /// Stored only in a cold tier. A multipart version keeps `Parts`, and each of its parts has this variant.
+    Archived,
 }
 
 /// Version of an object with all its metadata and the location of its bytes.
@@ -111,6 +118,8 @@ pub struct ObjectVersion {
     pub settings: ObjectSettings,
     /// Location of the bytes.
     pub content: Content,
+    /// State in a cold tier; `None` if the version was never moved to one.
+    pub archive: Option<Box<Archive>>,
 }
 
 /// Version to be committed.

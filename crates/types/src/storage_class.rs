@@ -1,8 +1,19 @@
 //! Storage classes of objects.
 
-/// Storage class that S3 offers in general purpose buckets. In Cairn it is only a label: objects of all
-/// classes are stored and read in the same way.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+use crate::id::PoolId;
+
+/// Place to which an operator has mapped a storage class.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ClassTarget {
+    /// Pool that the blobs of the class are written to.
+    Pool(PoolId),
+    /// Name of the cold tier that versions of the class are moved to, in the format of a node's name.
+    Tier(String),
+}
+
+/// Storage class that S3 offers in general purpose buckets. It is only a label, unless it has a
+/// [`ClassTarget`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum StorageClass {
     /// S3 Standard.
     #[default]

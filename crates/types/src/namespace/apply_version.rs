@@ -3,7 +3,7 @@
 use super::data::WriteCondition;
 use super::{AccountMutation, DataMutation, Mutation, RootMutation};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
-use crate::settings::SettingChange;
+use crate::settings::{DocumentKind, SettingChange};
 use crate::storage_class::StorageClass;
 
 /// Newest version of the apply rules that this release implements.
@@ -22,13 +22,22 @@ use crate::storage_class::StorageClass;
 ///
 /// Version 5 adds the maintenance state, work records, and the repair and replacement of blobs.
 ///
+/// Version 6 adds encryption with its cluster keys, the schedule for lifecycle rules, classes of disks, the
+/// targets of storage classes, and archived versions.
+///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
 /// versions. For example, a stored quota also limits a command of version 2.
-pub const APPLY_VERSION: u32 = 5;
+pub const APPLY_VERSION: u32 = 6;
 
 /// Apply version that introduced the maintenance state. Once it is active, every process supports repair.
 pub const MAINTENANCE_VERSION: u32 = 5;
+
+/// Apply version that introduced encryption at rest.
+pub const ENCRYPTION_VERSION: u32 = 6;
+
+/// Apply version that introduced lifecycle rules and the targets of storage classes.
+pub const LIFECYCLE_VERSION: u32 = 6;
 
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
@@ -36,6 +45,9 @@ impl Mutation {
     /// `OpenBucket` needs no check, because its settings come from a `ReserveBucket` that the cluster has
     /// already accepted.
     pub fn min_apply_version(&self) -> u32 {
+        if needs_version_6(self) {
+            return 6;
+        }
         let needs_version_2 = match self {
             Self::Root(RootMutation::ReserveBucket { initial, .. }) => {
                 initial.tags.is_some() || initial.public_access_block.is_some()
@@ -56,6 +68,37 @@ impl Mutation {
             Self::Data(mutation) => needs_version_2(mutation),
         };
         if needs_version_2 { 2 } else { 1 }
+    }
+}
+
+/// Encrypted parts and replacement blobs need no check, because they belong to an upload or a version that
+/// the group has already accepted.
+fn needs_version_6(mutation: &Mutation) -> bool {
+    match mutation {
+        Mutation::Root(RootMutation::RegisterStorage { disks, .. }) => {
+            disks.iter().any(|disk| !disk.class.is_empty())
+        }
+        Mutation::Root(RootMutation::CreatePool { disk_class, .. }) => disk_class.is_some(),
+        Mutation::Data(DataMutation::PutObject { object, .. }) => {
+            object.headers.encryption.is_some()
+        }
+        Mutation::Data(DataMutation::CreateUpload { upload, .. }) => {
+            upload.headers.encryption.is_some()
+        }
+        Mutation::Root(RootMutation::MapStorageClass { .. } | RootMutation::PutClusterKey(_))
+        | Mutation::Data(
+            DataMutation::ResealDataKeys(_)
+            | DataMutation::Lifecycle(_)
+            | DataMutation::ChangeSettings {
+                change:
+                    SettingChange::Document {
+                        kind: DocumentKind::Encryption | DocumentKind::Lifecycle,
+                        document: Some(_),
+                    },
+                ..
+            },
+        ) => true,
+        _ => false,
     }
 }
 

@@ -1,11 +1,18 @@
 //! Mutations and queries of data groups: buckets, objects, uploads and blobs.
 
+mod data_keys;
+mod lifecycle;
 mod mutation;
 mod query;
 mod view;
 
 use crate::object::{Content, Extent};
 
+pub use data_keys::{DataKeyHolder, HolderId, ListedDataKey, ResealedDataKey};
+pub use lifecycle::{
+    KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView,
+    ObjectSummary, ScheduledKey, UnreferencedCopy, VersionSummary,
+};
 pub use mutation::{
     Committed, CompletedPart, DataMutation, DataReply, DeleteCondition, DeleteRefusal,
     DeleteTarget, Deleted, ETagCondition, UploadKey, VersionTarget, WriteCondition,
@@ -16,10 +23,10 @@ pub use view::{
     ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo,
 };
 
-/// Returns the extents of `content`; empty for inline bytes and for parts.
+/// Returns the extents of `content`; empty for inline bytes, parts and archived bodies.
 pub fn extents(content: &Content) -> &[Extent] {
     match content {
         Content::Extents(extents) => extents,
-        Content::Inline(_) | Content::Parts { .. } => &[],
+        Content::Inline(_) | Content::Parts { .. } | Content::Archived => &[],
     }
 }

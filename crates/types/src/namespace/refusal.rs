@@ -135,6 +135,9 @@ pub enum Refusal {
     /// The change would raise the number of bytes or objects in the bucket above the bucket's quota.
     #[error("the request would exceed the quota of the bucket")]
     QuotaExceeded,
+    /// The version is not archived, or its restore is in another state than the request needs.
+    #[error("the state of the version in the cold tier does not allow the change")]
+    InvalidObjectState,
     /// A change of an account or an access key was refused.
     #[error(transparent)]
     Account(#[from] AccountRefusal),

@@ -4,9 +4,11 @@ use super::account::AccountMutation;
 use super::maintenance::{MaintenanceMutation, WorkRecord};
 use crate::account::{CanonicalId, IdentityPage};
 use crate::cluster::{Disk, MetaNode, Profile, StorageNode, Topology};
+use crate::encryption::ClusterKey;
 use crate::id::{BucketId, ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 use crate::name::BucketName;
 use crate::settings::InitialSettings;
+use crate::storage_class::{ClassTarget, StorageClass};
 use crate::time::Timestamp;
 
 /// Change of the root group's state.
@@ -79,9 +81,11 @@ pub enum RootMutation {
         cell_len: u32,
         /// See [`Pool::is_fallback`](crate::cluster::Pool::is_fallback).
         is_fallback: bool,
+        /// See [`Pool::disk_class`](crate::cluster::Pool::disk_class).
+        disk_class: Option<String>,
     },
     /// Selects the pool that new blobs are written to. Refused with `TopologyConflict` if the pool does not
-    /// exist or is a fallback pool.
+    /// exist, is a fallback pool or is a pool for storage classes.
     SetWritePool {
         /// Pool to select.
         pool: PoolId,
@@ -152,6 +156,17 @@ pub enum RootMutation {
     Account(AccountMutation),
     /// Changes the state of repair and membership.
     Maintenance(MaintenanceMutation),
+    /// Maps a storage class other than `STANDARD`. Refused with `TopologyConflict` if the target is a pool that
+    /// does not exist, is not for storage classes, or has no placement groups.
+    MapStorageClass {
+        /// Class to map.
+        class: StorageClass,
+        /// New target; `None` makes the class a label.
+        target: Option<ClassTarget>,
+    },
+    /// Creates or replaces a cluster key. Refused with `PreconditionFailed` unless its revision is that of
+    /// the stored key plus 1, or 1 for a new key. The number of versions must not shrink.
+    PutClusterKey(ClusterKey),
 }
 
 /// Result of a mutation of the root group.
@@ -275,6 +290,13 @@ pub enum RootQuery {
         /// Prefix that the names must have.
         prefix: String,
     },
+    /// Page of cluster keys. The work is bounded, so a page may be short; it is empty only if no key follows.
+    ClusterKeys {
+        /// Lowest name to include.
+        from: String,
+        /// Maximum number of keys, 1 to 1,000.
+        limit: u32,
+    },
 }
 
 /// Constants of the cluster, fixed at genesis, and the apply version.
@@ -312,4 +334,6 @@ pub enum RootView {
     Identities(Option<IdentityPage>),
     /// Work records in the order of their names.
     WorkRecords(Vec<WorkRecord>),
+    /// Cluster keys in the order of their names.
+    ClusterKeys(Vec<ClusterKey>),
 }

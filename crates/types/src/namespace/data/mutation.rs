@@ -1,7 +1,9 @@
 //! Mutations of data groups, and their replies.
 
+use super::{LifecycleMutation, ResealedDataKey};
 use crate::account::CanonicalId;
 use crate::acl::Acl;
+use crate::archive::RestoreState;
 use crate::checksum::{Checksum, ObjectChecksum};
 use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Epoch, UploadId, VersionId};
@@ -342,6 +344,11 @@ pub enum DataMutation {
         /// New blobs in the order of their bytes. None may have missing shards.
         new: Vec<Extent>,
     },
+    /// Replaces 1 to 1,000 sealed data keys. Skips those that no longer exist or have changed. Nothing that
+    /// clients see changes, so object lock, quotas and fences do not apply.
+    ResealDataKeys(Vec<ResealedDataKey>),
+    /// Changes the schedule of keys, or applies the actions that are due.
+    Lifecycle(LifecycleMutation),
 }
 
 /// Committed version, as reported to the client that wrote it.
@@ -433,4 +440,8 @@ pub enum DataReply {
     /// The requested blobs that can no longer be committed. The rest of the requested blobs are still
     /// referenced.
     Condemned(Vec<BlobId>),
+    /// Whether each action was applied, in the order of the decisions and their actions.
+    Decided(Vec<bool>),
+    /// State of the temporary copy before the request for a restore.
+    RestoreRequested(RestoreState),
 }

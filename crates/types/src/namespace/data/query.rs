@@ -1,6 +1,8 @@
 //! Queries of data groups.
 
-use super::{FreedBlob, UploadKey};
+use bytes::Bytes;
+
+use super::{FreedBlob, LifecycleQuery, UploadKey};
 use crate::id::{BlobId, BucketId, UploadId};
 use crate::name::ObjectKey;
 use crate::version::NamedVersion;
@@ -117,6 +119,17 @@ pub enum DataQuery {
         /// Maximum number of blobs, 1 to 1,000.
         limit: u32,
     },
+    /// Page of a bucket's sealed data keys: first those of open uploads, so that an upload that is completed
+    /// meanwhile is not missed, then those of versions. A page has at most 1,000 entries. The work is bounded,
+    /// so it may be empty although more follow.
+    DataKeys {
+        /// Bucket to list.
+        bucket: BucketId,
+        /// Opaque position from the previous page; empty for the first page.
+        from: Bytes,
+    },
+    /// Reads the schedule of keys.
+    Lifecycle(LifecycleQuery),
 }
 
 /// Query for a page of objects.

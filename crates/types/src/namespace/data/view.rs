@@ -1,6 +1,8 @@
 //! Results of the queries of data groups.
 
-use super::WriteCondition;
+use bytes::Bytes;
+
+use super::{LifecycleView, ListedDataKey, WriteCondition};
 use crate::account::CanonicalId;
 use crate::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use crate::etag::ETag;
@@ -178,6 +180,8 @@ pub struct BlobEntry {
     pub holder: BlobHolder,
     /// Whether the holder is a version that has no other blob. Always `false` for a part.
     pub is_only_blob: bool,
+    /// Storage class of the version or upload.
+    pub storage_class: StorageClass,
 }
 
 /// Version or part that refers to a blob.
@@ -293,4 +297,13 @@ pub enum DataView {
         /// First blob that this page does not cover; `None` after the last page.
         next: Option<BlobId>,
     },
+    /// Page of sealed data keys.
+    DataKeys {
+        /// Data keys of this page.
+        entries: Vec<ListedDataKey>,
+        /// Value to pass as `from` for the next page; `None` on the last page.
+        next: Option<Bytes>,
+    },
+    /// Part of the schedule of keys.
+    Lifecycle(LifecycleView),
 }
