@@ -1,1 +1,21 @@
 //! Key management: the providers that seal the data keys of objects.
+//!
+//! [`Keys`] generates and opens data keys. A data key is sealed by a *wrapping key*, which comes from the
+//! customer or from a provider: the [`ClusterKeys`] in the root group, or the transit engine of Vault. The
+//! stored *envelope* names the provider, so a change of the configuration does not affect existing objects.
+
+mod cluster;
+mod envelope;
+mod error;
+mod keys;
+mod name;
+mod provider;
+mod reseal;
+mod vault;
+
+pub use cluster::{ClusterKeys, MasterKeys};
+pub use error::KeyError;
+pub use keys::{Keys, KeysConfig};
+pub use name::{DEFAULT_KEY, is_key_name, key_name};
+pub use reseal::ResealedPage;
+pub use vault::VaultConfig;

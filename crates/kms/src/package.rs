@@ -13,8 +13,9 @@
 //! The tag also authenticates version, key id and [`Purpose`]. So if a package is stored in the place of
 //! another one, it cannot be opened.
 //!
-//! Random nonces are safe, because a cluster has at most 80,000 access keys. Even among 2³² packages under
-//! one key, the probability that any two share a nonce is at most 2⁻³² (NIST SP 800-38D, 8.3).
+//! Random nonces are safe, because a cluster has at most 80,000 access keys and ten million versions of
+//! cluster keys. Even among 2³² packages under one key, the probability that any two share a nonce is at most
+//! 2⁻³² (NIST SP 800-38D, 8.3).
 
 use cairn_runtime::Secret;
 use cairn_types::account::{AccessKeyId, CanonicalId};
@@ -41,6 +42,13 @@ pub enum Purpose<'a> {
         account: &'a CanonicalId,
         /// Access key that the secret belongs to.
         key: &'a AccessKeyId,
+    },
+    /// Material of one version of a cluster key.
+    ClusterKey {
+        /// Name of the key.
+        name: &'a str,
+        /// Number of the version, from 1.
+        version: u32,
     },
 }
 
@@ -129,6 +137,11 @@ impl MasterKey {
                     bytes.extend(text.as_bytes());
                     bytes.push(0);
                 }
+            }
+            Purpose::ClusterKey { name, version } => {
+                bytes.extend(b"cluster key\0");
+                bytes.extend(version.to_be_bytes());
+                bytes.extend(name.as_bytes());
             }
         }
         bytes

@@ -1,0 +1,282 @@
+//! The cluster's own keys, which the root group stores sealed by a master key: their creation and changes.
+
+mod cache;
+mod latch;
+mod provider;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_client::{MetaClient, MutateError, SealedKeys};
+use cairn_kms::package::sealed_under;
+use cairn_kms::{KeyRing, MasterKey, OpenError, Purpose};
+use cairn_runtime::{Secret, random};
+use cairn_types::encryption::{ClusterKey, KeyVersion};
+use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
+use futures::future::BoxFuture;
+
+use crate::{DEFAULT_KEY, KeyError, is_key_name};
+use cache::{KeyCache, LEASE_TIMEOUT};
+use latch::Latch;
+
+/// Maximum number of attempts of a change that conflicts with other changes of the same key.
+const ATTEMPTS: usize = 10;
+
+/// Maximum number of keys per query.
+const PAGE: u32 = 1000;
+
+/// Master keys of a process. The layer above implements the choice among them, which depends on the other
+/// processes.
+pub trait MasterKeys: Send + Sync {
+    /// Returns the keys that open stored secrets.
+    fn ring(&self) -> &KeyRing;
+
+    /// Returns the key for a new secret; `None` if it cannot be determined now.
+    fn sealing_key(&self) -> BoxFuture<'_, Option<MasterKey>>;
+
+    /// Returns false if a running gateway is known to have none of these keys.
+    fn is_shared(&self) -> BoxFuture<'_, bool>;
+}
+
+/// Keys that the root group stores. Neither keys nor their versions are ever removed, so no change can make
+/// an object unreadable for good.
+pub struct ClusterKeys {
+    meta: MetaClient,
+    has_format: Latch,
+    is_default_usable: Latch,
+    stored: SealedKeys,
+    cache: KeyCache,
+    master: Option<Arc<dyn MasterKeys>>,
+    replaces_lost_master_key: bool,
+}
+
+impl ClusterKeys {
+    /// Creates the client, without any request. Without `master`, keys can only be listed, enabled and disabled.
+    pub fn new(
+        meta: MetaClient,
+        master: Option<Arc<dyn MasterKeys>>,
+        replaces_lost_master_key: bool,
+    ) -> Self {
+        let (stored, clock) = (SealedKeys::new(meta.clone()), Arc::clone(meta.clock()));
+        Self {
+            meta,
+            has_format: Latch::new(Arc::clone(&clock)),
+            is_default_usable: Latch::new(Arc::clone(&clock)),
+            cache: KeyCache::new(stored.clone(), clock),
+            stored,
+            master,
+            replaces_lost_master_key,
+        }
+    }
+
+    /// Reads all keys, in the order of their names. There are none before metadata format 6.
+    ///
+    /// # Errors
+    /// The root group does not reply.
+    pub async fn list(&self) -> Result<Vec<ClusterKey>, KeyError> {
+        let (mut keys, mut from) = (Vec::new(), String::new());
+        if !self.has_format().await? {
+            return Ok(keys);
+        }
+        loop {
+            let page = self.stored.cluster_keys(&from, PAGE).await?;
+            let Some(last) = page.last() else {
+                return Ok(keys);
+            };
+            // No character of a name sorts before the space.
+            from = format!("{} ", last.name);
+            keys.extend(page);
+        }
+    }
+
+    /// Creates a key, which all gateways can use at once.
+    ///
+    /// # Errors
+    /// `InvalidName`, `Exists`, `NoMasterKey`, or a metadata request fails.
+    pub async fn create(&self, name: &str) -> Result<ClusterKey, KeyError> {
+        if !is_key_name(name) {
+            return Err(KeyError::InvalidName);
+        }
+        self.require_format().await?;
+        let mut key = ClusterKey {
+            name: name.to_owned(),
+            revision: 1,
+            is_enabled: true,
+            versions: Vec::new(),
+        };
+        self.add_version(&mut key, &self.sealing_key().await?);
+        match self.stored.put_cluster_key(key.clone()).await {
+            Ok(()) => Ok(key),
+            Err(MutateError::Refused(Refusal::PreconditionFailed)) => {
+                Err(KeyError::Exists(key.name))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Adds a version to a key, and waits until the gateways' copies of the key have expired.
+    ///
+    /// # Errors
+    /// `NotFound`, `NoMasterKey`, or a metadata request fails.
+    pub async fn rotate(&self, name: &str) -> Result<ClusterKey, KeyError> {
+        let master = self.sealing_key().await?;
+        let key = self
+            .change(name, |key| self.add_version(key, &master))
+            .await?;
+        tokio::time::sleep(LEASE_TIMEOUT).await;
+        Ok(key)
+    }
+
+    /// Enables or disables a key, and waits until the change holds for the next request at each gateway.
+    ///
+    /// # Errors
+    /// `NotFound`, `BuiltIn`, or a metadata request fails.
+    pub async fn set_enabled(&self, name: &str, is_enabled: bool) -> Result<ClusterKey, KeyError> {
+        if name == DEFAULT_KEY && !is_enabled {
+            return Err(KeyError::BuiltIn);
+        }
+        let key = self.change(name, |key| key.is_enabled = is_enabled).await?;
+        if !is_enabled {
+            tokio::time::sleep(LEASE_TIMEOUT).await;
+        }
+        Ok(key)
+    }
+
+    /// Seals with `target` all versions that are under other master keys of this process. Returns the number
+    /// of changed keys. Versions that cannot be opened stay as they are.
+    ///
+    /// # Errors
+    /// A metadata request fails. Repeating the call is harmless.
+    pub async fn reseal(&self, target: &MasterKey) -> Result<usize, KeyError> {
+        let reseal = |key: &mut ClusterKey| {
+            for (number, version) in (1..).zip(&mut key.versions) {
+                if sealed_under(&version.sealed) != Some(target.id())
+                    && let Ok(material) = self.open_material(&key.name, number, version)
+                {
+                    version.sealed = seal_material(target, &key.name, number, material.expose());
+                }
+            }
+        };
+        let mut count = 0;
+        for key in self.list().await? {
+            let mut resealed = key.clone();
+            reseal(&mut resealed);
+            if resealed != key {
+                self.change(&key.name, reseal).await?;
+                count += 1;
+            }
+        }
+        Ok(count)
+    }
+
+    /// Whether writes may use the built-in key without a request for it. Earlier releases needed no common master
+    /// key in a cluster without users, so the key is not created while that would lock out a gateway.
+    pub(crate) async fn is_default_usable(&self) -> Result<bool, KeyError> {
+        let check = || async {
+            if !self.has_format().await? {
+                return Ok(false);
+            }
+            match self.cache.fetch(DEFAULT_KEY).await {
+                Err(KeyError::NotFound(_)) => Ok(self.master()?.is_shared().await),
+                fetched => fetched.map(|_| true),
+            }
+        };
+        self.is_default_usable.recent(check).await
+    }
+
+    /// Fails with `UpgradeIncomplete` unless the metadata format supports encryption.
+    pub(crate) async fn require_format(&self) -> Result<(), KeyError> {
+        let incomplete = || MutateError::Refused(Refusal::UpgradeIncomplete).into();
+        self.has_format()
+            .await?
+            .then_some(())
+            .ok_or_else(incomplete)
+    }
+
+    async fn has_format(&self) -> Result<bool, KeyError> {
+        let check = || async { Ok(self.meta.apply_version().await? >= ENCRYPTION_VERSION) };
+        self.has_format.current(check).await
+    }
+
+    /// Applies `edit` to the stored key with compare-and-swap, and returns the result.
+    async fn change(
+        &self,
+        name: &str,
+        edit: impl Fn(&mut ClusterKey),
+    ) -> Result<ClusterKey, KeyError> {
+        self.require_format().await?;
+        for _ in 0..ATTEMPTS {
+            let before = self.fetch_or_create(name).await?;
+            let mut key = ClusterKey::clone(&before);
+            edit(&mut key);
+            if key == *before {
+                return Ok(key);
+            }
+            key.revision += 1;
+            match self.stored.put_cluster_key(key.clone()).await {
+                Ok(()) => return Ok(key),
+                Err(MutateError::Refused(Refusal::PreconditionFailed)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Err(KeyError::Unavailable(
+            "other processes keep changing the key".to_owned(),
+        ))
+    }
+
+    /// Reads a key from the root group. Creates it if it is the built-in key and does not exist yet.
+    async fn fetch_or_create(&self, name: &str) -> Result<Arc<ClusterKey>, KeyError> {
+        match self.cache.fetch(name).await {
+            Err(KeyError::NotFound(_)) if name == DEFAULT_KEY => match self.create(name).await {
+                Ok(_) | Err(KeyError::Exists(_)) => self.cache.fetch(name).await,
+                Err(error) => Err(error),
+            },
+            fetched => fetched,
+        }
+    }
+
+    fn add_version(&self, key: &mut ClusterKey, master: &MasterKey) {
+        let material: [u8; 32] = random::bytes();
+        key.versions.push(KeyVersion {
+            created: self.meta.clock().now(),
+            sealed: seal_material(master, &key.name, newest_version(key) + 1, &material),
+        });
+    }
+
+    fn open_material(
+        &self,
+        name: &str,
+        version: u32,
+        stored: &KeyVersion,
+    ) -> Result<Secret<Vec<u8>>, KeyError> {
+        let purpose = Purpose::ClusterKey { name, version };
+        let opened = self.master()?.ring().open(purpose, &stored.sealed);
+        opened.map_err(|error| match error {
+            OpenError::OtherKey { sealed_under, .. } => KeyError::OtherMasterKey(sealed_under),
+            OpenError::Short { .. } | OpenError::UnknownVersion { .. } | OpenError::Damaged => {
+                KeyError::Damaged
+            }
+        })
+    }
+
+    async fn sealing_key(&self) -> Result<MasterKey, KeyError> {
+        let unknown = || {
+            KeyError::Unavailable("the master keys of the other processes are not known".to_owned())
+        };
+        self.master()?.sealing_key().await.ok_or_else(unknown)
+    }
+
+    fn master(&self) -> Result<&dyn MasterKeys, KeyError> {
+        self.master.as_deref().ok_or(KeyError::NoMasterKey)
+    }
+}
+
+fn seal_material(master: &MasterKey, name: &str, version: u32, material: &[u8]) -> Bytes {
+    master
+        .seal(Purpose::ClusterKey { name, version }, material)
+        .into()
+}
+
+fn newest_version(key: &ClusterKey) -> u32 {
+    u32::try_from(key.versions.len()).expect("the versions of a key are limited")
+}

@@ -1,0 +1,98 @@
+//! Copies of the cluster keys that a process has used. The key material in them stays sealed.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use cairn_client::SealedKeys;
+use cairn_runtime::SharedClock;
+use cairn_types::encryption::ClusterKey;
+
+use crate::{DEFAULT_KEY, KeyError, is_key_name};
+
+/// Time for which a copy counts as current, and so the longest time for which a disabled key still works.
+pub(super) const LEASE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum wait for a newer copy of the built-in key.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Cache of existing keys, so of at most `ClusterKey::COUNT_MAX`.
+pub(super) struct KeyCache {
+    stored: SealedKeys,
+    clock: SharedClock,
+    entries: Mutex<HashMap<String, CachedKey>>,
+}
+
+struct CachedKey {
+    key: Arc<ClusterKey>,
+    /// End of the lease on the monotonic clock.
+    expires_at: Duration,
+}
+
+impl KeyCache {
+    pub(super) fn new(stored: SealedKeys, clock: SharedClock) -> Self {
+        Self {
+            stored,
+            clock,
+            entries: Mutex::default(),
+        }
+    }
+
+    /// Returns a copy that may open data keys. That of the built-in key does not expire, because the key
+    /// cannot be disabled.
+    pub(super) fn for_opening(&self, name: &str) -> Option<Arc<ClusterKey>> {
+        let entries = self.lock();
+        let cached = entries.get(name)?;
+        (name == DEFAULT_KEY || self.clock.monotonic() < cached.expires_at)
+            .then(|| Arc::clone(&cached.key))
+    }
+
+    /// Returns a copy that may seal data keys. For the built-in key, one caller per lease looks for a
+    /// rotation. It waits only briefly, so that an election in the root group stops no write.
+    pub(super) async fn for_sealing(&self, name: &str) -> Option<Arc<ClusterKey>> {
+        if name == DEFAULT_KEY && self.renew_if_expired(name) {
+            // After a failure the old version stays in use, which is safe because no version is ever removed.
+            let _ = tokio::time::timeout(REFRESH_TIMEOUT, self.fetch(name)).await;
+        }
+        self.for_opening(name)
+    }
+
+    /// Reads a key from the root group, and caches it.
+    pub(super) async fn fetch(&self, name: &str) -> Result<Arc<ClusterKey>, KeyError> {
+        let not_found = || KeyError::NotFound(name.to_owned());
+        if !is_key_name(name) {
+            return Err(not_found());
+        }
+        // The lease starts before the query, because the key may change while the reply is in flight.
+        let expires_at = self.clock.monotonic() + LEASE_TIMEOUT;
+        // Boxed to keep the futures of requests small.
+        let page = Box::pin(self.stored.cluster_keys(name, 1)).await?;
+        let Some(key) = page.into_iter().find(|key| key.name == name).map(Arc::new) else {
+            // A restore of the metadata can remove a key.
+            self.lock().remove(name);
+            return Err(not_found());
+        };
+        let cached = CachedKey {
+            key: Arc::clone(&key),
+            expires_at,
+        };
+        self.lock().insert(name.to_owned(), cached);
+        Ok(key)
+    }
+
+    fn renew_if_expired(&self, name: &str) -> bool {
+        let (mut entries, now) = (self.lock(), self.clock.monotonic());
+        let Some(cached) = entries
+            .get_mut(name)
+            .filter(|cached| cached.expires_at <= now)
+        else {
+            return false;
+        };
+        cached.expires_at = now + LEASE_TIMEOUT;
+        true
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, CachedKey>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

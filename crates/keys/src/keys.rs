@@ -1,0 +1,192 @@
+//! Generation and opening of data keys.
+
+use std::sync::Arc;
+
+use cairn_client::{MetaClient, SealedKeys};
+use cairn_kms::{DataKey, WrappingKey};
+use cairn_runtime::Metrics;
+use cairn_types::encryption::{Encryption, EncryptionMode};
+
+use crate::envelope::{Envelope, KeyOrigin};
+use crate::provider::{IssuedKey, KeyProvider, KeyRequest};
+use crate::vault::Vault;
+use crate::{ClusterKeys, DEFAULT_KEY, KeyError, MasterKeys, VaultConfig, key_name};
+
+/// Configuration of key management.
+#[derive(Clone, Default)]
+pub struct KeysConfig {
+    /// Whether objects are encrypted if neither the request nor the bucket calls for it.
+    pub encrypts_by_default: bool,
+    /// Id of the key for SSE-KMS requests that name none; `None` means [`DEFAULT_KEY`].
+    pub default_kms_key: Option<String>,
+    /// Whether a cluster key gets a new version if the master keys open none of its versions.
+    pub replaces_lost_master_key: bool,
+    /// Provider of the keys that the cluster does not have.
+    pub vault: Option<VaultConfig>,
+}
+
+/// Access to all key providers. Clones share their caches.
+#[derive(Clone)]
+pub struct Keys {
+    pub(crate) stored: SealedKeys,
+    cluster: Arc<ClusterKeys>,
+    vault: Option<Arc<Vault>>,
+    encrypts_by_default: bool,
+    default_kms_key: Arc<str>,
+}
+
+impl Keys {
+    /// Creates the providers, without any request. Without `master`, only Vault and SSE-C are usable.
+    pub fn new(
+        meta: MetaClient,
+        master: Option<Arc<dyn MasterKeys>>,
+        config: KeysConfig,
+        metrics: &Metrics,
+    ) -> Self {
+        let vault = config
+            .vault
+            .map(|vault| Vault::new(vault, Arc::clone(meta.clock()), metrics));
+        Self {
+            stored: SealedKeys::new(meta.clone()),
+            encrypts_by_default: config.encrypts_by_default && master.is_some(),
+            cluster: Arc::new(ClusterKeys::new(
+                meta,
+                master,
+                config.replaces_lost_master_key,
+            )),
+            vault: vault.map(Arc::new),
+            default_kms_key: config
+                .default_kms_key
+                .as_deref()
+                .unwrap_or(DEFAULT_KEY)
+                .into(),
+        }
+    }
+
+    /// Returns the cluster's own keys.
+    pub fn cluster_keys(&self) -> &ClusterKeys {
+        &self.cluster
+    }
+
+    /// Whether objects are encrypted if neither the request nor the bucket calls for it. That takes the
+    /// setting, a master key that all gateways have, and metadata format 6.
+    ///
+    /// # Errors
+    /// The format is not known yet, and the root group does not reply.
+    pub async fn encrypts_by_default(&self) -> Result<bool, KeyError> {
+        Ok(self.encrypts_by_default && self.cluster.is_default_usable().await?)
+    }
+
+    /// Generates the data key of a new version or upload, and seals it: see [`Self::seal`].
+    ///
+    /// # Errors
+    /// See [`KeyError`].
+    pub async fn generate(
+        &self,
+        mode: EncryptionMode,
+        customer: Option<&WrappingKey>,
+    ) -> Result<(DataKey, Encryption), KeyError> {
+        let key = DataKey::generate();
+        let encryption = self.seal(&key, mode, customer).await?;
+        Ok((key, encryption))
+    }
+
+    /// Seals a data key. An empty id of a KMS key is replaced by that of the default key; other ids are kept
+    /// as they are. `customer` is used for SSE-C only. Cancel safe.
+    ///
+    /// # Errors
+    /// See [`KeyError`].
+    pub async fn seal(
+        &self,
+        key: &DataKey,
+        mut mode: EncryptionMode,
+        customer: Option<&WrappingKey>,
+    ) -> Result<Encryption, KeyError> {
+        self.cluster.require_format().await?;
+        if let EncryptionMode::Kms(kms) = &mut mode
+            && kms.key_id.is_empty()
+        {
+            kms.key_id = self.default_kms_key.to_string();
+        }
+        let name = match &mode {
+            EncryptionMode::ClusterDefault | EncryptionMode::S3 => DEFAULT_KEY,
+            EncryptionMode::Kms(kms) => {
+                key_name(&kms.key_id).ok_or_else(|| KeyError::NotFound(kms.key_id.clone()))?
+            }
+            EncryptionMode::Customer => "",
+        };
+        let (origin, issued) = if mode == EncryptionMode::Customer {
+            let key = customer.ok_or(KeyError::NoCustomerKey)?.clone();
+            let reference = Vec::new();
+            (KeyOrigin::Customer, IssuedKey { key, reference })
+        } else {
+            self.issue(request(name, &mode)).await?
+        };
+        let sealed_key = Envelope::seal(origin, name, &issued, key, context(&mode));
+        Ok(Encryption { mode, sealed_key })
+    }
+
+    /// Returns the data key of a version or upload. `customer` is used for SSE-C only. Cancel safe.
+    ///
+    /// # Errors
+    /// See [`KeyError`].
+    pub async fn open(
+        &self,
+        encryption: &Encryption,
+        customer: Option<&WrappingKey>,
+    ) -> Result<DataKey, KeyError> {
+        let envelope = Envelope::parse(&encryption.sealed_key).ok_or(KeyError::Damaged)?;
+        let context = context(&encryption.mode);
+        if encryption.mode == EncryptionMode::Customer {
+            let key = envelope.open(customer.ok_or(KeyError::NoCustomerKey)?, context);
+            return key.ok_or(KeyError::WrongCustomerKey);
+        }
+        let request = request(envelope.name, &encryption.mode);
+        let provider = self.provider(envelope.origin)?;
+        let wrapping = provider.recover(request, envelope.reference).await?;
+        envelope.open(&wrapping, context).ok_or(KeyError::Damaged)
+    }
+
+    pub(crate) fn provider(&self, origin: KeyOrigin) -> Result<&dyn KeyProvider, KeyError> {
+        match (origin, &self.vault) {
+            (KeyOrigin::Cluster, _) => Ok(&*self.cluster),
+            (KeyOrigin::Vault, Some(vault)) => Ok(&**vault),
+            (KeyOrigin::Vault, None) => Err(KeyError::Unavailable(
+                "the key is in Vault, but vault.address is not set".to_owned(),
+            )),
+            (KeyOrigin::Customer, _) => Err(KeyError::NoCustomerKey),
+        }
+    }
+
+    /// Returns a wrapping key from the cluster key of this name, or from Vault if there is none.
+    pub(crate) async fn issue(
+        &self,
+        request: KeyRequest<'_>,
+    ) -> Result<(KeyOrigin, IssuedKey), KeyError> {
+        match (self.cluster.issue(request).await, &self.vault) {
+            (Err(KeyError::NotFound(_)), Some(vault)) => {
+                Ok((KeyOrigin::Vault, vault.issue(request).await?))
+            }
+            (issued, _) => Ok((KeyOrigin::Cluster, issued?)),
+        }
+    }
+}
+
+impl std::fmt::Debug for Keys {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Keys").finish_non_exhaustive()
+    }
+}
+
+/// Returns the encryption context that a data key is bound to.
+pub(crate) fn context(mode: &EncryptionMode) -> &str {
+    match mode {
+        EncryptionMode::Kms(kms) => &kms.context,
+        EncryptionMode::ClusterDefault | EncryptionMode::S3 | EncryptionMode::Customer => "",
+    }
+}
+
+fn request<'a>(name: &'a str, mode: &EncryptionMode) -> KeyRequest<'a> {
+    let may_reuse = matches!(mode, EncryptionMode::Kms(kms) if kms.is_bucket_key_enabled);
+    KeyRequest { name, may_reuse }
+}
