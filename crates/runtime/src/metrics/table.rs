@@ -480,4 +480,59 @@ pub const TABLE: &[MetricRow] = &[
         MetricKind::Counter,
         "Multipart uploads that were aborted because of `cluster.abort_uploads_after`",
     ),
+    row(
+        "cairn_vault_calls_total",
+        MetricKind::Counter,
+        "Requests for keys that were sent to Vault",
+    ),
+    row(
+        "cairn_vault_failures_total",
+        MetricKind::Counter,
+        "Requests for keys that failed because Vault was unreachable or sealed, or rejected the token",
+    ),
+    row(
+        "cairn_transitioned_bytes_total",
+        MetricKind::Counter,
+        "Object bytes that transitions have re-encoded to the pool of another storage class",
+    ),
+    row(
+        "cairn_tier_bytes_total",
+        MetricKind::Counter,
+        "Stored bytes of completed transfers to and from a cold tier, by tier and operation",
+    ),
+    row(
+        "cairn_tier_failures_total",
+        MetricKind::Counter,
+        "Operations that failed because a cold tier is unavailable or a copy is missing or damaged, by tier and operation",
+    ),
+    row(
+        "cairn_tier_deleted_copies_total",
+        MetricKind::Counter,
+        "Copies deleted from a cold tier, by tier",
+    ),
+    row(
+        "cairn_lifecycle_actions_total",
+        MetricKind::Counter,
+        "Applied lifecycle actions, by action",
+    ),
+    row(
+        "cairn_lifecycle_evaluated_keys_total",
+        MetricKind::Counter,
+        "Evaluations of keys by the lifecycle worker",
+    ),
+    row(
+        "cairn_lifecycle_commands_total",
+        MetricKind::Counter,
+        "Metadata changes that the lifecycle worker has sent",
+    ),
+    row(
+        "cairn_lifecycle_failures_total",
+        MetricKind::Counter,
+        "Failed steps of the lifecycle worker, by step",
+    ),
+    row(
+        "cairn_lifecycle_delay_seconds",
+        MetricKind::Gauge,
+        "Time for which the oldest unprocessed key of a data group has been due, by group",
+    ),
 ];

@@ -48,6 +48,11 @@ const LAYERS: &[Crate] = &[
         layer: 1,
         may_use: &["types", "runtime"],
     },
+    Crate {
+        folder: "lifecycle",
+        layer: 1,
+        may_use: &["types"],
+    },
     // Protobuf messages shared by the Raft log, the metadata tables and the network.
     Crate {
         folder: "schema",
@@ -57,7 +62,7 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "s3",
         layer: 2,
-        may_use: &["types", "iam"],
+        may_use: &["lifecycle", "types", "iam"],
     },
     Crate {
         folder: "rpc",
@@ -72,7 +77,19 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "client",
         layer: 3,
-        may_use: &["compute", "types", "rpc", "runtime", "schema"],
+        may_use: &[
+            "compute", "erasure", "kms", "types", "rpc", "runtime", "schema",
+        ],
+    },
+    Crate {
+        folder: "remote",
+        layer: 3,
+        may_use: &["s3", "iam", "types", "runtime"],
+    },
+    Crate {
+        folder: "keys",
+        layer: 4,
+        may_use: &["client", "remote", "kms", "types", "runtime"],
     },
     Crate {
         folder: "engine",
@@ -90,13 +107,31 @@ const LAYERS: &[Crate] = &[
         folder: "gateway",
         layer: 5,
         may_use: &[
-            "s3", "engine", "client", "iam", "kms", "compute", "types", "runtime",
+            "s3",
+            "engine",
+            "client",
+            "iam",
+            "kms",
+            "compute",
+            "keys",
+            "lifecycle",
+            "types",
+            "runtime",
         ],
     },
     Crate {
         folder: "workers",
         layer: 5,
-        may_use: &["engine", "census", "client", "erasure", "types", "runtime"],
+        may_use: &[
+            "engine",
+            "census",
+            "client",
+            "erasure",
+            "remote",
+            "lifecycle",
+            "types",
+            "runtime",
+        ],
     },
     Crate {
         folder: "meta",
@@ -106,19 +141,40 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "storage",
         layer: 5,
-        may_use: &["rpc", "client", "erasure", "compute", "types", "runtime"],
+        may_use: &[
+            "rpc", "client", "erasure", "compute", "kms", "types", "runtime",
+        ],
     },
     Crate {
         folder: "admin",
         layer: 5,
-        may_use: &["census", "client", "s3", "iam", "kms", "types", "runtime"],
+        may_use: &[
+            "census", "client", "s3", "iam", "kms", "keys", "types", "runtime",
+        ],
     },
     Crate {
         folder: "server",
         layer: 6,
         may_use: &[
-            "gateway", "workers", "meta", "storage", "admin", "engine", "census", "client", "s3",
-            "rpc", "iam", "kms", "erasure", "compute", "types", "runtime",
+            "gateway",
+            "workers",
+            "meta",
+            "storage",
+            "admin",
+            "engine",
+            "census",
+            "client",
+            "s3",
+            "rpc",
+            "iam",
+            "kms",
+            "erasure",
+            "compute",
+            "keys",
+            "remote",
+            "lifecycle",
+            "types",
+            "runtime",
         ],
     },
 ];

@@ -86,6 +86,9 @@ pub enum LifecycleMutation {
 /// If the key has changed since `stamp`, or is not scheduled, `next` is ignored. The actions are then skipped
 /// too, unless versions were only added and uploads only created or ended. That exception lets old versions
 /// expire under a key that is written all the time. A decision itself does not change the stamp.
+///
+/// A key that stays scheduled is afterwards due at the group's clock or later, also if `next` was ignored. So a
+/// worker can read the schedule with a cursor that only moves forward.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyDecision {
     /// Evaluated key.
