@@ -4,10 +4,13 @@ mod accounts;
 mod blob;
 mod bucket;
 mod bucket_settings;
+mod cluster_keys;
 mod complete;
 mod context;
+mod data_keys;
 mod directory;
 mod key_versions;
+mod lifecycle;
 mod limits;
 mod maintenance;
 mod meta_node;
@@ -104,6 +107,7 @@ pub enum ApplyError {
 /// Cost: a few point reads for most commands. Of the frequent commands, these need a seek as well:
 /// - completing or aborting a multipart upload
 /// - removing a multipart object, or the newest version of a key
+/// - removing the last version of a scheduled key, if the bucket has open uploads
 /// - deleting expired requests, which about every eighth command does under load
 ///
 /// Never waits, except for reads of the store.
@@ -221,6 +225,10 @@ fn mutate<S: Store>(
 
 /// Executes a mutation of the root group. For `Genesis`, the command's apply version becomes the initial
 /// apply version of the cluster.
+#[expect(
+    clippy::too_many_lines,
+    reason = "a flat match with one arm per mutation"
+)]
 fn mutate_root<S: Store>(
     context: &mut CommandContext<'_, S>,
     mutation: &RootMutation,
@@ -254,6 +262,7 @@ fn mutate_root<S: Store>(
             profile,
             cell_len,
             is_fallback,
+            disk_class,
         } => {
             let pool = Pool {
                 id: *id,
@@ -261,6 +270,7 @@ fn mutate_root<S: Store>(
                 profile: *profile,
                 cell_len: *cell_len,
                 is_fallback: *is_fallback,
+                disk_class: disk_class.clone(),
             };
             topology::create_pool(context, pool)
         }
@@ -291,6 +301,10 @@ fn mutate_root<S: Store>(
         }
         RootMutation::Account(mutation) => accounts::change(context, mutation),
         RootMutation::Maintenance(mutation) => maintenance::change(context, mutation),
+        RootMutation::MapStorageClass { class, target } => {
+            topology::map_storage_class(context, *class, target.as_ref())
+        }
+        RootMutation::PutClusterKey(key) => cluster_keys::put(context, key),
     }
 }
 
@@ -365,5 +379,7 @@ fn mutate_data<S: Store>(
         DataMutation::RunCleanup => Ok(DataReply::Done),
         DataMutation::MarkRepaired { blobs } => repair::mark_repaired(context, blobs),
         DataMutation::ReplaceBlob { old, new } => repair::replace(context, *old, new),
+        DataMutation::ResealDataKeys(keys) => data_keys::reseal(context, keys),
+        DataMutation::Lifecycle(mutation) => lifecycle::change(context, mutation),
     }
 }

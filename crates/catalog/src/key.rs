@@ -34,7 +34,13 @@
 //! | 22 | freed blobs | freed u64, blob u128 | – | oldest first |
 //! | 23 | condemned blobs | created u64, blob u128 | – | blobs older than the collection horizon come first |
 //! | 24 | degraded blobs | blob u128 | `DegradedRow` | blobs to repair |
-//! | 40 | cluster | – | `ClusterRow` | constants, id counters, topology epoch |
+//! | 28 | scheduled keys | bucket u64, key text | `ScheduleRow` | stamps of a key, and its place in 29 |
+//! | 29 | due keys | due u64, bucket u64, key text | – | earliest first |
+//! | 2a | schedule start | – | `ScheduleStartRow` | readers of 29 need not step over its deleted rows |
+//! | 2b | scans | bucket u64 | `ScanRow` | |
+//! | 2c | unreferenced copies | copy u128 | `CopyRow` | reserved and freed copies in cold tiers |
+//! | 2d | referenced copies | copy u128 | – | a copy in use cannot be reserved again; separate from 2c, which is listed |
+//! | 40 | cluster | – | `ClusterRow` | constants, id counters, topology epoch, targets of storage classes |
 //! | 41 | nodes | node u64 | `NodeRow` | |
 //! | 42 | disks | disk u128 | `DiskRow` | |
 //! | 43 | pools | pool u32 | `PoolRow` | |
@@ -54,10 +60,12 @@
 //! | 55 | moves | placement group u32, shard u8 | `MemberMove` | moves of one placement group are contiguous |
 //! | 56 | controls | – | `Controls` | |
 //! | 57 | work records | name | `WorkRow` | |
+//! | 58 | cluster keys | name | `ClusterKeyRow` | |
 //!
 //! The catalog never uses tags from [`FIRST_FREE_TAG`] on: the owner of the store may store its own rows
 //! there.
 pub(crate) mod data;
+pub(crate) mod lifecycle;
 pub(crate) mod root;
 pub(crate) mod text;
 
@@ -165,6 +173,7 @@ pub(crate) enum ParsedKey {
     Request(RequestId),
     RequestExpiry(Timestamp, RequestId),
     Data(data::DataKey),
+    Lifecycle(lifecycle::LifecycleKey),
     Root(root::RootKey),
     /// Key of a row that does not belong to the catalog: its tag is `FIRST_FREE_TAG` or higher.
     External,
@@ -175,6 +184,9 @@ impl ParsedKey {
     pub(crate) fn parse(key: &[u8]) -> Result<Self, StoreError> {
         if let Some(key) = data::DataKey::parse(key)? {
             return Ok(Self::Data(key));
+        }
+        if let Some(key) = lifecycle::LifecycleKey::parse(key)? {
+            return Ok(Self::Lifecycle(key));
         }
         if let Some(key) = root::RootKey::parse(key)? {
             return Ok(Self::Root(key));

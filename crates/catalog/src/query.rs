@@ -4,7 +4,10 @@ mod accounts;
 mod blob_entries;
 mod blobs;
 mod bucket;
+mod cluster_keys;
+mod data_keys;
 pub(crate) mod directory;
+pub(crate) mod lifecycle;
 mod listing;
 pub(crate) mod object;
 pub(crate) mod settings;
@@ -95,6 +98,7 @@ fn query_root<S: Store>(store: &S, query: &RootQuery) -> Result<RootView, Error>
             limit,
         } => accounts::identities(store, *known, after.as_ref(), *limit),
         RootQuery::WorkRecords { prefix } => topology::work_records(store, prefix),
+        RootQuery::ClusterKeys { from, limit } => cluster_keys::page(store, from, *limit),
     }
 }
 
@@ -134,6 +138,8 @@ fn query_data<S: Store>(store: &S, query: &DataQuery) -> Result<DataView, Error>
         DataQuery::Blobs { from, limit } => blob_entries::of_placement_group(store, *from, *limit),
         DataQuery::BlobsById { blobs } => blob_entries::by_id(store, blobs),
         DataQuery::DegradedBlobs { after, limit } => blob_entries::degraded(store, *after, *limit),
+        DataQuery::DataKeys { bucket, from } => data_keys::page(store, *bucket, from),
+        DataQuery::Lifecycle(query) => lifecycle::view(store, query).map(DataView::Lifecycle),
     }
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod bucket;
 pub(crate) mod cluster;
 pub(crate) mod directory;
 pub(crate) mod group;
+pub(crate) mod lifecycle;
 pub(crate) mod maintenance;
 pub(crate) mod object;
 pub(crate) mod settings;
@@ -23,7 +24,7 @@ use cairn_schema::DecodeError;
 use cairn_schema::field::Field;
 use prost::Message;
 
-use crate::key::RowKey;
+use crate::key::{self, RowKey};
 use crate::store::{Cursor, Store, StoreError};
 
 /// Format version of all row types.
@@ -82,6 +83,17 @@ pub(crate) fn get<S: Store, R: Record>(
     store.get(key.as_bytes())?.map(decode).transpose()
 }
 
+/// Returns a cursor at the first row from `from` on, for a caller that stops at the first key without `prefix`.
+pub(crate) fn cursor_at<'a, S: Store>(
+    store: &'a S,
+    prefix: &[u8],
+    from: &[u8],
+) -> Result<S::Cursor<'a>, StoreError> {
+    let mut cursor = store.cursor_before(&key::after_prefix(prefix.to_vec()));
+    cursor.seek(from)?;
+    Ok(cursor)
+}
+
 /// Returns all rows whose keys start with `prefix`.
 pub(crate) fn all<S: Store, R: Record>(store: &S, prefix: &[u8]) -> Result<Vec<R>, StoreError> {
     let rows = scan(store, prefix, prefix, usize::MAX)?;
@@ -97,8 +109,7 @@ pub(crate) fn scan<S: Store, R: Record>(
     limit: usize,
 ) -> Result<Vec<(Vec<u8>, R)>, StoreError> {
     let mut rows = Vec::new();
-    let mut cursor = store.cursor();
-    cursor.seek(from)?;
+    let mut cursor = cursor_at(store, prefix, from)?;
     while rows.len() < limit {
         let Some((key, value)) = cursor.current() else {
             break;

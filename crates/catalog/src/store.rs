@@ -30,6 +30,14 @@ pub trait Store {
 
     /// Creates a cursor without a current row. Cheap: does not read the store.
     fn cursor(&self) -> Self::Cursor<'_>;
+
+    /// Creates a cursor for a caller that ignores all rows from `end` on. The cursor may end there.
+    ///
+    /// A store that keeps markers for deleted rows should implement this method. Otherwise, a seek into an
+    /// empty range steps over all markers up to the next row, however far away that is.
+    fn cursor_before(&self, _end: &[u8]) -> Self::Cursor<'_> {
+        self.cursor()
+    }
 }
 
 /// Position among ordered rows.

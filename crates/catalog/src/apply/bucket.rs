@@ -15,10 +15,12 @@ use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::settings::{BucketSettings, InitialSettings};
 
 use super::context::CommandContext;
+use super::lifecycle::scan;
+use super::lifecycle::schedule::{self, KeyChange};
 use super::{bucket_settings, key_versions, limits, upload};
 use crate::error::Error;
 use crate::key;
-use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow};
+use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow, Scheduling};
 use crate::record::upload::UploadRow;
 use crate::store::{Cursor, Store, StoreError};
 
@@ -56,6 +58,7 @@ pub(super) fn open<S: Store>(
         settings_epoch: settings.epoch,
         lock: settings.lock,
         quota: settings.quota,
+        scheduling: Scheduling::Unused,
     };
     let range = RangeRow {
         order: Order::new(0),
@@ -152,10 +155,10 @@ pub(super) fn drain<S: Store>(
     if row.epoch > epoch || !row.is_fenced {
         return Err(stale_step(bucket));
     }
-    let is_purging = row.is_purging;
-    context.put(row_key, &BucketRow { epoch, ..row });
-    if is_purging {
-        left -= key_versions::purge(context, bucket, left)?;
+    let row = BucketRow { epoch, ..row };
+    context.put(row_key, &row);
+    if row.is_purging {
+        left -= key_versions::purge(context, bucket, &row, left)?;
         if context.range(bucket)?.counters.versions > 0 {
             return Ok(DataReply::Drained { more: true });
         }
@@ -167,11 +170,13 @@ pub(super) fn drain<S: Store>(
             return Ok(DataReply::Drained { more: true });
         }
         upload::remove_open_upload(context, &upload, &info)?;
+        schedule::record_change(context, bucket, &row, &upload.key, KeyChange::Compatible)?;
         left -= 1;
     }
     context.delete(key::data::range(bucket, ""));
     context.delete(key::data::bucket(bucket));
     bucket_settings::remove(context, bucket)?;
+    scan::cancel(context, bucket)?;
     record_drained(context, bucket, opened_below)?;
     Ok(DataReply::Drained { more: false })
 }

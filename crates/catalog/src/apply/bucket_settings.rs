@@ -7,16 +7,17 @@
 
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::lock::BucketLock;
-use cairn_types::namespace::{DataReply, Refusal};
+use cairn_types::namespace::{DataReply, LIFECYCLE_VERSION, Refusal};
 use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 use cairn_types::version::Versioning;
 
 use super::bucket::stale_step;
 use super::context::CommandContext;
+use super::lifecycle::scan;
 use crate::error::Error;
 use crate::key::RowKey;
 use crate::record::Record;
-use crate::record::bucket::BucketRow;
+use crate::record::bucket::{BucketRow, Scheduling};
 use crate::record::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
 use crate::store::{Store, StoreError};
 use crate::{key, record};
@@ -50,7 +51,9 @@ pub(super) fn change<S: Store>(
         SettingChange::Document { kind, document } => {
             let document = document.clone().map(BucketDocumentRow);
             let row_key = key::data::bucket_document(bucket, *kind);
-            set_row(context, row_key, document.as_ref())?
+            let is_rescheduled = *kind == DocumentKind::Lifecycle
+                && set_scheduling(context, bucket, &mut row, document.is_some())?;
+            set_row(context, row_key, document.as_ref())? || is_rescheduled
         }
         SettingChange::Quota(quota) => std::mem::replace(&mut row.quota, *quota) != *quota,
     };
@@ -108,6 +111,24 @@ fn set_row<S: Store, R: Record + PartialEq>(
         Some(_) | None => {}
     }
     Ok(is_changed)
+}
+
+/// Records whether a bucket has a lifecycle document, and starts a scan if it has one. Returns whether `row`
+/// changed.
+fn set_scheduling<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    bucket: BucketId,
+    row: &mut BucketRow,
+    has_document: bool,
+) -> Result<bool, StoreError> {
+    let before = row.scheduling;
+    if has_document && context.apply_version() >= LIFECYCLE_VERSION {
+        row.scheduling = Scheduling::AllKeys;
+        scan::start(context, bucket)?;
+    } else if !has_document && before == Scheduling::AllKeys {
+        row.scheduling = Scheduling::ScheduledKeys;
+    }
+    Ok(row.scheduling != before)
 }
 
 /// Sets the versioning state and returns whether it changed. Versioning cannot be suspended in a bucket with

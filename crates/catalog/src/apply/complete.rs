@@ -11,6 +11,7 @@ use md5::{Digest, Md5};
 
 use super::context::CommandContext;
 use super::key_versions::KeyVersions;
+use super::lifecycle::schedule;
 use super::quota::QuotaCheck;
 use super::upload::{self, StoredPart};
 use super::{key_versions, limits, object_checksum, object_settings};
@@ -72,12 +73,17 @@ pub(super) fn complete<S: Store>(
             upload: upload.upload,
             parts: listed.iter().map(span).collect(),
         },
+        archive: None,
+        restore_attempt: 0,
     };
     let quota = QuotaCheck::begin(context, upload.bucket, bucket.quota)?;
+    let change = versions.change_by_new_version();
     let committed = versions.add_object(context, object)?;
     close_upload(context, upload, &info, &listed, &unused)?;
     let order = committed.version.order();
     context.put(key::data::upload(upload), &UploadRow::Completed { order });
+    let class = info.headers.storage_class;
+    schedule::record_new_object(context, upload.bucket, &bucket, &upload.key, class, change)?;
     quota.finish(context)?;
     Ok(DataReply::Committed(committed))
 }

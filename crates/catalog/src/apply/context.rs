@@ -1,7 +1,8 @@
 //! State that a command reads and changes while it is applied.
 
 use bytes::Bytes;
-use cairn_types::id::{BucketId, GroupId};
+use cairn_types::id::{BucketId, GroupId, VersionId};
+use cairn_types::name::ObjectKey;
 use cairn_types::namespace::{Command, Refusal};
 use cairn_types::time::Timestamp;
 
@@ -10,6 +11,7 @@ use crate::key::{self, IndexRow, RowKey};
 use crate::record::blob::CollectionRow;
 use crate::record::bucket::{BucketRow, RangeRow};
 use crate::record::group::GroupRow;
+use crate::record::object::VersionRow;
 use crate::record::{self, Record};
 use crate::store::{Overlay, Store, StoreError, Txn, Writes};
 
@@ -156,6 +158,17 @@ impl<'a, S: Store> CommandContext<'a, S> {
 
     pub(super) fn put_range(&mut self, bucket: BucketId, row: &RangeRow) {
         self.put(key::data::range(bucket, ""), row);
+    }
+
+    /// Returns the version or delete marker with this id, which may be the null version.
+    pub(super) fn version(
+        &self,
+        bucket: BucketId,
+        key: &ObjectKey,
+        id: VersionId,
+    ) -> Result<Option<VersionRow>, StoreError> {
+        let row = self.get(&key::data::version(bucket, key, id.order()))?;
+        Ok(row.filter(|row| row.random() == id.random()))
     }
 
     /// Drops all writes of a refused command. The group's clock still advances.

@@ -3,6 +3,7 @@
 //! The *order* of a version is its position in the commit order of the bucket's key range.
 
 use bytes::Bytes;
+use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
@@ -16,9 +17,12 @@ use cairn_types::version::{NamedVersion, Versioning};
 use sha2::{Digest, Sha256};
 
 use super::context::{CommandContext, subtract};
+use super::lifecycle::copies;
+use super::lifecycle::schedule::{self, KeyChange};
 use super::{blob, upload};
 use crate::key;
 use crate::record;
+use crate::record::bucket::BucketRow;
 use crate::record::object::{
     CurrentObjectRow, DeleteMarkerRow, ObjectKeyRow, ObjectRow, VersionRow,
 };
@@ -130,6 +134,16 @@ impl<'a> KeyVersions<'a> {
         self.versioning != Some(Versioning::Enabled)
     }
 
+    /// Returns the kind of change that adding a version is now. A new null version removes the previous one.
+    pub(super) fn change_by_new_version(&self) -> KeyChange {
+        let has_null = self.row.as_ref().is_some_and(|row| row.null.is_some());
+        if has_null && self.creates_null_version() {
+            KeyChange::Invalidating
+        } else {
+            KeyChange::Compatible
+        }
+    }
+
     /// Adds an object as the newest version of the key. The caller records the references to blobs or parts.
     pub(super) fn add_object<S: Store>(
         self,
@@ -146,19 +160,19 @@ impl<'a> KeyVersions<'a> {
 
     /// Adds a delete marker as the newest version of the key, even if the key has no versions.
     ///
-    /// `index` is the position of `target` in the command's list of targets. It ensures that each new marker
+    /// `index` is the position of the deletion in the command's list. It ensures that each new marker
     /// gets different random bits in its version id.
     pub(super) fn add_delete_marker<S: Store>(
         self,
         context: &mut CommandContext<'_, S>,
         index: u32,
-        target: &DeleteTarget,
+        owner: Option<CanonicalId>,
     ) -> Result<Deleted, StoreError> {
         let marker = DeleteMarkerRow {
             random: version_random(context, index),
             is_null: self.creates_null_version(),
             last_modified: context.clock(),
-            owner: target.marker_owner.clone(),
+            owner,
         };
         let (random, is_null) = (marker.random, marker.is_null);
         let order = self.add_newest(context, &VersionRow::DeleteMarker(marker))?;
@@ -288,24 +302,22 @@ impl<'a> KeyVersions<'a> {
         match version {
             NamedVersion::Null => Ok(self.row.as_ref().and_then(|row| row.null)),
             NamedVersion::Id(id) => {
-                let row_key = key::data::version(self.bucket, self.key, id.order());
-                let row = context.get(&row_key)?;
-                let row = row.filter(|row| row.random() == id.random());
+                let row = context.version(self.bucket, self.key, id)?;
                 Ok(row.map(|_| id.order()))
             }
         }
     }
 
     /// Returns the newest version that is older than the one at `order`.
-    fn next_older<S: Store>(
+    pub(super) fn next_older<S: Store>(
         &self,
         context: &CommandContext<'_, S>,
         order: Order,
     ) -> Result<Option<(Order, VersionRow)>, StoreError> {
         let versions = key::data::versions_of(self.bucket, self.key.as_str());
         let row_key = key::data::version(self.bucket, self.key, order);
-        let mut cursor = context.rows().cursor();
-        cursor.seek(&key::after_prefix(row_key.into_bytes()))?;
+        let from = key::after_prefix(row_key.into_bytes());
+        let cursor = record::cursor_at(context.rows(), &versions, &from)?;
         match cursor.current() {
             Some((row_key, value)) if row_key.starts_with(&versions) => {
                 let (_, order) = key::data::parse_version(row_key)?;
@@ -326,6 +338,7 @@ impl<'a> KeyVersions<'a> {
 pub(super) fn purge<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
+    bucket_row: &BucketRow,
     limit: usize,
 ) -> Result<usize, StoreError> {
     let versions = versions_to_purge(context, bucket, limit)?;
@@ -345,6 +358,7 @@ pub(super) fn purge<S: Store>(
             };
             context.put(key::data::object_key(bucket, key), &row);
         }
+        schedule::record_change(context, bucket, bucket_row, key, KeyChange::Invalidating)?;
     }
     context.put_range(bucket, &range);
     Ok(versions.len())
@@ -440,8 +454,8 @@ fn subtract_current(
     Ok(())
 }
 
-/// Deletes a version, frees its blobs or parts, and returns the deleted row. Updates the counters that cover
-/// all versions; the caller must update the counters of current objects.
+/// Deletes a version, frees its blobs or parts and its remote copy, and returns the deleted row. Updates the
+/// counters that cover all versions; the caller must update the counters of current objects.
 fn delete_version<S: Store>(
     context: &mut CommandContext<'_, S>,
     counters: &mut Counters,
@@ -461,8 +475,11 @@ fn delete_version<S: Store>(
         len,
         "the byte count is too low",
     )?;
+    if let Some(archive) = version.object().and_then(|object| object.archive.as_ref()) {
+        copies::free_referenced(context, &archive.copy);
+    }
     match version.object().map(|object| &object.content) {
-        None | Some(Content::Inline(_)) => {}
+        None | Some(Content::Inline(_) | Content::Archived) => {}
         Some(Content::Extents(extents)) => blob::free(context, extents)?,
         Some(Content::Parts { upload, parts }) => {
             let upload = UploadKey {

@@ -1,12 +1,16 @@
 //! Limits on mutations, which protect the log and the tables. Gateways check stricter limits before they send a
 //! mutation, but other clients might not.
 
-use cairn_types::namespace::Refusal;
+use cairn_types::cluster::is_node_name;
+use cairn_types::encryption::{
+    AES_256_GCM, Encryption, EncryptionMode, KmsParameters, PACKAGE_PLAIN_LEN, encrypted_len,
+};
+use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
 use cairn_types::tag::Tags;
 
-/// Maximum length of an object or part that is stored inline in its row, in bytes.
-const MAX_INLINE_LEN: usize = 64 * 1024;
+/// Maximum length of an object or part that is stored inline in its row, in bytes before encryption.
+const MAX_INLINE_LEN: u64 = 64 * 1024;
 
 /// Maximum number of blobs in one version or part. The limit keeps a row below 512 KiB. With blobs of 1 GiB,
 /// even the largest part needs only 5.
@@ -31,7 +35,33 @@ const MAX_HEADERS_LEN: usize = 16 * 1024;
 const MAX_USER_HEADERS: usize = 1_000;
 
 /// Maximum number of keys, blobs or other items in one mutation.
-const MAX_ITEMS: usize = 1_000;
+pub(super) const MAX_ITEMS: usize = 1_000;
+
+/// Form that the stored bytes of an object or part must have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BodyForm {
+    Plain,
+    Encrypted,
+    /// Like `Plain`, but blobs may name any cipher, as apply versions 1 to 5 permit.
+    AnyCipher,
+}
+
+impl BodyForm {
+    pub(super) fn new(is_encrypted: bool, apply_version: u32) -> Self {
+        if is_encrypted {
+            Self::Encrypted
+        } else if apply_version >= ENCRYPTION_VERSION {
+            Self::Plain
+        } else {
+            Self::AnyCipher
+        }
+    }
+
+    /// Returns the form for the bodies of the version or upload with these headers.
+    pub(super) fn of(headers: &ObjectHeaders, apply_version: u32) -> Self {
+        Self::new(headers.encryption.is_some(), apply_version)
+    }
+}
 
 pub(super) fn malformed(reason: &str) -> Refusal {
     Refusal::Malformed {
@@ -39,7 +69,7 @@ pub(super) fn malformed(reason: &str) -> Refusal {
     }
 }
 
-fn require(is_valid: bool, reason: &str) -> Result<(), Refusal> {
+pub(super) fn require(is_valid: bool, reason: &str) -> Result<(), Refusal> {
     if is_valid {
         Ok(())
     } else {
@@ -56,23 +86,24 @@ pub(super) fn max_multipart_len(apply_version: u32) -> u64 {
     }
 }
 
-pub(super) fn check_object(object: &NewObject) -> Result<(), Refusal> {
+pub(super) fn check_object(object: &NewObject, apply_version: u32) -> Result<(), Refusal> {
     if object.len > MAX_OBJECT_LEN {
         return Err(Refusal::ObjectTooLarge);
     }
     check_headers(&object.headers)?;
     check_tags(&object.settings.tags)?;
-    check_content(object.len, &object.content)
+    let form = BodyForm::of(&object.headers, apply_version);
+    check_content(object.len, &object.content, form)
 }
 
-pub(super) fn check_part(number: u16, part: &NewPart) -> Result<(), Refusal> {
+pub(super) fn check_part(number: u16, part: &NewPart, form: BodyForm) -> Result<(), Refusal> {
     check_part_number(number)?;
     if part.len > MAX_PART_LEN {
         return Err(Refusal::ObjectTooLarge);
     }
     let is_md5 = part.etag.part_count() == 0;
     require(is_md5, "ETag of a part must be an MD5")?;
-    check_content(part.len, &part.content)
+    check_content(part.len, &part.content, form)
 }
 
 pub(super) fn check_part_number(number: u16) -> Result<(), Refusal> {
@@ -104,7 +135,32 @@ pub(super) fn check_tags(tags: &Tags) -> Result<(), Refusal> {
     )
 }
 
+pub(super) fn check_sealed_key(sealed: &[u8]) -> Result<(), Refusal> {
+    let is_valid = (1..=Encryption::SEALED_KEY_LEN_MAX).contains(&sealed.len());
+    require(is_valid, "a sealed data key must have 1 to 2048 bytes")
+}
+
+pub(super) fn check_tier_name(name: &str) -> Result<(), Refusal> {
+    require(
+        is_node_name(name),
+        "tier name must have 1 to 63 characters of a-z, 0-9, '.' and '-'",
+    )
+}
+
+fn check_encryption(encryption: &Encryption) -> Result<(), Refusal> {
+    if let EncryptionMode::Kms(kms) = &encryption.mode {
+        let is_valid = kms.key_id.len() <= KmsParameters::KEY_ID_LEN_MAX;
+        require(is_valid, "a key id can have at most 2048 bytes")?;
+        let is_valid = kms.context.len() <= KmsParameters::CONTEXT_LEN_MAX;
+        require(is_valid, "an encryption context can have at most 8 KiB")?;
+    }
+    check_sealed_key(&encryption.sealed_key)
+}
+
 fn check_headers(headers: &ObjectHeaders) -> Result<(), Refusal> {
+    if let Some(encryption) = &headers.encryption {
+        check_encryption(encryption)?;
+    }
     let single = [
         &headers.content_type,
         &headers.content_encoding,
@@ -123,15 +179,19 @@ fn check_headers(headers: &ObjectHeaders) -> Result<(), Refusal> {
     )
 }
 
-pub(super) fn check_content(len: u64, content: &Content) -> Result<(), Refusal> {
+pub(super) fn check_content(len: u64, content: &Content, form: BodyForm) -> Result<(), Refusal> {
     match content {
         Content::Inline(bytes) => {
             require(
-                bytes.len() <= MAX_INLINE_LEN,
+                len <= MAX_INLINE_LEN,
                 "inline content must not exceed 64 KiB",
             )?;
+            let stored_len = match form {
+                BodyForm::Encrypted => encrypted_len(len),
+                BodyForm::Plain | BodyForm::AnyCipher => len,
+            };
             require(
-                u64::try_from(bytes.len()) == Ok(len),
+                u64::try_from(bytes.len()) == Ok(stored_len),
                 "length does not match the content",
             )
         }
@@ -141,11 +201,38 @@ pub(super) fn check_content(len: u64, content: &Content) -> Result<(), Refusal> 
             for extent in extents {
                 check_extent(extent)?;
             }
+            check_ciphers(extents, form)?;
             let lens = extents.iter().map(|extent| extent.plain_len);
             let sum = lens.into_iter().try_fold(0, u64::checked_add);
             require(sum == Some(len), "length does not match the content")
         }
         Content::Parts { .. } => Err(malformed("only a completed upload can consist of parts")),
+        Content::Archived => Err(malformed("new content cannot be archived")),
+    }
+}
+
+/// Checks that either all blobs of a body are encrypted or none is, and that no package spans two blobs.
+fn check_ciphers(extents: &[Extent], form: BodyForm) -> Result<(), Refusal> {
+    match form {
+        BodyForm::AnyCipher => Ok(()),
+        BodyForm::Plain => require(
+            extents.iter().all(|extent| extent.cipher == 0),
+            "a version or upload without a data key cannot have encrypted blobs",
+        ),
+        BodyForm::Encrypted => {
+            let is_encrypted = |extent: &Extent| {
+                extent.cipher == AES_256_GCM && extent.stored_len == encrypted_len(extent.plain_len)
+            };
+            require(
+                extents.iter().all(is_encrypted),
+                "the blobs of an encrypted version or upload must consist of packages",
+            )?;
+            let mut all_but_last = extents.iter().rev().skip(1);
+            require(
+                all_but_last.all(|extent| extent.plain_len % PACKAGE_PLAIN_LEN as u64 == 0),
+                "only the last package of a body can be short",
+            )
+        }
     }
 }
 

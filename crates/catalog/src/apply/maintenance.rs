@@ -59,7 +59,7 @@ pub(super) fn change<S: Store>(
             shard,
         } => moves::close(context, *group, *epoch, *shard)?,
         MaintenanceMutation::RemovePlacementGroup { group, epoch } => {
-            moves::remove_group(context, *group, *epoch, cluster.write_pool)?
+            moves::remove_group(context, *group, *epoch, &cluster)?
         }
         MaintenanceMutation::AdvanceGroupEpoch { group, epoch } => {
             moves::skip_epoch(context, *group, *epoch)?;

@@ -2,13 +2,14 @@
 
 use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{DeleteTarget, WriteCondition, extents};
+use cairn_types::namespace::data::{DeleteTarget, Deleted, WriteCondition, extents};
 use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::object::NewObject;
 use cairn_types::settings::ObjectSettings;
 
 use super::context::CommandContext;
 use super::key_versions::{self, KeyVersions};
+use super::lifecycle::schedule::{self, KeyChange};
 use super::quota::QuotaCheck;
 use super::{blob, limits, object_settings};
 use crate::error::Error;
@@ -25,7 +26,7 @@ pub(super) fn put<S: Store>(
     condition: &WriteCondition,
 ) -> Result<DataReply, Error> {
     let row = context.writable_bucket(bucket)?;
-    limits::check_object(object)?;
+    limits::check_object(object, context.apply_version())?;
     object_settings::check_initial_lock(&row, &object.settings.lock)?;
     let versions = KeyVersions::read(context, bucket, row.versioning, key)?;
     versions.check_condition(condition)?;
@@ -44,8 +45,13 @@ pub(super) fn put<S: Store>(
             ..object.settings.clone()
         },
         content: object.content.clone(),
+        archive: None,
+        restore_attempt: 0,
     };
+    let change = versions.change_by_new_version();
     let committed = versions.add_object(context, object_row)?;
+    let class = object.headers.storage_class;
+    schedule::record_new_object(context, bucket, &row, key, class, change)?;
     let referrer = BlobReferrer::Version {
         bucket,
         key: key.clone(),
@@ -76,12 +82,24 @@ pub(super) fn delete<S: Store>(
     for (index, target) in (0..).zip(targets) {
         let versions = KeyVersions::read(context, bucket, row.versioning, &target.key)?;
         let result = versions.check_deletion(context, target, row.lock.is_some())?;
-        deleted.push(match (result, target.version) {
+        let by_marker = versions.change_by_new_version();
+        let result = match (result, target.version) {
             (Some(result), _) => result,
             (None, Some(version)) => versions.remove_version(context, version)?,
-            (None, None) if adds_markers => versions.add_delete_marker(context, index, target)?,
+            (None, None) if adds_markers => {
+                versions.add_delete_marker(context, index, target.marker_owner.clone())?
+            }
             (None, None) => versions.remove_unversioned(context)?,
-        });
+        };
+        let change = match result {
+            Deleted::Marked { .. } => Some(by_marker),
+            Deleted::Removed { .. } => Some(KeyChange::Invalidating),
+            Deleted::Missing | Deleted::Refused(_) => None,
+        };
+        if let Some(change) = change {
+            schedule::record_change(context, bucket, &row, &target.key, change)?;
+        }
+        deleted.push(result);
     }
     quota.finish(context)?;
     Ok(DataReply::Deleted(deleted))

@@ -12,6 +12,7 @@ use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 
 use super::context::CommandContext;
+use super::lifecycle::schedule::{self, KeyChange};
 use super::limits;
 use crate::error::Error;
 use crate::key;
@@ -145,10 +146,15 @@ fn edit<S: Store>(
     target: &VersionTarget,
     edit: impl FnOnce(&mut ObjectRow) -> Result<(), Refusal>,
 ) -> Result<DataReply, Error> {
-    context.writable_bucket(target.bucket)?;
+    let bucket = context.writable_bucket(target.bucket)?;
     let (order, mut row) =
         object::find(context.rows(), target.bucket, &target.key, target.version)?;
+    let (tags, lock) = (row.settings.tags.clone(), row.settings.lock);
     edit(&mut row)?;
+    if row.settings.tags != tags || row.settings.lock != lock {
+        let change = KeyChange::Invalidating;
+        schedule::record_change(context, target.bucket, &bucket, &target.key, change)?;
+    }
     let (version, is_null) = (VersionId::new(order, row.random), row.is_null);
     let row_key = key::data::version(target.bucket, &target.key, order);
     context.put(row_key, &VersionRow::Object(row));

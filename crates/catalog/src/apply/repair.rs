@@ -1,10 +1,12 @@
 //! Records the results of repair and re-encoding: blobs that are whole again, and blobs that replace others.
 
+use cairn_types::encryption::AES_256_GCM;
 use cairn_types::id::BlobId;
 use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::object::{Content, Extent};
 
 use super::context::CommandContext;
+use super::limits::BodyForm;
 use super::{blob, limits};
 use crate::error::Error;
 use crate::key;
@@ -51,7 +53,8 @@ pub(super) fn replace<S: Store>(
             let row = context.get(&row_key)?.and_then(VersionRow::into_object);
             let mut object = row.ok_or_else(BlobReferrer::dangling)?;
             let replaced = splice(&mut object.content, old, new)?;
-            limits::check_content(object.len, &object.content)?;
+            let form = BodyForm::of(&object.headers, context.apply_version());
+            limits::check_content(object.len, &object.content, form)?;
             context.put(row_key, &VersionRow::Object(object));
             replaced
         }
@@ -59,7 +62,10 @@ pub(super) fn replace<S: Store>(
             let row_key = key::data::part(upload, *number);
             let mut part = context.get(&row_key)?.ok_or_else(BlobReferrer::dangling)?;
             let replaced = splice(&mut part.content, old, new)?;
-            limits::check_content(part.len, &part.content)?;
+            // The headers are not available for a part that awaits its cleanup.
+            let is_encrypted = replaced.iter().any(|extent| extent.cipher == AES_256_GCM);
+            let form = BodyForm::new(is_encrypted, context.apply_version());
+            limits::check_content(part.len, &part.content, form)?;
             context.put(row_key, &part);
             replaced
         }

@@ -1,6 +1,6 @@
-//! Creates the cluster and changes its storage nodes, disks, pools and placement groups.
+//! Creates the cluster and changes its storage nodes, disks, pools, placement groups and storage classes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_types::cluster::{
     Disk, MetaNode, PlacementGroup, Pool, Profile, StorageNode, is_node_name,
@@ -8,6 +8,7 @@ use cairn_types::cluster::{
 use cairn_types::id::{BucketId, DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::root::ClusterInfo;
 use cairn_types::namespace::{Refusal, RootReply};
+use cairn_types::storage_class::{ClassTarget, StorageClass};
 
 use super::context::CommandContext;
 use super::{limits, maintenance, meta_node};
@@ -65,6 +66,8 @@ pub(super) fn genesis<S: Store>(
         last_placement_group: PlacementGroupId::new(0),
         last_bucket: BucketId::new(0),
         write_pool: PoolId::new(0),
+        storage_classes: BTreeMap::new(),
+        cluster_key_count: 0,
     };
     context.put(key::root::cluster(), &row);
     meta_node::register_initial(context, members)?;
@@ -124,11 +127,19 @@ fn check_registration(node: &StorageNode, disks: &[Disk]) -> Result<(), Refusal>
         if disk.node != node.id {
             return Err(limits::malformed("the disk belongs to another node"));
         }
+        check_disk_class(&disk.class)?;
         if !seen.insert(disk.id) {
             return Err(limits::malformed("the disk is listed twice"));
         }
     }
     Ok(())
+}
+
+fn check_disk_class(class: &str) -> Result<(), Refusal> {
+    limits::require(
+        class.is_empty() || is_node_name(class),
+        "disk class can have at most 63 characters of a-z, 0-9, '.' and '-'",
+    )
 }
 
 /// Checks the name and the addresses of a storage or metadata node.
@@ -197,6 +208,13 @@ pub(super) fn create_pool<S: Store>(
     if !(1..=MAX_CELL_LEN).contains(&pool.cell_len) {
         return Err(limits::malformed("cell length must be from 1 byte to 64 MiB").into());
     }
+    if let Some(class) = &pool.disk_class {
+        check_disk_class(class)?;
+        limits::require(
+            !pool.is_fallback,
+            "a fallback pool cannot have a disk class",
+        )?;
+    }
     let prefix = key::root::pools();
     let pools: Vec<(_, PoolRow)> = record::scan(context.rows(), &prefix, &prefix, MAX_POOLS)?;
     if pools.len() == MAX_POOLS {
@@ -222,11 +240,55 @@ pub(super) fn set_write_pool<S: Store>(
     if row.0.is_fallback {
         return Err(conflict("a fallback pool cannot be the write pool").into());
     }
+    if row.0.disk_class.is_some() {
+        return Err(conflict("a pool for storage classes cannot be the write pool").into());
+    }
     if cluster.write_pool != pool {
         cluster.write_pool = pool;
         advance_epoch(context, &mut cluster);
     }
     Ok(RootReply::Done)
+}
+
+/// Sets or removes the target of a storage class.
+///
+/// Cost: one pass over all placement groups if the target is a pool.
+pub(super) fn map_storage_class<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    class: StorageClass,
+    target: Option<&ClassTarget>,
+) -> Result<RootReply, Error> {
+    let mut cluster = cluster(context)?;
+    let reason = "STANDARD always uses the write pool";
+    limits::require(class != StorageClass::Standard, reason)?;
+    match target {
+        Some(ClassTarget::Pool(pool)) => check_class_pool(context, *pool)?,
+        Some(ClassTarget::Tier(name)) => limits::check_tier_name(name)?,
+        None => {}
+    }
+    let before = match target {
+        Some(target) => cluster.storage_classes.insert(class, target.clone()),
+        None => cluster.storage_classes.remove(&class),
+    };
+    if before.as_ref() != target {
+        advance_epoch(context, &mut cluster);
+    }
+    Ok(RootReply::Done)
+}
+
+/// Checks that a pool can receive the blobs of a storage class.
+fn check_class_pool<S: Store>(context: &CommandContext<'_, S>, pool: PoolId) -> Result<(), Error> {
+    let row = context.get(&key::root::pool(pool))?;
+    let row = row.ok_or_else(|| conflict("the pool does not exist"))?;
+    if row.0.disk_class.is_none() {
+        return Err(conflict("the pool is not for storage classes").into());
+    }
+    let groups: Vec<PlacementGroupRow> =
+        record::all(context.rows(), &key::root::placement_groups())?;
+    if !groups.iter().any(|group| group.0.pool == pool) {
+        return Err(conflict("the pool has no placement groups").into());
+    }
+    Ok(())
 }
 
 /// Creates placement groups. `topology_epoch` is the epoch of the topology from which the caller chose the

@@ -4,11 +4,13 @@ use bytes::Bytes;
 use cairn_types::id::{BucketId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{Counters, UploadInfo, UploadKey, extents};
-use cairn_types::namespace::{DataReply, Refusal};
+use cairn_types::namespace::{DataReply, ENCRYPTION_VERSION, Refusal};
 use cairn_types::object::{Content, NewPart, NewUpload};
 
 use super::context::{CommandContext, subtract};
 use super::key_versions::KeyVersions;
+use super::lifecycle::schedule::{self, KeyChange};
+use super::limits::BodyForm;
 use super::quota::QuotaCheck;
 use super::{blob, limits, object_settings};
 use crate::error::Error;
@@ -60,6 +62,7 @@ pub(super) fn create<S: Store>(
     let mut range = context.range(bucket)?;
     range.counters.uploads += 1;
     context.put_range(bucket, &range);
+    schedule::record_change(context, bucket, &row, key, KeyChange::Compatible)?;
     Ok(DataReply::UploadCreated {
         upload: target.upload,
         initiated,
@@ -74,8 +77,11 @@ pub(super) fn put_part<S: Store>(
     part: &NewPart,
 ) -> Result<DataReply, Error> {
     let bucket = context.writable_bucket(upload.bucket)?;
-    limits::check_part(number, part)?;
-    let info = open_upload(context, upload)?;
+    let apply_version = context.apply_version();
+    let Some(info) = find_open(context, upload)? else {
+        return Err(refusal_without_upload(number, part, apply_version).into());
+    };
+    limits::check_part(number, part, BodyForm::of(&info.headers, apply_version))?;
     if let Some((algorithm, _)) = info.checksum
         && part.checksum.as_ref().map(|sum| sum.checksum.algorithm()) != Some(algorithm)
     {
@@ -112,21 +118,44 @@ pub(super) fn put_part<S: Store>(
     })
 }
 
-/// Removes an upload and its parts. This works even in a fenced bucket. If the parts exceed the command's
-/// remaining removal budget, they are all left to `run_cleanups`.
+/// Returns the refusal of a part whose upload is not open. A part that no upload would accept is reported as
+/// invalid.
+fn refusal_without_upload(number: u16, part: &NewPart, apply_version: u32) -> Refusal {
+    let check =
+        |is_encrypted| limits::check_part(number, part, BodyForm::new(is_encrypted, apply_version));
+    match check(false) {
+        Err(refusal) if apply_version < ENCRYPTION_VERSION || check(true).is_err() => refusal,
+        _ => Refusal::NoSuchUpload,
+    }
+}
+
+/// Removes an upload and its parts. This works even in a fenced bucket.
 pub(super) fn abort<S: Store>(
     context: &mut CommandContext<'_, S>,
     upload: &UploadKey,
 ) -> Result<DataReply, Error> {
-    context.bucket(upload.bucket)?;
-    let info = open_upload(context, upload)?;
+    let row = context.bucket(upload.bucket)?;
+    let info = find_open(context, upload)?.ok_or(Refusal::NoSuchUpload)?;
+    remove_with_parts(context, upload, &info)?;
+    let change = KeyChange::Compatible;
+    schedule::record_change(context, upload.bucket, &row, &upload.key, change)?;
+    Ok(DataReply::Done)
+}
+
+/// Removes an open upload and its parts, and returns the number of parts. If the parts exceed the command's
+/// remaining removal budget, they are all left to `run_cleanups`.
+pub(super) fn remove_with_parts<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    upload: &UploadKey,
+    info: &UploadInfo,
+) -> Result<usize, StoreError> {
     let parts = stored_parts(context, upload, usize::from(limits::MAX_PARTS))?;
     let mut range = context.range(upload.bucket)?;
     for part in &parts {
         subtract_part(&mut range.counters, part.row.len)?;
     }
     context.put_range(upload.bucket, &range);
-    remove_open_upload(context, upload, &info)?;
+    remove_open_upload(context, upload, info)?;
     if context.reserve_part_removals(parts.len()) {
         for part in &parts {
             remove_part(context, upload, part)?;
@@ -134,17 +163,17 @@ pub(super) fn abort<S: Store>(
     } else {
         schedule_cleanup(context, upload);
     }
-    Ok(DataReply::Done)
+    Ok(parts.len())
 }
 
-/// Returns the metadata of an open upload. Refused if the upload is completed, aborted or unknown.
-fn open_upload<S: Store>(
+/// Returns the metadata of an open upload; `None` if the upload is completed, aborted or unknown.
+pub(super) fn find_open<S: Store>(
     context: &CommandContext<'_, S>,
     upload: &UploadKey,
-) -> Result<UploadInfo, Error> {
+) -> Result<Option<UploadInfo>, StoreError> {
     match context.get(&key::data::upload(upload))? {
-        Some(UploadRow::Open(info)) => Ok(info),
-        Some(UploadRow::Completed { .. }) | None => Err(Refusal::NoSuchUpload.into()),
+        Some(UploadRow::Open(info)) => Ok(Some(info)),
+        Some(UploadRow::Completed { .. }) | None => Ok(None),
     }
 }
 
@@ -261,8 +290,7 @@ pub(super) fn stored_parts<S: Store>(
 ) -> Result<Vec<StoredPart>, StoreError> {
     let prefix = key::data::parts_of(upload);
     let mut parts = Vec::new();
-    let mut cursor = context.rows().cursor();
-    cursor.seek(&prefix)?;
+    let mut cursor = record::cursor_at(context.rows(), &prefix, &prefix)?;
     while parts.len() < limit {
         let Some((row_key, value)) = cursor.current() else {
             break;

@@ -1,15 +1,17 @@
 //! Consistency rules of data groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_types::archive::RestoreState;
+use cairn_types::encryption::{AES_256_GCM, encrypted_len};
 use cairn_types::id::{BlobId, BucketId, Order};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{Counters, UploadKey, extents};
-use cairn_types::object::{Content, Extent};
+use cairn_types::object::{Content, Extent, ObjectHeaders};
 use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 
-use super::{Audit, Row};
+use super::{Audit, Row, lifecycle};
 use crate::key;
 use crate::key::data::DataKey;
 use crate::record;
@@ -29,6 +31,8 @@ pub(super) struct DataTally {
     degraded: u64,
     upload_cleanups: u64,
     expected_upload_cleanups: u64,
+    /// Ids of the remote copies that versions refer to.
+    pub(super) copies: BTreeSet<u128>,
 }
 
 impl DataTally {
@@ -146,6 +150,7 @@ fn check_bucket<S: Store>(
         DataKey::Bucket(bucket) => {
             let stored: BucketRow = row.decode()?;
             tally.of(*bucket);
+            lifecycle::check_scheduling(row, *bucket, &stored)?;
             let has_versioning = stored.versioning == Some(Versioning::Enabled);
             let problem = "a bucket with object lock does not have versioning enabled";
             row.require(stored.lock.is_none() || has_versioning, problem);
@@ -269,6 +274,14 @@ fn check_version<S: Store>(
             row.require(object.is_null || has_versioning, problem);
             let problem = "a version is locked in a bucket without object lock";
             row.require(can_be_locked || object.settings.lock.is_empty(), problem);
+            lifecycle::check_archive(row, &mut tally.copies, object)?;
+            check_body(
+                row,
+                &object.content,
+                object.len,
+                &object.headers,
+                object.restore_state(),
+            );
             check_content(row, bucket, key, order, object)
         }
         VersionRow::DeleteMarker(_) => {
@@ -289,13 +302,7 @@ fn check_content<S: Store>(
     version: &ObjectRow,
 ) -> Result<(), StoreError> {
     match &version.content {
-        Content::Inline(bytes) => {
-            let is_right = u64::try_from(bytes.len()) == Ok(version.len);
-            row.require(
-                is_right,
-                "the length of a version does not match its inline content",
-            );
-        }
+        Content::Inline(_) | Content::Archived => {}
         Content::Extents(extents) => {
             let referrer = BlobReferrer::Version {
                 bucket,
@@ -367,7 +374,8 @@ fn check_part<S: Store>(
 ) -> Result<(), StoreError> {
     let part: PartRow = row.decode()?;
     let is_wanted = match row.get(&key::data::upload(upload))? {
-        Some(UploadRow::Open(_)) => {
+        Some(UploadRow::Open(info)) => {
+            check_body(row, &part.content, part.len, &info.headers, None);
             let counters = tally.of(upload.bucket);
             counters.parts += 1;
             counters.part_bytes += part.len;
@@ -376,6 +384,10 @@ fn check_part<S: Store>(
         Some(UploadRow::Completed { order }) => {
             let version = key::data::version(upload.bucket, &upload.key, order);
             let version = row.get(&version)?.and_then(VersionRow::into_object);
+            if let Some(version) = &version {
+                let restore = version.restore_state();
+                check_body(row, &part.content, part.len, &version.headers, restore);
+            }
             let content = version.map(|version| version.content);
             matches!(content, Some(Content::Parts { parts, .. })
                 if parts.iter().any(|span| span.number == number))
@@ -387,14 +399,7 @@ fn check_part<S: Store>(
     };
     row.require(is_wanted, "a part belongs to no upload or version");
     match &part.content {
-        Content::Inline(bytes) => {
-            let is_right = u64::try_from(bytes.len()) == Ok(part.len);
-            row.require(
-                is_right,
-                "the length of a part does not match its inline content",
-            );
-            Ok(())
-        }
+        Content::Inline(_) | Content::Archived => Ok(()),
         content => {
             let referrer = BlobReferrer::Part {
                 upload: upload.clone(),
@@ -402,6 +407,48 @@ fn check_part<S: Store>(
             };
             check_extents(row, &referrer, extents(content), part.len)
         }
+    }
+}
+
+/// Checks that the content of a version or part matches the encryption and the state of the restore.
+fn check_body<S: Store>(
+    row: &mut Row<'_, '_, S>,
+    content: &Content,
+    len: u64,
+    headers: &ObjectHeaders,
+    restore: Option<RestoreState>,
+) {
+    let is_encrypted = headers.encryption.is_some();
+    match content {
+        Content::Parts { .. } => return,
+        Content::Archived => {}
+        Content::Inline(bytes) => {
+            let stored_len = if is_encrypted {
+                encrypted_len(len)
+            } else {
+                len
+            };
+            let problem = "the length of a version or part does not match its inline content";
+            row.require(u64::try_from(bytes.len()) == Ok(stored_len), problem);
+        }
+        Content::Extents(extents) => {
+            let has_packages = |extent: &Extent| {
+                extent.cipher == AES_256_GCM && extent.stored_len == encrypted_len(extent.plain_len)
+            };
+            let problem = "the encryption of a blob differs from that of its version or upload";
+            let is_same = |extent| has_packages(extent) == is_encrypted;
+            row.require(extents.iter().all(is_same), problem);
+        }
+    }
+    let is_archived = *content == Content::Archived;
+    match restore {
+        None | Some(RestoreState::Restored { .. }) => {
+            row.require(!is_archived, "a readable version lacks a body");
+        }
+        Some(RestoreState::NotRequested) => {
+            row.require(is_archived, "an archived version has kept a body");
+        }
+        Some(RestoreState::Ongoing { .. }) => {}
     }
 }
 

@@ -2,12 +2,13 @@
 
 use cairn_types::namespace::root::BucketState;
 use cairn_types::settings::InitialSettings;
+use cairn_types::storage_class::ClassTarget;
 
 use super::{Row, maintenance};
 use crate::key::root::RootKey;
 use crate::record::account::{AccountIdRow, AccountRow, IdentitiesRow};
 use crate::record::cluster::{
-    ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow,
+    ClusterKeyRow, ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow,
 };
 use crate::record::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
 use crate::store::{Store, StoreError};
@@ -17,11 +18,10 @@ pub(super) fn check<S: Store>(row: &mut Row<'_, '_, S>, key: &RootKey) -> Result
     let cluster: Option<ClusterRow> = row.get(&key::root::cluster())?;
     row.require(cluster.is_some(), "the cluster is missing");
     match key {
-        RootKey::Cluster => {
-            let pool = row.decode::<ClusterRow>()?.write_pool;
-            if pool.get() != 0 {
-                row.require_row(&key::root::pool(pool), "the write pool is missing")?;
-            }
+        RootKey::Cluster => check_cluster(row)?,
+        RootKey::ClusterKey(name) => {
+            let ClusterKeyRow(stored) = row.decode()?;
+            row.require(stored.name == *name, "a cluster key has another name");
         }
         RootKey::Node(id) => {
             let node: NodeRow = row.decode()?;
@@ -82,6 +82,26 @@ pub(super) fn check<S: Store>(row: &mut Row<'_, '_, S>, key: &RootKey) -> Result
         }
         RootKey::Maintenance(key) => maintenance::check(row, key)?,
     }
+    Ok(())
+}
+
+fn check_cluster<S: Store>(row: &mut Row<'_, '_, S>) -> Result<(), StoreError> {
+    let cluster: ClusterRow = row.decode()?;
+    if cluster.write_pool.get() != 0 {
+        let pool = key::root::pool(cluster.write_pool);
+        row.require_row(&pool, "the write pool is missing")?;
+    }
+    for target in cluster.storage_classes.values() {
+        if let ClassTarget::Pool(pool) = target {
+            let pool = row.get(&key::root::pool(*pool))?;
+            let is_for_classes = pool.is_some_and(|pool| pool.0.disk_class.is_some());
+            row.require(is_for_classes, "the pool of a storage class is missing");
+        }
+    }
+    let keys: Vec<ClusterKeyRow> = record::all(row.audit.store, &key::root::cluster_keys())?;
+    let is_counted = u32::try_from(keys.len()) == Ok(cluster.cluster_key_count);
+    let problem = "the count of cluster keys differs from the number of rows";
+    row.require(is_counted, problem);
     Ok(())
 }
 

@@ -34,7 +34,7 @@ const FREED: u8 = 0x22;
 const CONDEMNED: u8 = 0x23;
 const DEGRADED: u8 = 0x24;
 
-fn bucket_prefix(table: u8, bucket: BucketId) -> Vec<u8> {
+pub(super) fn bucket_prefix(table: u8, bucket: BucketId) -> Vec<u8> {
     // Most keys are shorter than this, so the buffer rarely has to grow.
     let mut bytes = Vec::with_capacity(96);
     bytes.push(table);
@@ -42,7 +42,7 @@ fn bucket_prefix(table: u8, bucket: BucketId) -> Vec<u8> {
     bytes
 }
 
-fn object_prefix(table: u8, bucket: BucketId, key: &str) -> Vec<u8> {
+pub(super) fn object_prefix(table: u8, bucket: BucketId, key: &str) -> Vec<u8> {
     let mut bytes = bucket_prefix(table, bucket);
     text::push(&mut bytes, key);
     bytes
@@ -142,6 +142,19 @@ pub(crate) fn parse_current(key: &[u8]) -> Result<String, StoreError> {
 
 pub(crate) fn object_key(bucket: BucketId, key: &ObjectKey) -> RowKey<ObjectKeyRow> {
     RowKey::new(object_prefix(KEYS, bucket, key.as_str()))
+}
+
+/// Prefix of the keys of all object keys of a bucket.
+pub(crate) fn object_keys(bucket: BucketId) -> Vec<u8> {
+    bucket_prefix(KEYS, bucket)
+}
+
+pub(crate) fn parse_object_key(key: &[u8]) -> Result<ObjectKey, StoreError> {
+    let mut reader = KeyReader::new(KEYS, key).ok_or(StoreError::Key { table: KEYS })?;
+    read_bucket(&mut reader)?;
+    let key = read_object_key(&mut reader)?;
+    reader.finish()?;
+    Ok(key)
 }
 
 pub(crate) fn version(bucket: BucketId, key: &ObjectKey, order: Order) -> RowKey<VersionRow> {
@@ -410,7 +423,7 @@ fn parse_blob_by_time(table: u8, key: &[u8]) -> Result<Option<(Timestamp, BlobId
     Ok(Some((time, blob)))
 }
 
-fn read_bucket(reader: &mut KeyReader<'_>) -> Result<BucketId, StoreError> {
+pub(super) fn read_bucket(reader: &mut KeyReader<'_>) -> Result<BucketId, StoreError> {
     reader.read().map(u64::from_be_bytes).map(BucketId::new)
 }
 
@@ -422,7 +435,7 @@ fn read_document_kind(reader: &mut KeyReader<'_>) -> Result<DocumentKind, StoreE
         .ok_or_else(|| reader.error())
 }
 
-fn read_time(reader: &mut KeyReader<'_>) -> Result<Timestamp, StoreError> {
+pub(super) fn read_time(reader: &mut KeyReader<'_>) -> Result<Timestamp, StoreError> {
     let millis = reader.read().map(u64::from_be_bytes)?;
     Ok(Timestamp::from_millis(millis))
 }
@@ -442,7 +455,7 @@ fn read_upload(reader: &mut KeyReader<'_>) -> Result<UploadKey, StoreError> {
     })
 }
 
-fn read_object_key(reader: &mut KeyReader<'_>) -> Result<ObjectKey, StoreError> {
+pub(super) fn read_object_key(reader: &mut KeyReader<'_>) -> Result<ObjectKey, StoreError> {
     let text = reader.read_text()?;
     ObjectKey::parse(&text).map_err(|_| reader.error())
 }

@@ -7,7 +7,7 @@ use cairn_types::id::{BucketId, DiskId, NodeId, PlacementGroupId, PoolId};
 use super::{IndexRow, KeyReader, RowKey, text};
 use crate::record::account::{AccountIdRow, AccountRow, IdentitiesRow};
 use crate::record::cluster::{
-    ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow,
+    ClusterKeyRow, ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow,
 };
 use crate::record::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
 use crate::record::maintenance::WorkRow;
@@ -33,6 +33,7 @@ const DISK_CONDITIONS: u8 = 0x54;
 const MOVES: u8 = 0x55;
 const CONTROLS: u8 = 0x56;
 const WORK_RECORDS: u8 = 0x57;
+const CLUSTER_KEYS: u8 = 0x58;
 
 pub(crate) fn cluster() -> RowKey<ClusterRow> {
     RowKey::new(vec![CLUSTER])
@@ -273,6 +274,17 @@ pub(crate) fn parse_work_record(prefix: &str, suffix: &[u8]) -> Result<String, S
     Ok(format!("{prefix}{}", reader.read_rest()?))
 }
 
+pub(crate) fn cluster_key(name: &str) -> RowKey<ClusterKeyRow> {
+    let mut bytes = cluster_keys();
+    bytes.extend(name.as_bytes());
+    RowKey::new(bytes)
+}
+
+/// Prefix of the row keys of all cluster keys.
+pub(crate) fn cluster_keys() -> Vec<u8> {
+    vec![CLUSTER_KEYS]
+}
+
 /// Key of a row of the root group, parsed.
 #[cfg(feature = "audit")]
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -294,6 +306,7 @@ pub(crate) enum RootKey {
     Email(String),
     AccessKey(AccessKeyId),
     Maintenance(MaintenanceKey),
+    ClusterKey(String),
 }
 
 /// Key of a row of the maintenance state or of a work record, parsed.
@@ -359,6 +372,7 @@ impl RootKey {
                 let key = MaintenanceKey::WorkRecord(reader.read_rest()?);
                 return Ok(Some(Self::Maintenance(key)));
             }
+            CLUSTER_KEYS => return Ok(Some(Self::ClusterKey(reader.read_rest()?))),
             _ => return Ok(None),
         };
         reader.finish()?;

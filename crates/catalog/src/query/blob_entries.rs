@@ -6,10 +6,11 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use cairn_types::id::{BlobId, VersionId};
+use cairn_types::id::{BlobId, BucketId, Order, VersionId};
 use cairn_types::namespace::DataView;
-use cairn_types::namespace::data::{BlobEntry, BlobHolder, extents};
+use cairn_types::namespace::data::{BlobEntry, BlobHolder, UploadKey, extents};
 use cairn_types::object::Content;
+use cairn_types::storage_class::StorageClass;
 
 use super::{check_limit, malformed};
 use crate::error::Error;
@@ -98,6 +99,8 @@ struct EntryPage<'a, S> {
     /// Entries of all blobs of the versions and parts that were read, so that a row with many extents is
     /// decoded once.
     known: HashMap<BlobId, BlobEntry>,
+    /// Storage classes of the multipart versions that were read, so that each is decoded once.
+    classes: HashMap<(BucketId, Order), StorageClass>,
 }
 
 impl<'a, S: Store> EntryPage<'a, S> {
@@ -109,6 +112,7 @@ impl<'a, S: Store> EntryPage<'a, S> {
             visited: 0,
             read_len: 0,
             known: HashMap::new(),
+            classes: HashMap::new(),
         })
     }
 
@@ -139,7 +143,7 @@ impl<'a, S: Store> EntryPage<'a, S> {
 
     /// Reads a version or part, and adds its blobs to `known`.
     fn load(&mut self, referrer: &BlobReferrer) -> Result<(), StoreError> {
-        let (holder, content) = self.read_holder(referrer)?;
+        let (holder, content, storage_class) = self.read_holder(referrer)?;
         let (bucket, key) = match referrer {
             BlobReferrer::Version { bucket, key, .. } => (*bucket, key),
             BlobReferrer::Part { upload, .. } => (upload.bucket, &upload.key),
@@ -153,6 +157,7 @@ impl<'a, S: Store> EntryPage<'a, S> {
                 key: key.clone(),
                 holder,
                 is_only_blob,
+                storage_class,
             };
             self.known.insert(extent.blob, entry);
         }
@@ -164,7 +169,7 @@ impl<'a, S: Store> EntryPage<'a, S> {
     fn read_holder(
         &mut self,
         referrer: &BlobReferrer,
-    ) -> Result<(BlobHolder, Content), StoreError> {
+    ) -> Result<(BlobHolder, Content, StorageClass), StoreError> {
         match referrer {
             BlobReferrer::Version { bucket, key, order } => {
                 let row = self.read(&key::data::version(*bucket, key, *order))?;
@@ -174,7 +179,7 @@ impl<'a, S: Store> EntryPage<'a, S> {
                     version: VersionId::new(*order, object.random),
                     is_null: object.is_null,
                 };
-                Ok((holder, object.content))
+                Ok((holder, object.content, object.headers.storage_class))
             }
             BlobReferrer::Part { upload, number } => {
                 let part = self.read(&key::data::part(upload, *number))?;
@@ -185,9 +190,28 @@ impl<'a, S: Store> EntryPage<'a, S> {
                     number: *number,
                     is_completed: matches!(state, Some(UploadRow::Completed { .. })),
                 };
-                Ok((holder, part.content))
+                let class = match state {
+                    Some(UploadRow::Open(info)) => info.headers.storage_class,
+                    Some(UploadRow::Completed { order }) => self.read_class(upload, order)?,
+                    // The part awaits its cleanup.
+                    None => StorageClass::Standard,
+                };
+                Ok((holder, part.content, class))
             }
         }
+    }
+
+    /// Returns the storage class of the version at `order`, which `upload` has created.
+    fn read_class(&mut self, upload: &UploadKey, order: Order) -> Result<StorageClass, StoreError> {
+        if let Some(class) = self.classes.get(&(upload.bucket, order)) {
+            return Ok(*class);
+        }
+        let row = self.read(&key::data::version(upload.bucket, &upload.key, order))?;
+        let object = row.and_then(VersionRow::into_object);
+        let object = object.ok_or_else(BlobReferrer::dangling)?;
+        let class = object.headers.storage_class;
+        self.classes.insert((upload.bucket, order), class);
+        Ok(class)
     }
 
     /// Reads a row and counts its length.

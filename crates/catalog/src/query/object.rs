@@ -34,7 +34,7 @@ pub(super) fn head<S: Store>(
     let (order, object) = find(store, bucket, key, version)?;
     let mut version = object.into_version(key.clone(), order);
     match &version.content {
-        Content::Parts { .. } => {}
+        Content::Parts { .. } | Content::Archived => {}
         Content::Inline(_) | Content::Extents(_) => {
             version.content = Content::Extents(Vec::new());
         }

@@ -48,6 +48,7 @@ pub(super) fn topology<S: Store>(store: &S, known: Epoch) -> Result<RootView, Er
         placement_groups: groups.into_iter().map(|row| row.0).collect(),
         meta_nodes: meta_nodes.into_iter().map(|row| row.0).collect(),
         write_pool: row.write_pool,
+        storage_classes: row.storage_classes,
         maintenance: Maintenance {
             conditions,
             moves: all(store, &key::root::moves())?,

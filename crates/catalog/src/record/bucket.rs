@@ -3,6 +3,7 @@
 use cairn_schema::DecodeError;
 use cairn_schema::field::Field;
 use cairn_schema::proto;
+use cairn_schema::proto::bucket_record;
 use cairn_types::id::{BucketId, Epoch, Order};
 use cairn_types::lock::BucketLock;
 use cairn_types::name::BucketName;
@@ -33,6 +34,18 @@ pub(crate) struct BucketRow {
     /// versioning enabled, so no version is ever overwritten.
     pub(crate) lock: Option<BucketLock>,
     pub(crate) quota: Quota,
+    pub(crate) scheduling: Scheduling,
+}
+
+/// Keys of a bucket that become due when they change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scheduling {
+    /// None. The bucket has never had a scan or a scheduled key, so writes need not read the schedule.
+    Unused,
+    /// The keys that are in the schedule already.
+    ScheduledKeys,
+    /// All keys, because the bucket has a lifecycle document.
+    AllKeys,
 }
 
 impl Record for BucketRow {
@@ -49,6 +62,11 @@ impl Record for BucketRow {
             lock: self.lock.as_ref().map(Into::into),
             quota: cairn_schema::quota_message(self.quota),
             is_purging: self.is_purging,
+            scheduling: i32::from(match self.scheduling {
+                Scheduling::Unused => bucket_record::Scheduling::Unused,
+                Scheduling::ScheduledKeys => bucket_record::Scheduling::ScheduledKeys,
+                Scheduling::AllKeys => bucket_record::Scheduling::AllKeys,
+            }),
         }
     }
 
@@ -65,6 +83,11 @@ impl Record for BucketRow {
             settings_epoch: Epoch::new(message.settings_epoch),
             lock: message.lock.map(TryInto::try_into).transpose()?,
             quota: message.quota.unwrap_or_default().into(),
+            scheduling: match Field::new(Self::KIND, "scheduling").value(message.scheduling)? {
+                bucket_record::Scheduling::Unused => Scheduling::Unused,
+                bucket_record::Scheduling::ScheduledKeys => Scheduling::ScheduledKeys,
+                bucket_record::Scheduling::AllKeys => Scheduling::AllKeys,
+            },
         })
     }
 }

@@ -1,11 +1,15 @@
 //! Rows of the cluster and its topology.
 
+use std::collections::BTreeMap;
+
 use cairn_schema::DecodeError;
 use cairn_schema::field::Field;
 use cairn_schema::proto;
 use cairn_types::cluster::{Disk, MetaNode, PlacementGroup, Pool, StorageNode};
+use cairn_types::encryption::ClusterKey;
 use cairn_types::id::{BucketId, Epoch, PlacementGroupId, PoolId};
 use cairn_types::namespace::root::ClusterInfo;
+use cairn_types::storage_class::{ClassTarget, StorageClass};
 
 use super::Record;
 
@@ -21,6 +25,8 @@ pub(crate) struct ClusterRow {
     pub(crate) last_bucket: BucketId,
     /// Pool in which new blobs are stored, 0 if no pool has been selected.
     pub(crate) write_pool: PoolId,
+    pub(crate) storage_classes: BTreeMap<StorageClass, ClassTarget>,
+    pub(crate) cluster_key_count: u32,
 }
 
 impl Record for ClusterRow {
@@ -34,6 +40,8 @@ impl Record for ClusterRow {
             last_placement_group: self.last_placement_group.get(),
             last_bucket: self.last_bucket.get(),
             write_pool: self.write_pool.get(),
+            storage_classes: cairn_schema::class_targets_message(&self.storage_classes),
+            cluster_key_count: self.cluster_key_count,
         }
     }
 
@@ -44,6 +52,11 @@ impl Record for ClusterRow {
             last_placement_group: PlacementGroupId::new(message.last_placement_group),
             last_bucket: BucketId::new(message.last_bucket),
             write_pool: PoolId::new(message.write_pool),
+            storage_classes: cairn_schema::class_targets(
+                Field::new(Self::KIND, "storage_classes"),
+                message.storage_classes,
+            )?,
+            cluster_key_count: message.cluster_key_count,
         })
     }
 }
@@ -143,5 +156,24 @@ impl Record for PlacementGroupRow {
     fn from_message(message: proto::PlacementGroupRecord) -> Result<Self, DecodeError> {
         let at = Field::new(Self::KIND, "placement_group");
         at.decode(message.placement_group).map(Self)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ClusterKeyRow(pub(crate) ClusterKey);
+
+impl Record for ClusterKeyRow {
+    const KIND: &'static str = "ClusterKeyRecord";
+    type Message = proto::ClusterKeyRecord;
+
+    fn to_message(&self) -> proto::ClusterKeyRecord {
+        proto::ClusterKeyRecord {
+            key: Some((&self.0).into()),
+        }
+    }
+
+    fn from_message(message: proto::ClusterKeyRecord) -> Result<Self, DecodeError> {
+        let key = Field::new(Self::KIND, "key").required(message.key)?;
+        Ok(Self(key.into()))
     }
 }

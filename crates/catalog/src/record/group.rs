@@ -24,6 +24,8 @@ pub(crate) struct GroupRow {
     /// Whether there may be rows of condemned blobs older than the collection horizon. The cleanup deletes
     /// them.
     pub(crate) has_condemned_to_forget: bool,
+    /// Stamp of the latest change of any scheduled key.
+    pub(crate) last_stamp: u64,
 }
 
 impl Record for GroupRow {
@@ -37,6 +39,7 @@ impl Record for GroupRow {
             expire_next_ms: self.next_request_expiry.as_millis(),
             doomed_uploads: self.pending_upload_cleanups,
             has_passed_blobs: self.has_condemned_to_forget,
+            last_stamp: self.last_stamp,
         }
     }
 
@@ -47,6 +50,7 @@ impl Record for GroupRow {
             next_request_expiry: Timestamp::from_millis(message.expire_next_ms),
             pending_upload_cleanups: message.doomed_uploads,
             has_condemned_to_forget: message.has_passed_blobs,
+            last_stamp: message.last_stamp,
         })
     }
 }

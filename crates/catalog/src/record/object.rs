@@ -8,6 +8,7 @@ use cairn_schema::{
     storage_class, storage_class_number,
 };
 use cairn_types::account::CanonicalId;
+use cairn_types::archive::{Archive, RestoreState};
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, VersionId};
@@ -129,6 +130,9 @@ pub(crate) struct ObjectRow {
     pub(crate) headers: ObjectHeaders,
     pub(crate) settings: ObjectSettings,
     pub(crate) content: Content,
+    pub(crate) archive: Option<Box<Archive>>,
+    /// Id of the latest attempt of an ongoing restore; 0 if there is none.
+    pub(crate) restore_attempt: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -193,6 +197,11 @@ impl VersionRow {
 }
 
 impl ObjectRow {
+    /// Returns the state of the temporary copy; `None` unless the version is archived.
+    pub(crate) fn restore_state(&self) -> Option<RestoreState> {
+        self.archive.as_ref().map(|archive| archive.restore)
+    }
+
     pub(crate) fn into_version(self, key: ObjectKey, order: Order) -> ObjectVersion {
         ObjectVersion {
             key,
@@ -205,6 +214,7 @@ impl ObjectRow {
             headers: self.headers,
             settings: self.settings,
             content: self.content,
+            archive: self.archive,
         }
     }
 }
@@ -228,6 +238,8 @@ impl Record for VersionRow {
                 headers: Some((&object.headers).into()),
                 settings: object_settings_message(&object.settings),
                 content: Some((&object.content).into()),
+                archive: object.archive.as_deref().map(Into::into),
+                restore_attempt: object.restore_attempt,
                 ..common
             },
             Self::DeleteMarker(marker) => proto::VersionRecord {
@@ -256,6 +268,7 @@ impl Record for VersionRow {
             }
             return Ok(marker);
         }
+        let archive = message.archive.map(Archive::try_from).transpose()?;
         Ok(Self::Object(ObjectRow {
             random: message.random,
             is_null: message.is_null,
@@ -266,6 +279,8 @@ impl Record for VersionRow {
             headers: at("headers").decode(message.headers)?,
             settings: object_settings(message.settings)?,
             content: at("content").decode(message.content)?,
+            archive: archive.map(Box::new),
+            restore_attempt: message.restore_attempt,
         }))
     }
 }

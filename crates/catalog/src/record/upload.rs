@@ -96,7 +96,7 @@ pub(crate) struct PartRow {
     pub(crate) etag: ETag,
     pub(crate) checksum: Option<ObjectChecksum>,
     pub(crate) last_modified: Timestamp,
-    /// Inline bytes or extents, never `Content::Parts`.
+    /// Location of the bytes, never `Content::Parts`.
     pub(crate) content: Content,
     /// See `NewPart::default_checksum`.
     pub(crate) default_checksum: Option<Checksum>,

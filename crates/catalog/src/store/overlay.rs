@@ -66,6 +66,17 @@ impl<S: Store> Store for Overlay<'_, S> {
             writes: &self.writes,
             written: None,
             position: Position::End,
+            end: None,
+        }
+    }
+
+    fn cursor_before(&self, end: &[u8]) -> Self::Cursor<'_> {
+        OverlayCursor {
+            stored: self.store.cursor_before(end),
+            writes: &self.writes,
+            written: None,
+            position: Position::End,
+            end: Some(end.to_vec()),
         }
     }
 }
@@ -87,6 +98,8 @@ pub struct OverlayCursor<'a, C> {
     writes: &'a Writes,
     written: Option<Peekable<Range<'a, Vec<u8>, Option<Bytes>>>>,
     position: Position<'a>,
+    /// Key from which all rows are hidden; `None` hides no row.
+    end: Option<Vec<u8>>,
 }
 
 /// Source of the current row.
@@ -111,6 +124,9 @@ impl<C: Cursor> OverlayCursor<'_, C> {
         self.position = loop {
             let written = self.written.as_mut().and_then(|rows| rows.peek().copied());
             let stored = self.stored.current().map(|(key, _)| key);
+            let is_visible = |key: &[u8]| self.end.as_deref().is_none_or(|end| key < end);
+            let written = written.filter(|(key, _)| is_visible(key));
+            let stored = stored.filter(|key| is_visible(key));
             let Some((key, value)) = written else {
                 break match stored {
                     Some(_) => Position::Stored,

@@ -7,14 +7,15 @@
 use std::collections::BTreeSet;
 
 use cairn_types::cluster::{MemberMove, PlacementGroup};
-use cairn_types::id::{DiskId, Epoch, PlacementGroupId, PoolId};
+use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::maintenance::MAX_MOVE_SOURCES;
+use cairn_types::storage_class::ClassTarget;
 
 use crate::apply::context::CommandContext;
 use crate::apply::topology::conflict;
 use crate::error::Error;
-use crate::record::cluster::PlacementGroupRow;
+use crate::record::cluster::{ClusterRow, PlacementGroupRow};
 use crate::store::{Store, StoreError};
 use crate::{key, record};
 
@@ -92,15 +93,19 @@ pub(super) fn remove_group<S: Store>(
     context: &mut CommandContext<'_, S>,
     id: PlacementGroupId,
     epoch: Epoch,
-    write_pool: PoolId,
+    cluster: &ClusterRow,
 ) -> Result<bool, Error> {
     let row_key = key::root::placement_group(id);
     let Some(PlacementGroupRow(group)) = context.get(&row_key)? else {
         return Ok(false);
     };
     check_epoch(&group, epoch)?;
-    if group.pool == write_pool {
+    if group.pool == cluster.write_pool {
         return Err(conflict("a placement group of the write pool cannot be removed").into());
+    }
+    let mut targets = cluster.storage_classes.values();
+    if targets.any(|target| *target == ClassTarget::Pool(group.pool)) {
+        return Err(conflict("a storage class is mapped to the placement group's pool").into());
     }
     let moves: Vec<MemberMove> = record::all(context.rows(), &key::root::moves_of(id))?;
     for open in moves {
