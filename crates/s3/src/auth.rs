@@ -26,6 +26,7 @@ use subtle::ConstantTimeEq;
 
 use crate::body::PayloadForm;
 use crate::code::Code;
+use crate::encryption::hide_customer_keys;
 use crate::error::S3Error;
 use crate::query::Query;
 use crate::route::Addressing;
@@ -500,8 +501,9 @@ fn has_unannounced_chunks(parts: &Parts) -> bool {
 
 /// Returns `SignatureDoesNotMatch` with the canonical request and the string to sign, so that the author of a
 /// client can compare them with what the client signed. Both texts are built from what the client sent, so
-/// they reveal no secret.
+/// they reveal no secret of the server. SSE-C keys are hidden, because clients log errors.
 fn mismatch(claim: &ClaimV4, canonical: &[u8], string_to_sign: &str) -> S3Error {
+    let canonical = &hide_customer_keys(canonical);
     S3Error::new(Code::SignatureDoesNotMatch)
         .detail("AWSAccessKeyId", claim.access_key.clone())
         .detail("StringToSign", string_to_sign)

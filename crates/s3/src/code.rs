@@ -4,8 +4,12 @@
 
 use http::StatusCode;
 
+/// Defines the codes from rows of name, status and message. A name that is not an identifier follows its
+/// variant in parentheses.
 macro_rules! codes {
-    ($($name:ident $status:literal $message:literal)+) => {
+    (@name $name:ident) => { stringify!($name) };
+    (@name $name:ident $text:literal) => { $text };
+    ($($name:ident $(($text:literal))? $status:literal $message:literal)+) => {
         /// S3 error code.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum Code {
@@ -19,7 +23,7 @@ macro_rules! codes {
             /// Name of the code in an error response, such as `NoSuchKey`.
             pub const fn name(self) -> &'static str {
                 match self {
-                    $(Self::$name => stringify!($name),)+
+                    $(Self::$name => codes!(@name $name $($text)?),)+
                 }
             }
 
@@ -83,7 +87,7 @@ codes! {
     InvalidBucketState 409 "The request is not valid for the current state of the bucket."
     InvalidChunkSizeError 403 "Only the last chunk is allowed to have a size less than 8192 bytes"
     InvalidDigest 400 "The Content-MD5 you specified was invalid."
-    InvalidEncryptionAlgorithmError 400 "The encryption request you specified is not valid. The valid value is AES256."
+    InvalidEncryptionAlgorithmError 400 "The Encryption request you specified is not valid. Supported value: AES256."
     InvalidHostHeader 400 "The host headers provided in the request used the incorrect style addressing."
     InvalidHttpMethod 400 "The request is made using an unexpected HTTP method."
     InvalidLocationConstraint 400 "The specified location-constraint is not valid"
@@ -108,6 +112,8 @@ codes! {
     InvalidToken 400 "The provided token is malformed or otherwise invalid."
     InvalidURI 400 "Couldn't parse the specified URI."
     KeyTooLongError 400 "Your key is too long"
+    KmsDisabled("KMS.DisabledException") 400 "The request was rejected because the specified KMS key is not enabled."
+    KmsNotFound("KMS.NotFoundException") 400 "The request was rejected because the specified entity or resource could not be found."
     MalformedACLError 400 "The XML you provided was not well-formed or did not validate against our published schema"
     MalformedPOSTRequest 400 "The body of your POST request is not well-formed multipart/form-data."
     MalformedPolicy 400 "This policy contains invalid Json"

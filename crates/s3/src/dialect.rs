@@ -137,6 +137,56 @@ impl Dialect {
         }
     }
 
+    /// Whether objects and buckets report `AES256` for encryption that only the cluster's default calls for
+    /// (AWS). Ceph reports only what a client has requested or configured.
+    pub const fn reports_cluster_encryption(self) -> bool {
+        matches!(self, Self::Aws)
+    }
+
+    /// Whether responses name a KMS key by its ARN (AWS). Ceph repeats the id as it was sent.
+    pub const fn reports_kms_key_as_arn(self) -> bool {
+        matches!(self, Self::Aws)
+    }
+
+    /// Whether a request for SSE-KMS must name its key (Ceph). AWS has a default key.
+    pub const fn requires_kms_key_id(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Whether the headers of SSE-S3 and SSE-KMS are ignored in the request for a part (Ceph). AWS rejects
+    /// them.
+    pub const fn ignores_encryption_of_parts(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Whether completing an SSE-C upload always needs the key (Ceph). AWS requires the key only if the
+    /// upload has a checksum algorithm.
+    pub const fn requires_customer_key_to_complete(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Whether SSE-C keys are rejected on a connection without TLS (AWS).
+    pub const fn requires_tls_for_customer_keys(self) -> bool {
+        matches!(self, Self::Aws)
+    }
+
+    /// Whether several conditions directly in the `Filter` of a lifecycle rule must all hold (Ceph). AWS
+    /// returns `MalformedXML` unless they are in `And`.
+    pub const fn combines_sibling_lifecycle_filters(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Whether lifecycle rules with a `Prefix` in place of a `Filter` must not overlap, and must not be mixed
+    /// with other rules (AWS).
+    pub const fn restricts_lifecycle_rules_without_filter(self) -> bool {
+        matches!(self, Self::Aws)
+    }
+
+    /// Whether transitions lead only to colder classes, and have minimum ages and sizes (AWS).
+    pub const fn restricts_transitions(self) -> bool {
+        matches!(self, Self::Aws)
+    }
+
     /// Error for more than ten tags on an object.
     pub const fn too_many_tags(self) -> Code {
         match self {

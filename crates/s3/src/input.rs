@@ -56,6 +56,7 @@ pub use policy::PutBucketPolicyInput;
 pub use put_object::{DeleteObjectInput, PutObjectInput};
 pub use range::{ByteRange, RangeSpec};
 pub use read_object::{ReadObjectInput, ReadPlan, ResponseOverrides};
+pub(crate) use request::header_text;
 pub use request::{BucketInput, Request, check_expected_owner, check_expected_source_owner};
 pub use tags::{
     PutBucketTaggingInput, PutObjectTaggingInput, TagChange, TaggingDirective, tags_of_bucket,

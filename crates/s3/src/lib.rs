@@ -17,6 +17,7 @@ pub mod code;
 pub mod cors;
 pub mod date;
 pub mod dialect;
+pub mod encryption;
 pub mod error;
 pub mod form;
 pub mod input;

@@ -125,11 +125,11 @@ operations! {
     GetBucketDefaultStorageClass: GET Bucket [Parameter("default-storage-class")] "s3:GetBucketDefaultStorageClass" None yes;
     PutBucketDefaultStorageClass: PUT Bucket [Parameter("default-storage-class")] "s3:PutBucketDefaultStorageClass" Document(MIB) no;
     GetBucketEncryption: GET Bucket [Parameter("encryption")] "s3:GetEncryptionConfiguration" None yes;
-    PutBucketEncryption: PUT Bucket [Parameter("encryption")] "s3:PutEncryptionConfiguration" Document(MIB) no;
-    DeleteBucketEncryption: DELETE Bucket [Parameter("encryption")] "s3:PutEncryptionConfiguration" None no;
+    PutBucketEncryption: PUT Bucket [Parameter("encryption")] "s3:PutEncryptionConfiguration" Document(MIB) yes;
+    DeleteBucketEncryption: DELETE Bucket [Parameter("encryption")] "s3:PutEncryptionConfiguration" None yes;
     GetBucketLifecycleConfiguration: GET Bucket [Parameter("lifecycle")] "s3:GetLifecycleConfiguration" None yes;
-    PutBucketLifecycleConfiguration: PUT Bucket [Parameter("lifecycle")] "s3:PutLifecycleConfiguration" Document(MIB) no;
-    DeleteBucketLifecycle: DELETE Bucket [Parameter("lifecycle")] "s3:PutLifecycleConfiguration" None no;
+    PutBucketLifecycleConfiguration: PUT Bucket [Parameter("lifecycle")] "s3:PutLifecycleConfiguration" Document(MIB) yes;
+    DeleteBucketLifecycle: DELETE Bucket [Parameter("lifecycle")] "s3:PutLifecycleConfiguration" None yes;
     GetBucketLogging: GET Bucket [Parameter("logging")] "s3:GetBucketLogging" None yes;
     PutBucketLogging: PUT Bucket [Parameter("logging")] "s3:PutBucketLogging" Document(MIB) yes;
     GetBucketNotificationConfiguration: GET Bucket [Parameter("notification")] "s3:GetBucketNotification" None yes;
@@ -208,7 +208,7 @@ operations! {
     GetObjectLegalHold: GET Object [Parameter("legal-hold")] "s3:GetObjectLegalHold" None yes;
     PutObjectLegalHold: PUT Object [Parameter("legal-hold")] "s3:PutObjectLegalHold" Document(MIB) yes;
     RenameObject: PUT Object [Parameter("renameObject")] "s3express:RenameObject" None no;
-    RestoreObject: POST Object [Parameter("restore")] "s3:RestoreObject" Document(MIB) no;
+    RestoreObject: POST Object [Parameter("restore")] "s3:RestoreObject" Document(MIB) yes;
     GetObjectRetention: GET Object [Parameter("retention")] "s3:GetObjectRetention" None yes;
     PutObjectRetention: PUT Object [Parameter("retention")] "s3:PutObjectRetention" Document(MIB) yes;
     SelectObjectContent: POST Object [Parameter("select"), Value("select-type", "2")] "s3:GetObject" Document(MIB) no;

@@ -7,6 +7,7 @@ mod buckets;
 mod list_objects;
 mod multipart;
 mod object;
+mod restore;
 mod settings;
 mod unconfigured;
 mod usage;
@@ -30,6 +31,7 @@ pub use object::{
     DeleteObjectsOutput, DeletedEntry, object_copied, object_deleted, object_head, object_stored,
     set_part_checksum,
 };
+pub use restore::{not_restored, restore_requested, set_always_restored, set_restore};
 pub use settings::{
     bucket_policy, bucket_policy_status, bucket_policy_stored, bucket_tags_stored,
     object_configured, preflight, set_legal_hold, set_retention, set_tagging_count, setting,
@@ -154,7 +156,7 @@ fn set_content_type(headers: &mut HeaderMap) {
 }
 
 /// Sets a header. Omits the header if `text` is not a valid value.
-fn set(headers: &mut HeaderMap, name: HeaderName, text: &str) {
+pub(crate) fn set(headers: &mut HeaderMap, name: HeaderName, text: &str) {
     if let Ok(value) = HeaderValue::from_bytes(text.as_bytes()) {
         headers.insert(name, value);
     }

@@ -1,11 +1,12 @@
 //! Rejects requests that use unsupported S3 features, before the operation starts.
 //!
-//! The headers in `HEADERS` are rejected, not ignored: a client that requests encryption and receives 200
-//! relies on the encryption.
+//! The headers in `HEADERS` are rejected, not ignored: a client that requests a feature and receives 200
+//! relies on its effect.
 
 use http::request::Parts;
 use http::{HeaderMap, Method};
 
+use crate::encryption::{self, AWS_KMS_DSSE};
 use crate::error::S3Error;
 use crate::query::Query;
 
@@ -26,7 +27,8 @@ const LOCK_HEADERS: [&str; 3] = [
     "x-amz-object-lock-retain-until-date",
 ];
 
-/// Unsupported headers. A `*` at the end matches all headers with this prefix.
+/// Unsupported headers. A `*` at the end matches all headers with this prefix, except the supported
+/// headers of object lock and encryption.
 const HEADERS: &[(&str, HeaderRule)] = &[
     ("x-amz-bucket-namespace", HeaderRule::AllowOnly(&["global"])),
     (
@@ -48,7 +50,13 @@ const HEADERS: &[(&str, HeaderRule)] = &[
 pub fn refuse(parts: &Parts, query: &Query) -> Result<(), S3Error> {
     for (name, value) in &parts.headers {
         let name = name.as_str();
-        if !name.starts_with("x-amz-") || LOCK_HEADERS.contains(&name) {
+        if name == "x-amz-server-side-encryption" && value == AWS_KMS_DSSE {
+            return Err(missing_feature(name, AWS_KMS_DSSE));
+        }
+        if !name.starts_with("x-amz-")
+            || LOCK_HEADERS.contains(&name)
+            || encryption::is_request_header(name)
+        {
             continue;
         }
         for (pattern, rule) in HEADERS {
@@ -132,9 +140,9 @@ mod tests {
     #[test]
     fn unsupported_headers_are_rejected_by_name() {
         for (name, value) in [
-            ("x-amz-server-side-encryption", "AES256"),
-            ("x-amz-server-side-encryption-customer-key", "k"),
-            ("x-amz-copy-source-server-side-encryption-customer-key", "k"),
+            ("x-amz-server-side-encryption", "aws:kms:dsse"),
+            ("x-amz-server-side-encryption-unknown", "k"),
+            ("x-amz-copy-source-server-side-encryption-unknown", "k"),
             ("x-amz-write-offset-bytes", "5"),
             ("x-amz-if-match-size", "5"),
             ("x-amz-if-match-initiated-time", "x"),

@@ -47,6 +47,12 @@ impl Policy {
         if needs_format_2 { 2 } else { 1 }
     }
 
+    /// Whether a condition or a variable refers to one of these keys, which must not be keys of tags.
+    pub fn uses_any_key(&self, names: &[&str]) -> bool {
+        let mut keys = self.statements.iter().flat_map(Statement::keys);
+        keys.any(|key| names.iter().any(|name| name.eq_ignore_ascii_case(key)))
+    }
+
     /// Checks that all keys in conditions and variables are supported. An unsupported key never has a value, so
     /// a denial that depends on it would apply to nobody or to everybody.
     ///

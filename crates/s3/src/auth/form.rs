@@ -17,6 +17,7 @@ use super::{
 use crate::body::PayloadForm;
 use crate::code::Code;
 use crate::date;
+use crate::encryption::{HIDDEN_KEY, names_customer_key};
 use crate::error::S3Error;
 use crate::form::Fields;
 
@@ -202,7 +203,11 @@ fn missing(name: &'static str) -> S3Error {
     )
 }
 
+/// Returns `SignatureDoesNotMatch`. The error repeats the policy, unless that may contain an SSE-C key.
 fn mismatch(access_key: &str, policy: &str, provided: &str) -> S3Error {
+    let decoded = STANDARD.decode(policy.split_whitespace().collect::<String>());
+    let has_key = decoded.is_ok_and(|json| names_customer_key(&json));
+    let policy = if has_key { HIDDEN_KEY } else { policy };
     let shortened: String = provided.chars().take(256).collect();
     S3Error::new(Code::SignatureDoesNotMatch)
         .detail("AWSAccessKeyId", access_key)

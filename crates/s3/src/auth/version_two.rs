@@ -21,6 +21,7 @@ use super::SKEW_LIMIT_MS;
 use super::claim::{skewed, spaced_hex, time_of_header};
 use crate::code::Code;
 use crate::date;
+use crate::encryption::hide_customer_keys;
 use crate::error::S3Error;
 use crate::operations::Operation;
 use crate::query::Query;
@@ -184,8 +185,7 @@ impl ClaimV2 {
                 }
             }
         }
-        let text = string_to_sign(&resource, &bare);
-        // Nothing in the string to sign is secret: the client sent all of it.
+        let text = hide_customer_keys(&string_to_sign(&resource, &bare));
         Err(S3Error::new(Code::SignatureDoesNotMatch)
             .detail("AWSAccessKeyId", self.access_key.clone())
             .detail("StringToSign", String::from_utf8_lossy(&text))

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::fields::Fields;
 use crate::code::Code;
+use crate::encryption::names_customer_key;
 use crate::error::S3Error;
 
 /// Fields that a form may contain without a condition in the policy. The other signature fields, such as
@@ -116,7 +117,10 @@ impl PostPolicy {
                 range.min = range.min.max(own.min);
                 range.max = range.max.min(own.max);
             } else if !condition.holds(fields, bucket) {
-                let text = condition.text();
+                let mut text = condition.text();
+                if names_customer_key(text.as_bytes()) {
+                    "the condition on the SSE-C key or its MD5".clone_into(&mut text);
+                }
                 return Err(denied(&format!("Policy Condition failed: {text}")));
             }
         }

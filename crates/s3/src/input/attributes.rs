@@ -7,6 +7,7 @@ use super::number::PAGE_LIMIT;
 use super::request::Request;
 use crate::code::Code;
 use crate::dialect::Dialect;
+use crate::encryption::{CustomerKey, refuse_algorithm};
 use crate::error::S3Error;
 
 const ATTRIBUTES: &str = "x-amz-object-attributes";
@@ -28,6 +29,8 @@ pub struct ObjectAttributesInput {
     pub limit: u32,
     /// Dialect of the response.
     pub dialect: Dialect,
+    /// SSE-C key of the object.
+    pub customer_key: Option<CustomerKey>,
 }
 
 /// Attribute that `GetObjectAttributes` can return.
@@ -39,7 +42,7 @@ pub enum ObjectAttribute {
     Checksum,
     /// Parts of a multipart upload.
     ObjectParts,
-    /// Storage class that was requested when the object was written.
+    /// Current storage class.
     StorageClass,
     /// Length in bytes.
     ObjectSize,
@@ -65,6 +68,7 @@ impl ObjectAttributesInput {
     /// `InvalidArgument` for unknown attributes and malformed numbers, `InvalidRequest` without attributes.
     pub fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         let (bucket, key) = request.object()?;
+        refuse_algorithm(request.headers())?;
         let text = request.header(ATTRIBUTES)?.unwrap_or_default();
         let names = text
             .split(',')
@@ -92,6 +96,7 @@ impl ObjectAttributesInput {
             after: u16::try_from(after).unwrap_or(u16::MAX),
             limit: limit.min(PAGE_LIMIT),
             dialect: request.dialect,
+            customer_key: CustomerKey::parse(request.headers())?,
         })
     }
 

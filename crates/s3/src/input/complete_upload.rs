@@ -9,6 +9,7 @@ use super::request::{Request, header_text};
 use crate::checksum;
 use crate::code::Code;
 use crate::dialect::Dialect;
+use crate::encryption::CustomerKey;
 use crate::error::S3Error;
 
 /// Input of `CompleteMultipartUpload`.
@@ -27,6 +28,8 @@ pub struct CompleteUploadInput {
     pub checksum_kind: Option<ChecksumKind>,
     /// Length in bytes that the object must have, or `None` if the request does not specify this.
     pub declared_len: Option<u64>,
+    /// SSE-C key of the upload.
+    pub customer_key: Option<CustomerKey>,
 }
 
 impl CompleteUploadInput {
@@ -54,6 +57,7 @@ impl CompleteUploadInput {
             condition: write_condition(request)?,
             checksum: object_checksum(request, parts.len())?,
             checksum_kind: checksum_kind(request)?,
+            customer_key: CustomerKey::parse(request.headers())?,
             declared_len,
             parts,
         })

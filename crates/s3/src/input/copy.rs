@@ -8,7 +8,7 @@ use cairn_types::storage_class::StorageClass;
 use cairn_types::version::NamedVersion;
 
 use super::conditions::{ReadConditions, write_condition};
-use super::multipart::UploadInput;
+use super::multipart::{UploadInput, part_customer_key};
 use super::number::part_number;
 use super::object_headers::{object_headers, storage_class, website_redirect};
 use super::object_settings::ObjectSettingsInput;
@@ -19,6 +19,7 @@ use super::versions::named_version;
 use crate::body::parse_checksum_algorithm;
 use crate::code::Code;
 use crate::dialect::Dialect;
+use crate::encryption::{BucketEncryption, CustomerKey, RequestedEncryption};
 use crate::error::S3Error;
 use crate::route::{parse_bucket, parse_key};
 use crate::uri::{self, Plus};
@@ -34,6 +35,8 @@ pub struct CopySource {
     pub version: Option<NamedVersion>,
     /// Conditions on the source.
     pub conditions: ReadConditions,
+    /// SSE-C key of the source.
+    pub customer_key: Option<CustomerKey>,
 }
 
 /// Whether a copy gets the headers of the copied object or those in the request.
@@ -42,7 +45,7 @@ pub enum MetadataDirective {
     /// Headers of the copied object.
     Copy,
     /// Headers in the request.
-    Replace(ObjectHeaders),
+    Replace(Box<ObjectHeaders>),
 }
 
 /// Input of `CopyObject`.
@@ -69,6 +72,10 @@ pub struct CopyObjectInput {
     /// Checksum algorithm of the copy. If this is `None`, the source's algorithm is used, or CRC-64/NVME if
     /// the source has no checksum.
     pub checksum: Option<ChecksumAlgorithm>,
+    /// Encryption that the headers request. It is never copied from the source.
+    pub encryption: RequestedEncryption,
+    /// Whether the object is copied to itself, so that only a new encryption could change it.
+    is_unchanged: bool,
 }
 
 /// Input of `UploadPartCopy`.
@@ -82,6 +89,8 @@ pub struct UploadPartCopyInput {
     pub source: CopySource,
     /// Byte range to copy, or `None` for the whole source.
     pub range: Option<CopyRange>,
+    /// SSE-C key of the upload.
+    pub customer_key: Option<CustomerKey>,
 }
 
 /// Source bytes that are copied into a part.
@@ -132,6 +141,7 @@ impl CopySource {
             key: parse_key(key)?,
             version,
             conditions: ReadConditions::parse_copy(request.headers())?,
+            customer_key: CustomerKey::parse_source(request.headers())?,
         })
     }
 }
@@ -140,8 +150,7 @@ impl CopyObjectInput {
     /// Parses the input.
     ///
     /// # Errors
-    /// `InvalidArgument` for a malformed source or an unknown directive, `InvalidRequest` for a copy of an
-    /// object to itself that changes nothing.
+    /// `InvalidArgument` for a malformed source or an unknown directive.
     pub fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         const ALGORITHM: &str = "x-amz-checksum-algorithm";
         request.refuse_version()?;
@@ -149,7 +158,9 @@ impl CopyObjectInput {
         let source = CopySource::parse(request)?;
         let metadata = match request.header("x-amz-metadata-directive")?.as_deref() {
             None | Some("COPY") => MetadataDirective::Copy,
-            Some("REPLACE") => MetadataDirective::Replace(object_headers(request.headers())?),
+            Some("REPLACE") => {
+                MetadataDirective::Replace(Box::new(object_headers(request.headers())?))
+            }
             Some(other) => {
                 return Err(S3Error::invalid_argument(
                     "x-amz-metadata-directive",
@@ -169,14 +180,8 @@ impl CopyObjectInput {
         let changes = metadata != MetadataDirective::Copy
             || checksum.is_some()
             || storage_class.is_some()
-            || website_redirect.is_some();
-        if is_same && !changes {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
-                "This copy request is illegal because it is trying to copy an object to itself without changing the \
-                 object's metadata, storage class, website redirect location or encryption attributes.",
-            ));
-        }
+            || website_redirect.is_some()
+            || source.customer_key.is_some();
         Ok(Self {
             bucket,
             key,
@@ -188,7 +193,25 @@ impl CopyObjectInput {
             tagging: TaggingDirective::parse(request)?,
             condition: write_condition(request)?,
             checksum: checksum.transpose()?,
+            encryption: RequestedEncryption::parse(request.headers(), request.dialect)?,
+            is_unchanged: is_same && !changes,
         })
+    }
+
+    /// Rejects a copy of an object to itself that changes nothing. An encryption that the request or the
+    /// bucket's configuration names counts as a change.
+    ///
+    /// # Errors
+    /// `InvalidRequest`, or the error of `RequestedEncryption::mode_in`.
+    pub fn check_against(&self, bucket: &BucketEncryption) -> Result<(), S3Error> {
+        if self.is_unchanged && self.encryption.mode_in(bucket)?.is_none() {
+            return Err(S3Error::with_message(
+                Code::InvalidRequest,
+                "This copy request is illegal because it is trying to copy an object to itself without changing the \
+                 object's metadata, storage class, website redirect location or encryption attributes.",
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -203,6 +226,7 @@ impl UploadPartCopyInput {
             number: part_number(request.query().get("partNumber").unwrap_or_default())?,
             target: UploadInput::parse(request)?,
             source: CopySource::parse(request)?,
+            customer_key: part_customer_key(request)?,
             range: range
                 .map(|text| CopyRange::parse(&text, request.dialect))
                 .transpose()?,

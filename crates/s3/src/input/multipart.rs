@@ -16,6 +16,7 @@ use super::request::Request;
 use crate::auth::SignatureLocation;
 use crate::body::{BodyDeclaration, parse_checksum_algorithm};
 use crate::code::Code;
+use crate::encryption::{CustomerKey, RequestedEncryption, refuse_algorithm};
 use crate::error::S3Error;
 
 /// Placeholder for a malformed upload id in a request. It matches no upload, because real ids are random.
@@ -33,6 +34,8 @@ pub struct CreateUploadInput {
     pub upload: NewUpload,
     /// ACL, tags and lock of the future object.
     pub settings: ObjectSettingsInput,
+    /// Encryption that the headers request.
+    pub encryption: RequestedEncryption,
 }
 
 /// Input of operations whose only argument is an upload, such as `AbortMultipartUpload`.
@@ -55,6 +58,8 @@ pub struct UploadPartInput {
     pub number: u16,
     /// Declared length and checksums of the body.
     pub body: BodyDeclaration,
+    /// SSE-C key of the upload.
+    pub customer_key: Option<CustomerKey>,
     /// Whether the request must declare a checksum for the part. This applies only if the upload has a
     /// composite checksum.
     must_declare_checksum: bool,
@@ -71,6 +76,8 @@ pub struct ListPartsInput {
     pub limit: u32,
     /// Encoding of the key in the response.
     pub encoding: KeyEncoding,
+    /// SSE-C key of the upload.
+    pub customer_key: Option<CustomerKey>,
 }
 
 impl CreateUploadInput {
@@ -92,6 +99,7 @@ impl CreateUploadInput {
                 ..NewUpload::default()
             },
             settings: ObjectSettingsInput::parse(request)?,
+            encryption: RequestedEncryption::parse(request.headers(), request.dialect)?,
         })
     }
 }
@@ -131,6 +139,7 @@ impl UploadPartInput {
             number: part_number(request.query().get("partNumber").unwrap_or_default())?,
             target: UploadInput::parse(request)?,
             body: sized_body(request)?,
+            customer_key: part_customer_key(request)?,
             must_declare_checksum: request.dialect.requires_composite_part_checksums()
                 && !is_presigned,
         })
@@ -180,8 +189,17 @@ impl ListPartsInput {
             after: u16::try_from(after).unwrap_or(u16::MAX),
             limit: page_len(query, "max-parts")?,
             encoding: KeyEncoding::parse(request)?,
+            customer_key: CustomerKey::parse(request.headers())?,
         })
     }
+}
+
+/// Parses the SSE-C key of a part. All other encryption settings come from the upload.
+pub(super) fn part_customer_key(request: &Request<'_>) -> Result<Option<CustomerKey>, S3Error> {
+    if !request.dialect.ignores_encryption_of_parts() {
+        refuse_algorithm(request.headers())?;
+    }
+    CustomerKey::parse(request.headers())
 }
 
 /// Parses the checksum algorithm and type of an upload. The default type is composite, except for CRC64NVME,

@@ -35,6 +35,7 @@ pub(super) fn object_headers(headers: &HeaderMap) -> Result<ObjectHeaders, S3Err
         website_redirect: website_redirect(headers)?,
         user: user_metadata(headers)?,
         storage_class: storage_class(headers)?.unwrap_or_default(),
+        encryption: None,
     };
     let system = [
         &parsed.content_type,

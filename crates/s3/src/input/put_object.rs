@@ -13,6 +13,7 @@ use super::object_settings::ObjectSettingsInput;
 use super::request::Request;
 use crate::body::{BODY_LIMIT, BodyDeclaration};
 use crate::code::Code;
+use crate::encryption::RequestedEncryption;
 use crate::error::S3Error;
 
 /// Input of `PutObject`.
@@ -30,6 +31,8 @@ pub struct PutObjectInput {
     pub settings: ObjectSettingsInput,
     /// Declared length and checksums of the body.
     pub body: BodyDeclaration,
+    /// Encryption that the headers request.
+    pub encryption: RequestedEncryption,
 }
 
 /// Input of `DeleteObject`.
@@ -77,6 +80,7 @@ impl PutObjectInput {
             headers: object_headers(request.headers())?,
             settings: ObjectSettingsInput::parse(request)?,
             condition: write_condition(request)?,
+            encryption: RequestedEncryption::parse(request.headers(), request.dialect)?,
         })
     }
 }

@@ -15,6 +15,7 @@ use crate::auth::Caller;
 use crate::code::Code;
 use crate::date::parse_http_date;
 use crate::dialect::HeaderEncoding;
+use crate::encryption::{CustomerKey, refuse_algorithm};
 use crate::error::S3Error;
 
 /// Input of `GetObject` and `HeadObject`.
@@ -38,6 +39,8 @@ pub struct ReadObjectInput {
     pub overrides: ResponseOverrides,
     /// Encoding of non-ASCII metadata in the response.
     pub metadata_encoding: HeaderEncoding,
+    /// SSE-C key of the object.
+    pub customer_key: Option<CustomerKey>,
     if_range: Option<String>,
     part_out_of_range: Code,
 }
@@ -86,6 +89,7 @@ impl ReadObjectInput {
     ///   anonymous request
     pub fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         let (bucket, key) = request.object()?;
+        refuse_algorithm(request.headers())?;
         let range = request.header("range")?;
         let part = request.query().get("partNumber").map(part_number);
         let part_number = part.transpose()?;
@@ -106,6 +110,7 @@ impl ReadObjectInput {
             includes_checksum: mode.is_some_and(|mode| mode.eq_ignore_ascii_case("ENABLED")),
             overrides: ResponseOverrides::parse(request)?,
             metadata_encoding: request.dialect.metadata_encoding(),
+            customer_key: CustomerKey::parse(request.headers())?,
             if_range: request.header("if-range")?,
             part_out_of_range: request.dialect.part_out_of_range(),
         })

@@ -103,7 +103,7 @@ impl Request<'_> {
 }
 
 /// Returns all values of a header, joined with commas.
-pub(super) fn header_text(
+pub(crate) fn header_text(
     headers: &HeaderMap,
     name: &'static str,
 ) -> Result<Option<String>, S3Error> {

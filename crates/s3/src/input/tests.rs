@@ -3,6 +3,7 @@ use crate::auth::{Caller, Verified};
 use crate::body::{BodyDeclaration, PayloadForm};
 use crate::code::Code;
 use crate::dialect::Dialect;
+use crate::encryption::BucketEncryption;
 use crate::error::S3Error;
 use crate::list_token;
 use crate::operations::Operation;
@@ -107,6 +108,7 @@ fn object(len: u64, content: Content) -> ObjectVersion {
         checksum: None,
         headers: ObjectHeaders::default(),
         content,
+        archive: None,
     }
 }
 
@@ -264,6 +266,12 @@ fn response_overrides_require_a_signed_request() {
     assert_eq!(error, Code::InvalidArgument);
 }
 
+fn checked_copy(request: &Request<'_>) -> Result<CopyObjectInput, S3Error> {
+    let input = CopyObjectInput::parse(request)?;
+    input.check_against(&BucketEncryption::default())?;
+    Ok(input)
+}
+
 #[test]
 fn copy_source_is_decoded_once_and_requires_bucket_and_key() {
     let copy = |source: &str| {
@@ -271,7 +279,7 @@ fn copy_source_is_decoded_once_and_requires_bucket_and_key() {
             "PUT",
             "/bucket/key",
             &[("x-amz-copy-source", source)],
-            CopyObjectInput::parse,
+            checked_copy,
         )
         .map(|input| {
             (
@@ -317,7 +325,7 @@ fn copy_directive_selects_the_source_of_the_headers() {
     let copy = |headers: &[(&str, &str)]| {
         let source = [("x-amz-copy-source", "bucket/key"), ("content-type", "a/b")];
         let headers = [&source[..], headers].concat();
-        parse("PUT", "/bucket/key", &headers, CopyObjectInput::parse)
+        parse("PUT", "/bucket/key", &headers, checked_copy)
     };
     let replaced = copy(&[("x-amz-metadata-directive", "REPLACE")]).unwrap();
     match replaced.metadata {

@@ -259,7 +259,7 @@ fn checksum_text(checksum: &ObjectChecksum, part_count: u16) -> String {
 pub(super) fn part_count(content: &Content) -> u16 {
     match content {
         Content::Parts { parts, .. } => u16::try_from(parts.len()).unwrap_or(u16::MAX),
-        Content::Inline(_) | Content::Extents(_) => 0,
+        Content::Inline(_) | Content::Extents(_) | Content::Archived => 0,
     }
 }
 

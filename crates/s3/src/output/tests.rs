@@ -273,6 +273,7 @@ fn list_parts_response_matches_s3() {
         after: 1,
         limit: 2,
         encoding: KeyEncoding::Plain,
+        customer_key: None,
     };
     let output = ListPartsOutput {
         dialect: Dialect::Ceph,
@@ -492,6 +493,7 @@ fn stored_object() -> ObjectVersion {
             ..ObjectHeaders::default()
         },
         content: Content::Extents(Vec::new()),
+        archive: None,
     }
 }
 

@@ -1,7 +1,6 @@
 //! Responses to requests for a bucket configuration that has not been set.
 //!
-//! Source: responses recorded from S3. The exception is `GetBucketEncryption`: S3 reports `AES256`, but Cairn
-//! does not encrypt objects and returns the error that S3 returned before it encrypted all buckets.
+//! Source: responses recorded from S3.
 
 use bytes::Bytes;
 use cairn_types::name::BucketName;
@@ -16,7 +15,7 @@ use crate::xml::writer::XmlWriter;
 /// Returns the default or empty document of the configuration that `operation` reads.
 ///
 /// # Errors
-/// A 404 if the configuration has no default: a specific code such as `NoSuchLifecycleConfiguration`, or
+/// A 404 if the configuration has no default: a specific code such as `NoSuchWebsiteConfiguration`, or
 /// `NoSuchConfiguration` if the configuration is addressed by id.
 pub fn unconfigured(operation: Operation, bucket: &BucketName) -> Result<Response<Bytes>, S3Error> {
     let missing = |code| Err(S3Error::new(code).detail("BucketName", bucket.as_str()));
@@ -41,10 +40,6 @@ pub fn unconfigured(operation: Operation, bucket: &BucketName) -> Result<Respons
             empty_list("ListInventoryConfigurationsResult")
         }
         Operation::ListBucketMetricsConfigurations => empty_list("ListMetricsConfigurationsResult"),
-        Operation::GetBucketEncryption => {
-            missing(Code::ServerSideEncryptionConfigurationNotFoundError)
-        }
-        Operation::GetBucketLifecycleConfiguration => missing(Code::NoSuchLifecycleConfiguration),
         Operation::GetBucketMetadataConfiguration => missing(Code::MetadataConfigurationNotFound),
         Operation::GetBucketReplication => missing(Code::ReplicationConfigurationNotFoundError),
         Operation::GetBucketWebsite => missing(Code::NoSuchWebsiteConfiguration),

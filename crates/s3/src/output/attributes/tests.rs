@@ -37,6 +37,7 @@ fn completed(checksum: Option<ObjectChecksum>) -> ObjectVersion {
             upload: UploadId::new(1),
             parts: vec![part(1), part(2), part(4)],
         },
+        archive: None,
     }
 }
 
@@ -49,6 +50,7 @@ fn input(attributes: &[ObjectAttribute], dialect: Dialect) -> ObjectAttributesIn
         after: 1,
         limit: 1,
         dialect,
+        customer_key: None,
     }
 }
 
