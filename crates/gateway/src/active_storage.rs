@@ -22,6 +22,7 @@ mod route;
 use std::net::SocketAddr;
 
 use cairn_compute::Operation;
+use cairn_s3::encryption::CustomerKey;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use tracing::Instrument;
@@ -120,7 +121,9 @@ impl Gateway {
         let engine = RequestEngine::new(&self.engine, &self.clock);
         let authorizing = self.authorize_read(&verified, parts, &url, origin, &engine);
         let access = authorizing.await?;
-        let reduced = reduce::reduce(&access, &url, &document).await?;
+        self.check_key_transport(&parts.headers, origin)?;
+        let customer = CustomerKey::parse(&parts.headers)?;
+        let reduced = reduce::reduce(self, &access, &url, &document, customer.as_ref()).await?;
         let mut response = cbor::response(reduced, document.layout, self.engine.cpu()).await;
         crate::bucket_headers::add_bucket_charge(response.headers_mut(), &access);
         Ok(response)

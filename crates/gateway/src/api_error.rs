@@ -4,6 +4,7 @@ use std::panic::AssertUnwindSafe;
 
 use cairn_client::{MutateError, QueryError};
 use cairn_engine::{ReadError, StageError};
+use cairn_keys::KeyError;
 use cairn_runtime::error_chain;
 use cairn_s3::code::Code;
 use cairn_s3::date::format_http_date;
@@ -91,6 +92,10 @@ pub enum UnavailableReason {
     StorageDiskFull,
     /// Stored metadata that the request needs is damaged, and no intact copy has taken over.
     MetadataDamaged,
+    /// The external provider of KMS keys is unreachable, sealed or not configured.
+    KeyProvider,
+    /// A cluster key cannot be decrypted: the master key is missing or wrong.
+    MasterKey,
 }
 
 impl UnavailableReason {
@@ -109,6 +114,8 @@ impl UnavailableReason {
             Self::MetadataDiskFull => "metadata-disk-full",
             Self::StorageDiskFull => "storage-disk-full",
             Self::MetadataDamaged => "metadata-damaged",
+            Self::KeyProvider => "key-provider",
+            Self::MasterKey => "master-key",
         }
     }
 }
@@ -137,22 +144,26 @@ impl ApiError {
         }
     }
 
+    /// Replaces the message that the client receives.
+    pub(crate) fn replace_message(mut self, message: &'static str) -> Self {
+        self.s3_error = self.s3_error.replace_message(message);
+        self
+    }
+
     fn metadata_disk_full() -> Self {
-        let mut error = Self::unavailable(
+        let error = Self::unavailable(
             UnavailableReason::MetadataDiskFull,
             &Refusal::MetadataDiskFull,
         );
         let message =
             "The server's metadata disk is full. Objects can be read and deleted, but not added.";
-        error.s3_error = error.s3_error.replace_message(message);
-        error
+        error.replace_message(message)
     }
 
     fn metadata_damaged(cause: &impl ToString) -> Self {
-        let mut error = Self::unavailable(UnavailableReason::MetadataDamaged, cause);
+        let error = Self::unavailable(UnavailableReason::MetadataDamaged, cause);
         let message = "The server's metadata for this request is damaged. Its log names the place and the remedy.";
-        error.s3_error = error.s3_error.replace_message(message);
-        error
+        error.replace_message(message)
     }
 
     /// Creates an error (500) for a request that may have taken effect, or may yet do so.
@@ -281,9 +292,11 @@ impl ApiError {
             | Code::BucketNotEmpty
             | Code::NoSuchBucketPolicy
             | Code::NoSuchCORSConfiguration
+            | Code::NoSuchLifecycleConfiguration
             | Code::NoSuchPublicAccessBlockConfiguration
             | Code::NoSuchTagSet
-            | Code::OwnershipControlsNotFoundError => [bucket, None],
+            | Code::OwnershipControlsNotFoundError
+            | Code::ServerSideEncryptionConfigurationNotFoundError => [bucket, None],
             Code::NoSuchKey => [key, None],
             Code::NoSuchVersion => [key, names.version.map(|id| ("VersionId", id))],
             Code::NoSuchUpload | Code::InvalidPartOrder => {
@@ -373,6 +386,46 @@ impl From<QueryError> for ApiError {
     }
 }
 
+impl From<KeyError> for ApiError {
+    fn from(error: KeyError) -> Self {
+        let unavailable =
+            |reason, message| Self::unavailable(reason, &error).replace_message(message);
+        match &error {
+            KeyError::NotFound(id) => {
+                S3Error::with_message(Code::KmsNotFound, format!("Invalid keyId '{id:.256}'"))
+                    .into()
+            }
+            KeyError::Disabled(name) => {
+                S3Error::with_message(Code::KmsDisabled, format!("{name} is disabled.")).into()
+            }
+            KeyError::Unavailable(_) => unavailable(
+                UnavailableReason::KeyProvider,
+                "The key provider is unavailable. The server's log names the cause.",
+            ),
+            KeyError::NoMasterKey => unavailable(
+                UnavailableReason::MasterKey,
+                "Encryption needs a master key, and the server has none (setting cluster.master_key_file).",
+            ),
+            KeyError::OtherMasterKey(_) => unavailable(
+                UnavailableReason::MasterKey,
+                "The server does not have the master key that protects the encryption key.",
+            ),
+            // The unknown outcome concerns the creation of a key. The S3 request has had no effect.
+            KeyError::Metadata(MutateError::Unknown { .. }) => {
+                Self::unavailable(UnavailableReason::NoMetadataLeader, &error)
+            }
+            KeyError::Metadata(error) => error.clone().into(),
+            // `Gateway::open_data_key` answers the errors of SSE-C, which depend on operation and dialect.
+            KeyError::NoCustomerKey
+            | KeyError::WrongCustomerKey
+            | KeyError::Damaged
+            | KeyError::Exists(_)
+            | KeyError::InvalidName
+            | KeyError::BuiltIn => Self::internal(error.to_string()),
+        }
+    }
+}
+
 impl From<UploadBodyError> for ApiError {
     fn from(error: UploadBodyError) -> Self {
         S3Error::from(error).into()
@@ -390,7 +443,10 @@ impl From<ReadError> for ApiError {
             ReadError::Stripe { .. } => {
                 Self::unavailable(UnavailableReason::TooFewShards, &error_chain(&error))
             }
-            ReadError::Record { .. } => Self::internal(error_chain(&error)),
+            ReadError::Archived => Code::InvalidObjectState.into(),
+            ReadError::Record { .. } | ReadError::KeyRequired | ReadError::Decrypt(_) => {
+                Self::internal(error_chain(&error))
+            }
         }
     }
 }
@@ -407,11 +463,10 @@ where
             StageError::Busy(_) | StageError::TooSlow => Self::slow_down(),
             StageError::Spool(_) => Self::internal(error_chain(&error)),
             StageError::Full { .. } => {
-                let mut full = Self::unavailable(UnavailableReason::StorageDiskFull, &error);
+                let full = Self::unavailable(UnavailableReason::StorageDiskFull, &error);
                 let message =
                     "The server's disks are full. Objects can be read and deleted, but not added.";
-                full.s3_error = full.s3_error.replace_message(message);
-                full
+                full.replace_message(message)
             }
             StageError::Unavailable { .. } => {
                 Self::unavailable(UnavailableReason::NoWriteQuorum, &error_chain(&error))
@@ -468,6 +523,12 @@ impl From<Refusal> for ApiError {
                     .into();
             }
             Refusal::QuotaExceeded => Code::QuotaExceeded,
+            Refusal::InvalidObjectState => {
+                return Self::with_message(
+                    Code::InvalidObjectState,
+                    "Restore is not allowed for the object's current storage class",
+                );
+            }
             Refusal::ObjectTooLarge => Code::EntityTooLarge,
             Refusal::ChecksumMismatch => {
                 return Self::with_message(
@@ -593,6 +654,7 @@ mod tests {
             key: ObjectKey::parse("original").unwrap(),
             version: None,
             conditions: cairn_s3::input::ReadConditions::default(),
+            customer_key: None,
         };
         for (code, detail) in [
             (Code::NoSuchBucket, ("BucketName", "source")),
@@ -643,6 +705,7 @@ mod tests {
             key: ObjectKey::parse("original").unwrap(),
             version: None,
             conditions: cairn_s3::input::ReadConditions::default(),
+            customer_key: None,
         };
         let absent = ApiError::from(marker()).with_copy_source(&source);
         assert_eq!(absent.code(), Code::NoSuchKey);

@@ -13,6 +13,7 @@ pub(crate) mod action;
 mod bucket_access;
 pub(crate) mod context;
 mod permission_check;
+mod upload_conditions;
 
 use std::sync::{Arc, LazyLock};
 
@@ -41,6 +42,7 @@ use action::{HeaderAction, header_actions};
 pub(crate) use bucket_access::{BucketAccess, SettingsRetries, upload_key};
 use context::RequestEnvironment;
 pub(crate) use permission_check::PermissionCheck;
+pub(crate) use upload_conditions::completed_version;
 
 /// Object ownership that applies if a bucket has no ownership controls. New buckets in the AWS dialect do not
 /// use this default, because `CreateBucket` always stores ownership controls there.
@@ -337,7 +339,7 @@ impl Authorizer {
         Ok(Arc::new(access))
     }
 
-    /// Fetches the current rules of a bucket and caches them.
+    /// Fetches the current rules of a bucket and caches them. Unchanged settings are not parsed again.
     async fn fetch_rules(
         &self,
         name: &BucketName,
@@ -347,6 +349,11 @@ impl Authorizer {
         let buckets = engine.buckets();
         let entry = buckets.lookup(name).await?;
         let current = buckets.settings(&entry).await?.value;
+        if let Some(cached) = self.rules.get(current.bucket.bucket)
+            && cached.settings == current.settings
+        {
+            return Ok((current.bucket, cached));
+        }
         let rules = BucketRules::parse(&current.bucket, current.settings, DEFAULT_OWNERSHIP)?;
         let rules = Arc::new(rules);
         self.rules.insert(current.bucket.bucket, &rules);

@@ -15,16 +15,19 @@ mod api_error;
 mod authorize;
 mod body_drain;
 mod bucket_headers;
+mod cold_tier;
 mod copy_body;
 mod cors;
 mod delayed_response;
 mod dev;
 mod document_body;
+mod encryption;
 pub mod faults;
 mod framing;
 mod header_case;
 mod http2;
 mod identities;
+mod lifecycle_headers;
 pub mod listen;
 mod lookahead;
 mod ops;
@@ -50,6 +53,8 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use cairn_engine::Engine;
 use cairn_engine::budget::Budget;
+use cairn_keys::Keys;
+use cairn_lifecycle::Day;
 use cairn_runtime::metrics::{Counter, Gauge};
 use cairn_runtime::{Metrics, SharedClock, timer_now};
 use cairn_s3::auth::Authenticator;
@@ -91,6 +96,8 @@ pub struct GatewayConfig {
     /// Time for which the gateway still accepts connections and serves requests after the shutdown signal.
     /// Meanwhile, load balancers notice the failing readiness probe.
     pub drain_delay: Duration,
+    /// Length of the days for which `RestoreObject` keeps a temporary copy.
+    pub lifecycle_day: Day,
     /// Settings of the active storage API.
     pub active_storage: ActiveStorageConfig,
     /// Features of `cairn dev`; `None` in a cluster.
@@ -118,6 +125,7 @@ pub struct Gateway {
     engine: Engine,
     authorizer: Authorizer,
     identities: Identities,
+    keys: Keys,
     authenticator: Authenticator,
     addressing: Addressing,
     config: GatewayConfig,
@@ -137,6 +145,7 @@ impl Gateway {
     pub fn new(
         engine: Engine,
         identities: Identities,
+        keys: Keys,
         config: GatewayConfig,
         clock: SharedClock,
         metrics: Metrics,
@@ -147,6 +156,7 @@ impl Gateway {
             authorizer: Authorizer::new(config.dialect),
             engine,
             identities,
+            keys,
             authenticator: authenticator(&config, &addressing),
             addressing,
             documents: Budget::new(DOCUMENT_BUDGET_BYTES, Gauge::default()),

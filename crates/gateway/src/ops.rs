@@ -4,6 +4,8 @@
 mod abort_multipart_upload;
 mod bucket_acl;
 mod bucket_cors;
+mod bucket_encryption;
+mod bucket_lifecycle;
 mod bucket_object_lock;
 mod bucket_ownership_controls;
 mod bucket_policy;
@@ -36,6 +38,7 @@ mod public_access_block;
 mod put_object;
 mod quota;
 mod resource_tags;
+mod restore_object;
 mod unconfigured;
 mod upload_part;
 mod upload_part_copy;
@@ -135,6 +138,12 @@ pub(crate) fn dispatch(
         Operation::GetBucketCors => bucket_cors::get(context).boxed(),
         Operation::PutBucketCors => bucket_cors::put(context, body).boxed(),
         Operation::DeleteBucketCors => bucket_cors::delete(context).boxed(),
+        Operation::GetBucketEncryption => bucket_encryption::get(context).boxed(),
+        Operation::PutBucketEncryption => bucket_encryption::put(context, body).boxed(),
+        Operation::DeleteBucketEncryption => bucket_encryption::delete(context).boxed(),
+        Operation::GetBucketLifecycleConfiguration => bucket_lifecycle::get(context).boxed(),
+        Operation::PutBucketLifecycleConfiguration => bucket_lifecycle::put(context, body).boxed(),
+        Operation::DeleteBucketLifecycle => bucket_lifecycle::delete(context).boxed(),
         Operation::GetBucketLogging => bucket_switches::get_logging(context).boxed(),
         Operation::PutBucketLogging => bucket_switches::put_logging(context, body).boxed(),
         Operation::GetBucketOwnershipControls => bucket_ownership_controls::get(context).boxed(),
@@ -175,8 +184,6 @@ pub(crate) fn dispatch(
         | Operation::GetBucketIntelligentTieringConfiguration
         | Operation::GetBucketInventoryConfiguration
         | Operation::GetBucketMetricsConfiguration
-        | Operation::GetBucketEncryption
-        | Operation::GetBucketLifecycleConfiguration
         | Operation::GetBucketMetadataConfiguration
         | Operation::GetBucketReplication
         | Operation::GetBucketWebsite => unconfigured::get(context).boxed(),
@@ -196,6 +203,7 @@ pub(crate) fn dispatch(
         Operation::GetObjectTagging => object_tagging::get(context).boxed(),
         Operation::PutObjectTagging => object_tagging::put(context, body).boxed(),
         Operation::DeleteObjectTagging => object_tagging::delete(context).boxed(),
+        Operation::RestoreObject => restore_object::serve(context, body).boxed(),
 
         Operation::CreateMultipartUpload => create_multipart_upload::serve(context).boxed(),
         Operation::UploadPart => upload_part::serve(context, body).boxed(),
@@ -217,10 +225,6 @@ pub(crate) fn dispatch(
         | Operation::CreateSession
         | Operation::PutBucketAbac
         | Operation::PutBucketDefaultStorageClass
-        | Operation::PutBucketEncryption
-        | Operation::DeleteBucketEncryption
-        | Operation::PutBucketLifecycleConfiguration
-        | Operation::DeleteBucketLifecycle
         | Operation::PutBucketNotificationConfiguration
         | Operation::PutBucketReplication
         | Operation::DeleteBucketReplication
@@ -249,7 +253,6 @@ pub(crate) fn dispatch(
         | Operation::UpdateObjectEncryption
         | Operation::GetPart
         | Operation::RenameObject
-        | Operation::RestoreObject
         | Operation::SelectObjectContent
         | Operation::GetObjectTorrent => {
             future::err(not_implemented(context.route.operation)).boxed()
@@ -326,7 +329,7 @@ impl<'a> OperationContext<'a> {
         &self,
         body: RequestBody,
         declaration: BodyDeclaration,
-        parse: fn(&[u8]) -> Result<T, S3Error>,
+        parse: impl FnOnce(&[u8]) -> Result<T, S3Error> + Send + 'static,
     ) -> Result<T, ApiError> {
         let len_max = match self.route.operation.row().body {
             BodyKind::Document(len_max) => len_max,

@@ -184,6 +184,7 @@ impl Gateway {
             .map_err(|error| error.with_resource(&route))?;
         // Rejects headers and parameters that need unimplemented features.
         unsupported::refuse(parts, &route.query)?;
+        self.check_key_transport(&parts.headers, origin)?;
 
         let context = OperationContext {
             gateway: self,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cairn_engine::{BodyLength, Engine, Source, StageError, StagedBody, Target};
+use cairn_engine::{BodyLength, Engine, Source, StageError, StageOptions, StagedBody, Target};
 use cairn_runtime::SharedClock;
 
 /// Time limit for the metadata calls and retries of a request. It is restarted once the request's body has
@@ -54,8 +54,9 @@ impl RequestEngine {
         target: &Target,
         len: impl Into<BodyLength>,
         source: S,
+        options: &StageOptions,
     ) -> Result<StagedBody, StageError<S::Error>> {
-        let staged = self.engine.stage(target, len, source).await;
+        let staged = self.engine.stage(target, len, source, options).await;
         self.restart_deadline();
         staged
     }

@@ -1,4 +1,4 @@
-//! Bucket rules: the settings that authorization depends on, parsed once and cached with their epoch.
+//! Bucket rules: the settings that requests depend on, parsed once and cached with their epoch.
 //!
 //! Cached rules may be outdated. The `authorize` module explains why this never allows or denies a request
 //! wrongly.
@@ -12,10 +12,13 @@ use cairn_iam::authorization::BucketFacts;
 use cairn_iam::ownership::Ownership;
 use cairn_iam::policy::{Attachment, Policy};
 use cairn_iam::public_access::PublicAccessBlock;
+use cairn_lifecycle::Configuration;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 
+use cairn_s3::encryption::BucketEncryption;
+use cairn_s3::xml::encryption::parse_encryption;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
 use cairn_s3::xml::switches::{Payer, parse_request_payment};
@@ -28,7 +31,7 @@ const CACHE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Approximate memory that one bucket's rules use, not counting stored documents such as the policy.
 const RULES_BYTES: usize = 1024;
 
-/// Bucket settings that authorization depends on, in parsed form.
+/// Bucket settings that requests depend on, in parsed form.
 #[derive(Debug)]
 pub(crate) struct BucketRules {
     /// Settings that the rules were parsed from.
@@ -41,6 +44,8 @@ pub(crate) struct BucketRules {
     /// ACL of the bucket; private if none was set.
     pub(crate) acl: Acl,
     pub(crate) payer: Payer,
+    pub(crate) encryption: BucketEncryption,
+    pub(crate) lifecycle: Option<Configuration>,
     policy: Option<Policy>,
 }
 
@@ -76,6 +81,8 @@ impl BucketRules {
             ownership: ownership(&settings)?.unwrap_or(default_ownership),
             public_access: public_access(&settings)?,
             payer: payer(&settings)?,
+            encryption: encryption(&settings)?,
+            lifecycle: lifecycle(&settings)?,
             acl: settings.acl.clone().unwrap_or_else(|| Acl::private(&owner)),
             owner,
             policy,
@@ -109,7 +116,9 @@ impl BucketRules {
         let policy = policy.map_or(0, |policy| 4 * policy.text.text().len());
         let documents = self.settings.documents.values();
         let documents: usize = documents.map(|document| document.text().len()).sum();
-        RULES_BYTES + policy + documents
+        let lifecycle = self.lifecycle.as_ref();
+        let lifecycle = lifecycle.map_or(0, |parsed| size_of_val(parsed.rules.as_slice()));
+        RULES_BYTES + policy + documents + lifecycle
     }
 }
 
@@ -142,6 +151,22 @@ fn payer(settings: &BucketSettings) -> Result<Payer, ApiError> {
         ApiError::internal(format!(
             "parse the payment configuration of a bucket: {error}"
         ))
+    })
+}
+
+fn encryption(settings: &BucketSettings) -> Result<BucketEncryption, ApiError> {
+    let Some(document) = settings.documents.get(&DocumentKind::Encryption) else {
+        return Ok(BucketEncryption::default());
+    };
+    parse_encryption(document.text())
+        .map_err(|error| ApiError::internal(format!("parse the encryption of a bucket: {error}")))
+}
+
+fn lifecycle(settings: &BucketSettings) -> Result<Option<Configuration>, ApiError> {
+    let document = settings.documents.get(&DocumentKind::Lifecycle);
+    let parsed = document.map(Configuration::from_document).transpose();
+    parsed.map_err(|error| {
+        ApiError::internal(format!("parse the lifecycle rules of a bucket: {error}"))
     })
 }
 

@@ -1,11 +1,14 @@
 //! A gateway for unit tests, whose metadata nodes are unreachable.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::{Buckets, IdentityCache, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Config, Dependencies, Engine};
 use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
+use cairn_keys::{Keys, KeysConfig};
+use cairn_lifecycle::Day;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::in_process;
 use cairn_rpc::socket::Dialer;
@@ -42,6 +45,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         meta_nodes: Vec::new(),
         write_pool: PoolId::new(0),
         maintenance: cairn_types::cluster::Maintenance::default(),
+        storage_classes: BTreeMap::new(),
     });
     let peers = Peers::new(caller, Dialer::new(&metrics), []);
     let parts = Dependencies {
@@ -53,6 +57,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         tasks: Tasks::new(),
         metrics: metrics.clone(),
     };
+    let keys = Keys::new(meta.clone(), None, KeysConfig::default(), &metrics);
     let identities = Identities {
         root_key: "root".to_owned(),
         root: Credential {
@@ -79,9 +84,10 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         },
         idle_timeout: Duration::from_secs(30),
         drain_delay: Duration::ZERO,
+        lifecycle_day: Day::REAL,
         active_storage: ActiveStorageConfig::default(),
         dev: None,
     };
     let engine = Engine::new(parts, Config::default());
-    Gateway::new(engine, identities, config, Arc::clone(clock), metrics)
+    Gateway::new(engine, identities, keys, config, Arc::clone(clock), metrics)
 }

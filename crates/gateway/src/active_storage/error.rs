@@ -114,7 +114,7 @@ impl From<ApiError> for ActiveStorageError {
     fn from(error: ApiError) -> Self {
         let code = error.code();
         let status = match code.status() {
-            StatusCode::FORBIDDEN => StatusCode::UNAUTHORIZED,
+            StatusCode::FORBIDDEN if code != Code::InvalidObjectState => StatusCode::UNAUTHORIZED,
             status if status.is_server_error() && code != Code::NotImplemented => status,
             // In this API, 404 means an unknown operation, so a missing object is 400 too.
             _ => StatusCode::BAD_REQUEST,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cairn_engine::{ReadError, ReduceError, ReduceRequest, Reduced};
 use cairn_s3::auth::Verified;
 use cairn_s3::code::Code;
+use cairn_s3::encryption::{CustomerKey, CustomerKeyUse};
 use cairn_types::name::ObjectKey;
 use cairn_types::object::ObjectVersion;
 use http::request::Parts;
@@ -15,6 +16,7 @@ use super::object_url::ObjectUrl;
 use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, RequestCaller};
+use crate::cold_tier::check_readable;
 use crate::origin::Origin;
 use crate::request_engine::RequestEngine;
 
@@ -48,17 +50,23 @@ impl Gateway {
 /// # Errors
 /// Those of `GetObject`; the range is not within the object; or the bytes do not fit their description.
 pub(super) async fn reduce(
+    gateway: &Gateway,
     access: &BucketAccess,
     url: &ObjectUrl,
     document: &Document,
+    customer: Option<&CustomerKey>,
 ) -> Result<Reduced, ActiveStorageError> {
     for _ in access.engine().read_attempts() {
         // Boxed because this future is large.
         let version = Box::pin(meant_version(access, url)).await?;
+        check_readable(&version)?;
+        let key = gateway.open_data_key(&version.headers, customer, CustomerKeyUse::Version);
+        let key = key.await?;
         let request = ReduceRequest {
             range: document.range(version.len)?,
             reduction: document.reduction.clone(),
             encoding: document.encoding.clone(),
+            key,
         };
         let (engine, bucket) = (access.engine().get(), access.entry());
         match engine.reduce(&bucket, &version, request).await {

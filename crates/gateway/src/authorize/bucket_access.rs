@@ -1,7 +1,7 @@
 //! Permission checks for one request on one bucket. Tracks the bucket's rules and the permissions granted so
 //! far, and provides the settings guard.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use cairn_client::Indexed;
 use cairn_engine::Engine;
@@ -26,6 +26,7 @@ use super::action::{
     BYPASS_GOVERNANCE, HeaderAction, compares_etag, header_actions, versioned_action,
 };
 use super::permission_check::{ObjectAttributes, PermissionCheck};
+use super::upload_conditions::{INHERITED_KEYS, continued_upload, inherited_conditions};
 use super::{Authorizer, RequestCaller};
 use crate::acl::RequestedSettings;
 use crate::api_error::{ApiError, UnavailableReason};
@@ -48,6 +49,10 @@ pub(crate) struct BucketAccess {
     caller: Arc<RequestCaller>,
     engine: RequestEngine,
     state: Mutex<AccessState>,
+    /// Upload that the request adds a part to or completes.
+    upload: OnceLock<UploadInput>,
+    /// Condition keys of that upload. They are looked up once a policy needs them.
+    inherited: OnceLock<Context>,
 }
 
 struct AccessState {
@@ -88,6 +93,8 @@ impl BucketAccess {
             authorizer,
             caller,
             engine,
+            upload: OnceLock::new(),
+            inherited: OnceLock::new(),
             state: Mutex::new(AccessState {
                 entry,
                 rules,
@@ -211,6 +218,10 @@ impl BucketAccess {
         route: &Route,
         headers: &HeaderMap,
     ) -> Result<(), ApiError> {
+        if let Some(upload) = continued_upload(route) {
+            self.upload.get_or_init(|| upload);
+            self.inherit_conditions().await?;
+        }
         let check = |action, object| PermissionCheck {
             key: route.target.key().cloned(),
             object,
@@ -509,6 +520,32 @@ impl BucketAccess {
         Ok(())
     }
 
+    /// Returns rules that were fetched after the request began, and uses them from now on.
+    ///
+    /// # Errors
+    /// Those of `refresh_rules`; `AccessDenied` if these rules no longer allow the request.
+    pub(crate) async fn fresh_rules(&self) -> Result<Arc<BucketRules>, ApiError> {
+        if !self.lock().is_fresh {
+            self.refresh_and_reauthorize().await?;
+        }
+        Ok(self.rules())
+    }
+
+    /// Looks up the condition keys of the request's upload, if the policy in use refers to them.
+    async fn inherit_conditions(&self) -> Result<(), ApiError> {
+        let rules = self.rules();
+        if let (Some(upload), None) = (self.upload.get(), self.inherited.get())
+            && let Some(policy) = rules.as_iam_bucket().policy
+            && policy.uses_any_key(&INHERITED_KEYS)
+        {
+            let (engine, bucket) = (self.engine.get(), self.entry());
+            // Boxed, so that the look-up does not enlarge the future of every request.
+            let conditions = Box::pin(inherited_conditions(&engine, &bucket, upload)).await?;
+            self.inherited.get_or_init(|| conditions);
+        }
+        Ok(())
+    }
+
     /// Fetches the current rules of the bucket, and checks the payment and all granted permissions again.
     /// The settings guard accepts the request after a refresh, so it can no longer reveal that outdated rules
     /// granted a permission.
@@ -517,6 +554,7 @@ impl BucketAccess {
         if !self.has_payer() {
             return Err(Code::AccessDenied.into());
         }
+        self.inherit_conditions().await?;
         let granted = self.lock().granted.clone();
         let denied = |check: &&PermissionCheck| !self.decide(check).0.is_allowed();
         match granted.iter().find(denied) {
@@ -557,6 +595,12 @@ impl BucketAccess {
             return Context::new();
         }
         let mut conditions = self.caller.conditions.clone();
+        if let Some(inherited) = self.inherited.get() {
+            for key in INHERITED_KEYS {
+                conditions.remove(key);
+            }
+            conditions.overlay(inherited);
+        }
         conditions.overlay(&check.conditions);
         for key in ["aws:ResourceAccount", "s3:ResourceAccount"] {
             conditions.add_text(key, rules.owner.as_str());

@@ -325,7 +325,7 @@ mod tests {
                 rule.operations = vec![Operation::ListObjects, Operation::ListParts];
             }),
             ("operation", lose, |rule| {
-                rule.operations = vec![Operation::RestoreObject];
+                rule.operations = vec![Operation::SelectObjectContent];
             }),
             ("operation", lose, |rule| {
                 rule.operations = vec![Operation::OptionsObject];

@@ -6,26 +6,44 @@ use cairn_s3::input::UploadInput;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{Committed, WriteCondition};
 use cairn_types::object::ObjectHeaders;
+use http::HeaderMap;
 
 use crate::acl::RequestedSettings;
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, SettingsRetries, upload_key};
+use crate::encryption::ChosenEncryption;
+use crate::rules::BucketRules;
 
 /// Object whose bytes are staged and that is ready to be committed.
 pub(super) struct NewObject {
     pub(super) key: ObjectKey,
+    /// Headers to store, except for the encryption.
     pub(super) headers: ObjectHeaders,
+    pub(super) encryption: ChosenEncryption,
     /// Requested ACL, tags and lock.
     pub(super) settings: RequestedSettings,
     /// Condition on the current version of the key, such as `If-None-Match`.
     pub(super) condition: WriteCondition,
 }
 
+impl NewObject {
+    /// Adds `x-amz-expiration` if a lifecycle rule expires the version that the object has become.
+    pub(super) fn report_expiration(
+        &self,
+        headers: &mut HeaderMap,
+        rules: &BucketRules,
+        version: &Committed,
+    ) {
+        let tags = &self.settings.tags;
+        rules.report_expiration(headers, &self.key, version.len, tags, version.last_modified);
+    }
+}
+
 /// Commits an object. If the bucket's settings have changed since the request was authorized, authorizes the
-/// request again and derives the object's owner and ACL from the new settings.
+/// request again and derives the object's owner, ACL and encryption from the new settings.
 pub(super) async fn commit(
     access: &BucketAccess,
-    object: &NewObject,
+    object: &mut NewObject,
     mut staged: StagedBody,
 ) -> Result<Indexed<Committed>, ApiError> {
     let mut retries = SettingsRetries::default();
@@ -35,8 +53,16 @@ pub(super) async fn commit(
             bucket,
             key: object.key.clone(),
         };
+        let rules = access.rules();
+        object
+            .encryption
+            .revise(&rules.encryption, &mut staged)
+            .await?;
         let described = ObjectMetadata {
-            headers: object.headers.clone(),
+            headers: ObjectHeaders {
+                encryption: object.encryption.stored(),
+                ..object.headers.clone()
+            },
             settings: access.new_object_settings(&object.settings).await?,
         };
         let committed = engine.commit(&target, &mut staged, &described, &object.condition);

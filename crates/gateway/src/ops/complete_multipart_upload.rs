@@ -6,18 +6,21 @@ use cairn_client::MutateError;
 use cairn_client::uploads::Completion;
 use cairn_engine::Engine;
 use cairn_s3::code::Code;
+use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{CompleteUploadInput, IMPOSSIBLE_ETAG};
 use cairn_s3::output::CompleteUploadOutput;
 use cairn_s3::xml::complete_upload::parse_complete;
 use cairn_types::checksum::ChecksumAlgorithm;
 use cairn_types::namespace::Refusal;
-use cairn_types::namespace::data::{UploadInfo, WriteCondition};
+use cairn_types::namespace::data::{Committed, UploadInfo, WriteCondition};
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::version::NamedVersion;
+use http::HeaderMap;
 
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
-use crate::authorize::upload_key;
+use crate::authorize::{completed_version, upload_key};
 use crate::request_body::RequestBody;
 use crate::request_url::request_url;
 
@@ -31,7 +34,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let (access, target) = (context.bucket_access()?, &input.target);
     let info = &match context.upload_info(target).await {
         Ok(info) => {
-            input.check_against(&info, context.gateway.config.dialect)?;
+            check(context, input, &info).await?;
             Some(info)
         }
         // The upload may be missing because an earlier attempt of this request completed it. Continue,
@@ -65,7 +68,59 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         key: &input.target.key,
         committed: &committed.value,
     };
-    Ok(with_index(committed.index, output.to_response()))
+    let mut response = output.to_response();
+    let headers = describe_version(context, input, info.as_ref(), &committed.value).await?;
+    response.headers_mut().extend(headers);
+    Ok(with_index(committed.index, response))
+}
+
+/// Checks the checksums and the SSE-C key of the request against the open upload.
+async fn check(
+    context: OperationContext<'_>,
+    input: &CompleteUploadInput,
+    upload: &UploadInfo,
+) -> Result<(), ApiError> {
+    let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
+    let dialect = gateway.config.dialect;
+    input.check_against(upload, dialect)?;
+    let needs_key = upload.checksum.is_some() || dialect.requires_customer_key_to_complete();
+    if needs_key || customer.is_some() {
+        let checked = gateway.check_customer_key(&upload.headers, customer, CustomerKeyUse::Upload);
+        checked.await?;
+    }
+    Ok(())
+}
+
+/// Returns the headers for the encryption and the expiration of the new version. `upload` is `None` if an
+/// earlier request has completed the upload; only then can this function fail.
+async fn describe_version(
+    context: OperationContext<'_>,
+    input: &CompleteUploadInput,
+    upload: Option<&UploadInfo>,
+    committed: &Committed,
+) -> Result<HeaderMap, ApiError> {
+    let (gateway, access) = (context.gateway, context.bucket_access()?);
+    let (target, customer) = (&input.target, input.customer_key.as_ref());
+    let mut headers = HeaderMap::new();
+    let (stored, tags) = if let Some(upload) = upload {
+        (upload.headers.clone(), upload.settings.tags.clone())
+    } else {
+        let id = Some(NamedVersion::of(committed.version, committed.is_null));
+        let version = completed_version(&context.engine(), &access.entry(), target, id).await?;
+        let Some(version) = version else {
+            return Ok(headers);
+        };
+        if customer.is_some() {
+            gateway
+                .check_customer_key(&version.headers, customer, CustomerKeyUse::Upload)
+                .await?;
+        }
+        (version.headers, version.settings.tags)
+    };
+    gateway.report_encryption(&mut headers, stored.encryption.as_deref(), customer);
+    let (rules, created) = (access.rules(), committed.last_modified);
+    rules.report_expiration(&mut headers, &target.key, committed.len, &tags, created);
+    Ok(headers)
 }
 
 /// Builds the error for a refused `CompleteMultipartUpload`. Like S3, adds details such as the part number or

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cairn_engine::{CopyFrom, CopySource as CopyBytes, ReadError};
 use cairn_iam::Action;
 use cairn_s3::code::Code;
+use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{
     CopyObjectInput, CopySource, MetadataDirective, TaggingDirective, check_expected_source_owner,
@@ -20,8 +21,10 @@ use super::commit::{NewObject, commit};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
 use crate::bucket_headers::add_bucket_charge;
+use crate::cold_tier::check_readable;
 use crate::copy_body::CopyBody;
 use crate::delayed_response::CompletedWork;
+use crate::encryption::ChosenEncryption;
 
 /// Maximum length of a copied object: 5 GiB. Larger ones need `UploadPartCopy`.
 const COPY_LEN_MAX: u64 = 5 << 30;
@@ -54,6 +57,10 @@ pub(super) async fn open_source(
     for _ in context.request_engine.read_attempts() {
         let found = access.authorized_version(&source.key, source.version, GET_OBJECT, true);
         let version = found.await.map_err(with_source)?.value;
+        check_readable(&version)?;
+        let (gateway, customer) = (context.gateway, source.customer_key.as_ref());
+        let key = gateway.open_data_key(&version.headers, customer, CustomerKeyUse::Version);
+        let key = key.await?;
         let now = context.gateway.clock.now();
         source.conditions.check_copy_source(&version, now)?;
         let range = range(version.len)?;
@@ -61,6 +68,7 @@ pub(super) async fn open_source(
             bucket: access.entry(),
             version,
             range: Some(range),
+            key,
         };
         match context.engine().copy_source(&from).await {
             Ok(bytes) => {
@@ -87,13 +95,15 @@ pub(super) async fn open_source(
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = CopyObjectInput::parse(&context.request())?;
     let access = Arc::clone(context.bucket_access()?);
+    // The response can begin before the commit, so its encryption must not depend on outdated rules.
+    input.check_against(&access.fresh_rules().await?.encryption)?;
     let target = context.target(&input.key)?;
     let mut settings = context.resolve_settings(input.settings).await?;
     access.new_object_settings(&settings).await?;
     let CopyOriginal {
         version,
         bytes,
-        response_headers,
+        mut response_headers,
     } = open_source(context, &input.source, full_range).await?;
     quota::check_len(&access, Some(bytes.len())).await?;
     let headers = match input.metadata {
@@ -102,7 +112,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             storage_class: input.storage_class,
             ..version.headers
         },
-        MetadataDirective::Replace(headers) => headers,
+        MetadataDirective::Replace(headers) => *headers,
     };
     settings.tags = match input.tagging {
         TaggingDirective::Copy => version.settings.tags,
@@ -115,17 +125,24 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         .unwrap_or(ChecksumAlgorithm::DEFAULT);
     let len = bytes.len();
     let body = CopyBody::new(bytes, algorithm, context.engine().cpu().clone());
-    let object = NewObject {
+    let encryption =
+        ChosenEncryption::choose(context.gateway, &access, &input.encryption, Some(len));
+    let mut encryption = encryption.await?;
+    encryption.report(context.gateway, &mut response_headers);
+    let options = encryption.stage_options(headers.storage_class);
+    let mut object = NewObject {
         key: input.key,
         headers,
+        encryption,
         settings,
         condition: input.condition,
     };
     let work = async move {
-        let staged = access.engine().stage(&target, len, body).await?;
-        let stored = commit(&access, &object, staged).await?;
+        let staged = access.engine().stage(&target, len, body, &options).await?;
+        let stored = commit(&access, &mut object, staged).await?;
         let mut headers = HeaderMap::new();
         set_committed_version(&mut headers, &stored.value);
+        object.report_expiration(&mut headers, &access.rules(), &stored.value);
         // With versioning suspended, S3 returns the version id `null` for a copy, but not for `PutObject`.
         if access.rules().settings.versioning == Some(Versioning::Suspended) {
             set_version(&mut headers, NamedVersion::Null);

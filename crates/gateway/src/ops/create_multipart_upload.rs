@@ -9,29 +9,38 @@ use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::NewUpload;
 
 use super::{OperationContext, OperationResult, with_index};
+use crate::encryption::ChosenEncryption;
 
-/// Creates a multipart upload.
+/// Creates a multipart upload, with the data key for all its parts.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = CreateUploadInput::parse(&context.request())?;
     let access = context.bucket_access()?;
     let settings = &context.resolve_settings(input.settings).await?;
     let (key, requested) = (&input.key, &input.upload);
+    let (gateway, requested_encryption) = (context.gateway, &input.encryption);
     let create = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-        let upload = NewUpload {
+        let mut upload = NewUpload {
             settings: access.new_object_settings(settings).await?,
             initiator: (access.caller().account())
                 .filter(|account| account.as_str() != bucket.owner)
                 .cloned(),
             ..requested.clone()
         };
-        Ok(engine.uploads().create(&bucket, key, &upload).await?)
+        let encryption = ChosenEncryption::choose(gateway, access, requested_encryption, Some(0));
+        let encryption = encryption.await?;
+        upload.headers.encryption = encryption.stored();
+        let created = engine.uploads().create(&bucket, key, &upload).await?;
+        Ok((created, encryption))
     };
-    let created = access.retry_on_settings_change(create).await?;
+    let (created, mut encryption) = access.retry_on_settings_change(create).await?;
     let target = UploadInput {
         bucket: input.bucket,
         key: input.key,
         upload: created.value.upload,
     };
-    let response = upload_created(&target, input.upload.checksum);
+    let mut response = upload_created(&target, input.upload.checksum);
+    let (headers, rules) = (response.headers_mut(), access.rules());
+    encryption.report(gateway, headers);
+    rules.report_abort(headers, &target.key, created.value.initiated);
     Ok(with_index(created.index, response))
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cairn_client::Indexed;
 use cairn_engine::{Download, Engine, ReadError};
 use cairn_runtime::error_chain;
+use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::input::{ByteRange, ReadObjectInput, ReadPlan};
 use cairn_s3::output::{
     describes_parts, object_head, set_legal_hold, set_part_checksum, set_retention,
@@ -20,6 +21,7 @@ use http::{HeaderValue, Method, Response};
 use super::{OperationContext, OperationResult};
 use crate::api_error::ApiError;
 use crate::authorize::BucketAccess;
+use crate::cold_tier::check_readable;
 use crate::response_body::{ResponseBody, StreamError};
 
 /// Returns an object, or only its headers for `HeadObject`.
@@ -57,13 +59,26 @@ async fn read(
     let object =
         access.authorized_version(&input.key, input.version, context.action(), with_content);
     let object = object.await?;
-    let plan = input.plan(&object.value, context.gateway.clock.now())?;
-    let part_checksum = if describes_parts(&object.value, context.gateway.config.dialect) {
+    if with_content {
+        check_readable(&object.value)?;
+    }
+    let (gateway, stored) = (context.gateway, &object.value.headers);
+    let plan = input.plan(&object.value, gateway.clock.now())?;
+    let (customer, usage) = (input.customer_key.as_ref(), CustomerKeyUse::Version);
+    let key = if with_content && plan != ReadPlan::NotModified {
+        gateway.open_data_key(stored, customer, usage).await?
+    } else {
+        gateway.check_customer_key(stored, customer, usage).await?;
+        None
+    };
+    let part_checksum = if describes_parts(&object.value, gateway.config.dialect) {
         part_checksum(access, input, &plan, &object.value).await?
     } else {
         None
     };
-    let head = response_head(access, input, &plan, &object, part_checksum.as_ref());
+    let mut head = response_head(access, input, &plan, &object, part_checksum.as_ref());
+    gateway.report_encryption(head.headers_mut(), stored.encryption.as_deref(), customer);
+    gateway.report_restore(head.headers_mut(), &object.value);
     let range = plan.range(object.value.len).filter(|_| with_content);
     let Some(ByteRange { start, len }) = range else {
         return Ok(head.map(|()| ResponseBody::empty()));
@@ -72,7 +87,7 @@ async fn read(
         return Ok(head.map(|()| ResponseBody::full(bytes)));
     }
     let (engine, bucket) = (context.engine(), access.entry());
-    match Box::pin(engine.get(&bucket, &object.value, start..start + len)).await {
+    match Box::pin(engine.get(&bucket, &object.value, start..start + len, key.as_ref())).await {
         Ok(download) => {
             let stream = futures::stream::unfold(Some(download), next_chunk);
             Ok(head.map(|()| ResponseBody::sized(stream, len)))
@@ -82,9 +97,9 @@ async fn read(
     }
 }
 
-/// Returns a range of an inline object, which needs no download.
+/// Returns a range of an unencrypted inline object, which needs no download.
 fn inline_bytes(object: &ObjectVersion, start: u64, len: u64) -> Option<Bytes> {
-    let Content::Inline(bytes) = &object.content else {
+    let (Content::Inline(bytes), None) = (&object.content, &object.headers.encryption) else {
         return None;
     };
     let range = usize::try_from(start).ok()?..usize::try_from(start + len).ok()?;
@@ -136,9 +151,14 @@ fn response_head(
     if let Some(checksum) = part_checksum {
         set_part_checksum(headers, checksum, &object.value);
     }
+    let (rules, version) = (access.rules(), &object.value);
+    if input.version.is_none() {
+        let (tags, created) = (&version.settings.tags, version.last_modified);
+        rules.report_expiration(headers, &input.key, version.len, tags, created);
+    }
     // As in S3, the version id `null` is reported only if versioning has been enabled or suspended on the
     // bucket.
-    if object.value.is_null && access.rules().settings.versioning.is_some() {
+    if version.is_null && rules.settings.versioning.is_some() {
         set_version(headers, NamedVersion::Null);
     }
     head

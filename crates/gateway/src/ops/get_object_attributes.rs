@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_engine::{Engine, ReadError};
+use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::input::{ObjectAttribute, ObjectAttributesInput};
 use cairn_s3::output::{ObjectAttributesOutput, PartAttributes, describes_parts};
 use cairn_types::namespace::root::BucketEntry;
@@ -19,6 +20,11 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     for _ in context.request_engine.read_attempts() {
         let object = access.authorized_version(&input.key, input.version, context.action(), false);
         let object = object.await?;
+        let (stored, customer) = (&object.value.headers, input.customer_key.as_ref());
+        context
+            .gateway
+            .check_customer_key(stored, customer, CustomerKeyUse::Version)
+            .await?;
         let Some(parts) = parts(access, &input, &object.value).await? else {
             // The version was replaced before its parts were looked up: look up the new one.
             continue;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_engine::Engine;
+use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::input::ListPartsInput;
 use cairn_s3::output::ListPartsOutput;
 use cairn_types::namespace::root::BucketEntry;
@@ -33,6 +34,12 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         page.value.parts.clear();
     }
     let info = &page.value.info;
+    let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
+    // The checksums of parts reveal something about their content, so they need the SSE-C key.
+    if info.checksum.is_some() || customer.is_some() {
+        let checked = gateway.check_customer_key(&info.headers, customer, CustomerKeyUse::Upload);
+        checked.await?;
+    }
     let output = ListPartsOutput {
         input: &input,
         info,
@@ -42,5 +49,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         parts: &page.value.parts,
         truncated: page.value.truncated,
     };
-    Ok(with_index(page.index, output.to_response()))
+    let (mut response, rules) = (output.to_response(), access.rules());
+    rules.report_abort(response.headers_mut(), &input.target.key, info.initiated);
+    Ok(with_index(page.index, response))
 }

@@ -7,15 +7,12 @@ use cairn_s3::form::{
 };
 use cairn_s3::input::PutObjectInput;
 use cairn_s3::operations::Operation;
-use cairn_s3::output::object_stored;
 use cairn_s3::query::Query;
 use cairn_s3::route::{RequestTarget, Route};
-use cairn_types::checksum::ChecksumAlgorithm;
 use http::header;
 use http::request::Parts;
 
-use super::commit::{NewObject, commit};
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult, put_object, with_index};
 use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::request_body::RequestBody;
@@ -84,32 +81,13 @@ pub(crate) async fn open(
 /// is a plain success status or a redirect.
 pub(crate) async fn serve(context: OperationContext<'_>, form: Form) -> OperationResult {
     let input = PutObjectInput::of_form(&context.request())?;
-    let access = context.bucket_access()?;
-    let target = context.target(&input.key)?;
-    let settings = context.resolve_settings(input.settings).await?;
-    // Rejects an invalid ACL before the file is read. The commit determines the final settings.
-    access.new_object_settings(&settings).await?;
-    let len = input.body.len();
-    let source = context.verified_body(form.file, input.body, Some(ChecksumAlgorithm::Crc64Nvme));
-    let staged = context.request_engine.stage(&target, len, source);
-    let staged = staged.await?;
-    let object = NewObject {
-        key: input.key,
-        headers: input.headers,
-        settings,
-        condition: input.condition,
-    };
-    let stored = commit(access, &object, staged).await?;
-    let etag = &stored.value.etag;
-    let response = form.response.stored(
-        &request_url(context.parts),
-        &input.bucket,
-        &object.key,
-        etag,
-    );
+    let (bucket, key) = (input.bucket.clone(), input.key.clone());
+    let (stored, put_response) = put_object::store(context, input, form.file).await?;
+    let (url, etag) = (request_url(context.parts), &stored.value.etag);
+    let response = form.response.stored(&url, &bucket, &key, etag);
     // Adds the headers that a `PutObject` response would have, such as the version id.
     let (mut head, body) = response.into_parts();
-    for (name, value) in object_stored(&stored.value).headers() {
+    for (name, value) in put_response.headers() {
         head.headers.entry(name).or_insert(value.clone());
     }
     let response = http::Response::from_parts(head, body);

@@ -1,32 +1,59 @@
 //! `PutObject`.
 
+use bytes::Bytes;
+use cairn_client::Indexed;
 use cairn_s3::input::PutObjectInput;
 use cairn_s3::output::object_stored;
 use cairn_types::checksum::ChecksumAlgorithm;
+use cairn_types::namespace::data::Committed;
+use http::Response;
+use http_body::Body;
 
 use super::commit::{NewObject, commit};
 use super::{OperationContext, OperationResult, quota, with_index};
+use crate::api_error::ApiError;
+use crate::encryption::ChosenEncryption;
 use crate::request_body::RequestBody;
 
-/// Stores an object. As in S3, an object without a declared checksum gets a CRC-64/NVME.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let input = PutObjectInput::parse(&context.request())?;
+    let (stored, response) = store(context, input, body).await?;
+    Ok(with_index(stored.index, response))
+}
+
+/// Stores an object, and returns its version with the response of `PutObject`. As in S3, an object without a
+/// declared checksum gets a CRC-64/NVME.
+pub(super) async fn store<B>(
+    context: OperationContext<'_>,
+    input: PutObjectInput,
+    body: B,
+) -> Result<(Indexed<Committed>, Response<Bytes>), ApiError>
+where
+    B: Body<Data = Bytes> + Unpin + Send,
+    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
     let len = input.body.len();
-    let access = context.bucket_access()?;
-    let target = context.target(&input.key)?;
+    let (gateway, access) = (context.gateway, context.bucket_access()?);
     let settings = context.resolve_settings(input.settings).await?;
     // Rejects an invalid ACL before the body is read. The commit determines the final settings.
     access.new_object_settings(&settings).await?;
     quota::check_len(access, len).await?;
+    let encryption = ChosenEncryption::choose(gateway, access, &input.encryption, len).await?;
+    let options = encryption.stage_options(input.headers.storage_class);
+    let target = context.target(&input.key)?;
     let source = context.verified_body(body, input.body, Some(ChecksumAlgorithm::DEFAULT));
-    let staged = context.request_engine.stage(&target, len, source);
+    let staged = context.request_engine.stage(&target, len, source, &options);
     let staged = staged.await?;
-    let object = NewObject {
+    let mut object = NewObject {
         key: input.key,
         headers: input.headers,
+        encryption,
         settings,
         condition: input.condition,
     };
-    let stored = commit(access, &object, staged).await?;
-    Ok(with_index(stored.index, object_stored(&stored.value)))
+    let stored = commit(access, &mut object, staged).await?;
+    let mut response = object_stored(&stored.value);
+    object.encryption.report(gateway, response.headers_mut());
+    object.report_expiration(response.headers_mut(), &access.rules(), &stored.value);
+    Ok((stored, response))
 }

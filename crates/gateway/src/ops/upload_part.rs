@@ -14,6 +14,9 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let len = input.body.len();
     let info = context.upload_info(&input.target).await?;
     input.check_against(&info)?;
+    let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
+    let options = gateway.part_options(&info.headers, customer, input.number);
+    let options = options.await?;
     let access = context.bucket_access()?;
     quota::check_len(access, len).await?;
     let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
@@ -22,9 +25,11 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         source = source.with_default_checksum();
     }
     let target = context.target(&input.target.key)?;
-    let staged = context.request_engine.stage(&target, len, source);
+    let staged = context.request_engine.stage(&target, len, source, &options);
     let staged = staged.await?;
     let stored = commit_part(access, &input.target, input.number, staged).await?;
-    let response = part_stored(&stored.value.etag, stored.value.checksum.as_ref());
+    let mut response = part_stored(&stored.value.etag, stored.value.checksum.as_ref());
+    let encryption = info.headers.encryption.as_deref();
+    gateway.report_encryption(response.headers_mut(), encryption, customer);
     Ok(with_index(stored.index, response))
 }

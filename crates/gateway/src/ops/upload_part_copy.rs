@@ -24,21 +24,26 @@ const PART_LEN_MAX: u64 = 5 << 30;
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = UploadPartCopyInput::parse(&context.request())?;
     let info = context.upload_info(&input.target).await?;
+    let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
+    let options = gateway.part_options(&info.headers, customer, input.number);
+    let options = options.await?;
     let access = Arc::clone(context.bucket_access()?);
     let target = context.target(&input.target.key)?;
     let selected = |len| range(&input, len);
     let CopyOriginal {
         bytes,
-        response_headers,
+        mut response_headers,
         ..
     } = open_source(context, &input.source, selected).await?;
+    let encryption = info.headers.encryption.as_deref();
+    gateway.report_encryption(&mut response_headers, encryption, customer);
     let len = bytes.len();
     quota::check_len(&access, Some(len)).await?;
     let cpu = context.engine().cpu().clone();
     let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
     let body = CopyBody::new(bytes, algorithm.unwrap_or(ChecksumAlgorithm::DEFAULT), cpu);
     let work = async move {
-        let staged = access.engine().stage(&target, len, body).await?;
+        let staged = access.engine().stage(&target, len, body, &options).await?;
         let copied = commit_part(&access, &input.target, input.number, staged).await?;
         let part = &copied.value;
         let checksum = part.checksum.as_ref().filter(|_| algorithm.is_some());

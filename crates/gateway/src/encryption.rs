@@ -1,0 +1,173 @@
+//! Server-side encryption: opens the data keys of versions and uploads, and reports their encryption.
+
+mod chosen;
+
+use cairn_engine::StageOptions;
+use cairn_keys::{KeyError, key_name};
+use cairn_kms::{DataKey, WrappingKey};
+use cairn_s3::encryption::{CustomerKey, CustomerKeyUse, has_customer_key, set_encryption};
+use cairn_s3::error::S3Error;
+use cairn_types::encryption::{Encryption, EncryptionMode};
+use cairn_types::object::ObjectHeaders;
+use http::HeaderMap;
+
+use crate::Gateway;
+use crate::api_error::ApiError;
+use crate::origin::{self, Origin};
+
+pub(crate) use chosen::ChosenEncryption;
+
+/// Account in the ARNs of KMS keys. Keys belong to the cluster, but clients expect twelve digits.
+const KMS_ACCOUNT: &str = "000000000000";
+
+impl Gateway {
+    /// Rejects an SSE-C key that has crossed a network without TLS, unless the dialect accepts that or the
+    /// gateway belongs to `cairn dev`.
+    pub(crate) fn check_key_transport(
+        &self,
+        headers: &HeaderMap,
+        origin: Origin,
+    ) -> Result<(), S3Error> {
+        let is_accepted = origin.encryption != origin::Encryption::Plain
+            || origin.client.is_some_and(|client| client.is_loopback())
+            || self.config.dev.is_some()
+            || !self.config.dialect.requires_tls_for_customer_keys();
+        if !is_accepted && has_customer_key(headers) {
+            return Err(CustomerKey::insecure_connection());
+        }
+        Ok(())
+    }
+
+    /// Returns the data key of a version or an upload; `None` if that is not encrypted.
+    ///
+    /// # Errors
+    /// The request's SSE-C key is missing, superfluous or wrong, or the key provider fails.
+    pub(crate) async fn open_data_key(
+        &self,
+        stored: &ObjectHeaders,
+        customer: Option<&CustomerKey>,
+        usage: CustomerKeyUse,
+    ) -> Result<Option<DataKey>, ApiError> {
+        usage.check_presence(needs_customer_key(stored), customer)?;
+        let Some(encryption) = &stored.encryption else {
+            return Ok(None);
+        };
+        let customer = customer.map(wrapping_key);
+        match self.keys.open(encryption, customer.as_ref()).await {
+            Err(KeyError::WrongCustomerKey) => Err(usage.wrong_key(self.config.dialect).into()),
+            opened => Ok(Some(opened?)),
+        }
+    }
+
+    /// Verifies the SSE-C key of a request that needs no data key. Never calls a key provider.
+    ///
+    /// # Errors
+    /// The key is missing, superfluous or wrong.
+    pub(crate) async fn check_customer_key(
+        &self,
+        stored: &ObjectHeaders,
+        customer: Option<&CustomerKey>,
+        usage: CustomerKeyUse,
+    ) -> Result<(), ApiError> {
+        if needs_customer_key(stored) || customer.is_some() {
+            self.open_data_key(stored, customer, usage).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the options for staging a part with the storage class and the data key of its upload.
+    ///
+    /// # Errors
+    /// See `open_data_key`.
+    pub(crate) async fn part_options(
+        &self,
+        upload: &ObjectHeaders,
+        customer: Option<&CustomerKey>,
+        part: u16,
+    ) -> Result<StageOptions, ApiError> {
+        let key = self.open_data_key(upload, customer, CustomerKeyUse::Upload);
+        Ok(StageOptions {
+            storage_class: upload.storage_class,
+            encryption: key.await?.zip(upload.encryption.as_deref().cloned()),
+            part,
+        })
+    }
+
+    /// Adds the response headers for an encryption. `customer` must have been verified.
+    pub(crate) fn report_encryption(
+        &self,
+        headers: &mut HeaderMap,
+        encryption: Option<&Encryption>,
+        customer: Option<&CustomerKey>,
+    ) {
+        if let Some(Encryption { mode, .. }) = encryption {
+            let key_id = |id: &str| self.reported_key_id(id);
+            set_encryption(headers, mode, customer, self.config.dialect, key_id);
+        }
+    }
+
+    /// Returns the id by which responses name a KMS key. An ARN stays as the client has sent it.
+    fn reported_key_id(&self, id: &str) -> String {
+        let is_expanded = self.config.dialect.reports_kms_key_as_arn() && !id.starts_with("arn:");
+        match key_name(id).filter(|_| is_expanded) {
+            Some(name) => format!(
+                "arn:aws:kms:{}:{KMS_ACCOUNT}:key/{name}",
+                self.config.region
+            ),
+            None => id.to_owned(),
+        }
+    }
+}
+
+fn needs_customer_key(stored: &ObjectHeaders) -> bool {
+    let encryption = stored.encryption.as_ref();
+    encryption.is_some_and(|encryption| encryption.mode == EncryptionMode::Customer)
+}
+
+const fn wrapping_key(customer: &CustomerKey) -> WrappingKey {
+    WrappingKey::from_bytes(*customer.expose())
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_runtime::SystemClock;
+    use cairn_s3::dialect::Dialect;
+    use http::HeaderValue;
+
+    use super::*;
+    use crate::origin::Encryption::{Plain, Tls};
+    use crate::test_gateway;
+
+    #[tokio::test]
+    async fn customer_key_of_a_remote_client_needs_tls_in_the_aws_dialect() {
+        let mut gateway = test_gateway::without_metadata(&SystemClock::shared());
+        let key = "x-amz-server-side-encryption-customer-key";
+        let source_key = "x-amz-copy-source-server-side-encryption-customer-key";
+        let (remote, local) = ([192, 0, 2, 1], [127, 0, 0, 1]);
+        for (dialect, address, transport, name, is_accepted) in [
+            (Dialect::Aws, remote, Plain, key, false),
+            (Dialect::Aws, remote, Plain, source_key, false),
+            (
+                Dialect::Aws,
+                remote,
+                Plain,
+                "x-amz-server-side-encryption",
+                true,
+            ),
+            (Dialect::Aws, remote, Tls(None), key, true),
+            (Dialect::Aws, local, Plain, key, true),
+            (Dialect::Ceph, remote, Plain, key, true),
+        ] {
+            gateway.config.dialect = dialect;
+            let mut headers = HeaderMap::new();
+            headers.insert(name, HeaderValue::from_static("value"));
+            let origin = Origin::direct((address, 1).into(), transport);
+            let checked = gateway.check_key_transport(&headers, origin);
+            assert_eq!(
+                checked.is_ok(),
+                is_accepted,
+                "{dialect:?} {origin:?} {name}"
+            );
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Encryption of a new object, from its choice to the commit.
+//!
+//! The choice is made before the body is staged, with cached rules of the bucket. If the settings guard shows
+//! at the commit that the bucket's default has changed, the same data key is sealed again as the new default
+//! requires. So an object always has the encryption that its bucket calls for at the time of its commit.
+
+use cairn_engine::{StageOptions, StagedBody};
+use cairn_keys::Keys;
+use cairn_kms::DataKey;
+use cairn_s3::encryption::{BucketEncryption, RequestedEncryption, set_encryption_context};
+use cairn_types::encryption::{Encryption, EncryptionMode};
+use cairn_types::storage_class::StorageClass;
+use http::HeaderMap;
+
+use super::wrapping_key;
+use crate::Gateway;
+use crate::api_error::{ApiError, UnavailableReason};
+use crate::authorize::BucketAccess;
+
+/// Encryption of an object or an upload that is not committed yet.
+pub(crate) struct ChosenEncryption {
+    keys: Keys,
+    requested: RequestedEncryption,
+    /// Form that the request or the bucket's configuration named when the data key was sealed.
+    named: Option<EncryptionMode>,
+    /// Data key and its sealed form; `None` if the object is not encrypted.
+    sealed: Option<(DataKey, Encryption)>,
+    /// Whether the client may have received the response headers, so that the choice cannot change.
+    is_reported: bool,
+}
+
+impl ChosenEncryption {
+    /// Chooses the encryption and generates the data key. `len` is the length of the body, if known.
+    ///
+    /// Cached rules are not enough to reject the request, or to write unencrypted bytes to disks. In these
+    /// cases the current rules are fetched.
+    ///
+    /// # Errors
+    /// The bucket blocks the requested form, the key provider fails, or the current rules deny the request.
+    pub(crate) async fn choose(
+        gateway: &Gateway,
+        access: &BucketAccess,
+        requested: &RequestedEncryption,
+        len: Option<u64>,
+    ) -> Result<Self, ApiError> {
+        let is_inline = len.is_some_and(|len| gateway.engine.is_inline(len));
+        let cached = access.rules();
+        let chosen = Self::generate(&gateway.keys, requested, &cached.encryption).await;
+        if matches!(&chosen, Ok(chosen) if chosen.sealed.is_some() || is_inline) {
+            return chosen;
+        }
+        let current = access.fresh_rules().await?;
+        if current.encryption == cached.encryption {
+            return chosen;
+        }
+        Self::generate(&gateway.keys, requested, &current.encryption).await
+    }
+
+    /// Returns the sealed data key for `ObjectHeaders::encryption`.
+    pub(crate) fn stored(&self) -> Option<Box<Encryption>> {
+        self.encryption().cloned().map(Box::new)
+    }
+
+    /// Returns the options for staging the object's body.
+    pub(crate) fn stage_options(&self, storage_class: StorageClass) -> StageOptions {
+        StageOptions {
+            storage_class,
+            encryption: self.sealed.clone(),
+            part: 0,
+        }
+    }
+
+    /// Adapts the encryption of a staged body to the bucket's configuration, if that has changed.
+    ///
+    /// # Errors
+    /// The bucket blocks the requested form, or the key provider fails. A temporary error if the encryption
+    /// was reported already, or if the body is on disks without encryption.
+    pub(crate) async fn revise(
+        &mut self,
+        bucket: &BucketEncryption,
+        staged: &mut StagedBody,
+    ) -> Result<(), ApiError> {
+        let named = self.requested.mode_in(bucket)?;
+        if named == self.named {
+            return Ok(());
+        }
+        let too_late = || {
+            let cause = "the bucket's default encryption changed during the write";
+            ApiError::unavailable(UnavailableReason::SettingsChanged, &cause)
+        };
+        if self.is_reported {
+            return Err(too_late());
+        }
+        let key = (self.sealed.as_ref()).map_or_else(DataKey::generate, |(key, _)| key.clone());
+        // Encrypted bytes stay encrypted, even if the cluster's default is off.
+        let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
+        let encryption = self.keys.seal(&key, mode, None).await?;
+        if !staged.set_encryption(&key, encryption.clone()) {
+            return Err(too_late());
+        }
+        (self.named, self.sealed) = (named, Some((key, encryption)));
+        Ok(())
+    }
+
+    /// Adds the response headers, which makes the choice final.
+    pub(crate) fn report(&mut self, gateway: &Gateway, headers: &mut HeaderMap) {
+        self.is_reported = true;
+        gateway.report_encryption(headers, self.encryption(), self.requested.customer_key());
+        if let Some(encryption) = self.encryption() {
+            set_encryption_context(headers, &encryption.mode);
+        }
+    }
+
+    async fn generate(
+        keys: &Keys,
+        requested: &RequestedEncryption,
+        bucket: &BucketEncryption,
+    ) -> Result<Self, ApiError> {
+        let named = requested.mode_in(bucket)?;
+        let sealed = if named.is_some() || keys.encrypts_by_default().await? {
+            let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
+            let customer = requested.customer_key().map(wrapping_key);
+            Some(keys.generate(mode, customer.as_ref()).await?)
+        } else {
+            None
+        };
+        Ok(Self {
+            keys: keys.clone(),
+            requested: requested.clone(),
+            named,
+            sealed,
+            is_reported: false,
+        })
+    }
+
+    fn encryption(&self) -> Option<&Encryption> {
+        self.sealed.as_ref().map(|(_, encryption)| encryption)
+    }
+}

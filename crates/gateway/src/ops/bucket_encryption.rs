@@ -1,0 +1,52 @@
+//! `GetBucketEncryption`, `PutBucketEncryption` and `DeleteBucketEncryption`.
+
+use cairn_s3::code::Code;
+use cairn_s3::output::setting;
+use cairn_s3::xml::encryption::{parse_encryption, write_encryption};
+use cairn_types::encryption::EncryptionMode;
+use cairn_types::namespace::ENCRYPTION_VERSION;
+use cairn_types::settings::DocumentKind;
+
+use super::{OperationContext, OperationResult, bucket_settings, with_index};
+use crate::request_body::RequestBody;
+
+const KIND: DocumentKind = DocumentKind::Encryption;
+
+/// Returns the configuration. If the dialect reports the cluster's default, that stands in for a missing
+/// default of the bucket, but only while new objects are really encrypted.
+pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
+    let current = bucket_settings::read(context).await?;
+    let (gateway, rules) = (context.gateway, context.bucket_access()?.rules());
+    let mut configuration = rules.encryption.clone();
+    if configuration.default.is_none()
+        && gateway.config.dialect.reports_cluster_encryption()
+        && gateway.keys.encrypts_by_default().await?
+    {
+        configuration.default = Some(EncryptionMode::S3);
+    } else if !rules.settings.documents.contains_key(&KIND) {
+        return Err(Code::ServerSideEncryptionConfigurationNotFoundError.into());
+    }
+    let response = setting(write_encryption(&configuration));
+    Ok(with_index(current.index, response))
+}
+
+/// Stores the configuration. Existing objects and open uploads keep their encryption.
+pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
+    let declaration = context.body_declaration()?;
+    let configuration = context
+        .read_document(body, declaration, parse_encryption)
+        .await?;
+    let engine = context.engine();
+    engine.buckets().require_format(ENCRYPTION_VERSION).await?;
+    if configuration.default == Some(EncryptionMode::S3) {
+        // Without a usable master key, this default would make every later write fail.
+        let keys = &context.gateway.keys;
+        keys.generate(EncryptionMode::S3, None).await?;
+    }
+    bucket_settings::put_document(context, KIND, write_encryption(&configuration)).await
+}
+
+/// Removes the configuration, so that the cluster's default applies again.
+pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
+    bucket_settings::delete_document(context, KIND).await
+}
