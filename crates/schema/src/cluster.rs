@@ -7,6 +7,7 @@ use cairn_types::cluster::{
 use cairn_types::id::{ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
+use crate::object::{class_targets, class_targets_message};
 use crate::proto;
 
 impl From<&Profile> for proto::Profile {
@@ -110,6 +111,7 @@ impl From<&Disk> for proto::Disk {
             id: bits_128(disk.id.get()),
             node: disk.node.get(),
             capacity_bytes: disk.capacity_bytes,
+            disk_class: disk.class.clone(),
         }
     }
 }
@@ -122,6 +124,7 @@ impl TryFrom<proto::Disk> for Disk {
             id: DiskId::new(Field::new("Disk", "id").bits_128(&message.id)?),
             node: NodeId::new(message.node),
             capacity_bytes: message.capacity_bytes,
+            class: message.disk_class,
         })
     }
 }
@@ -134,6 +137,7 @@ impl From<&Pool> for proto::Pool {
             profile: Some((&pool.profile).into()),
             cell_len: pool.cell_len,
             is_fallback: pool.is_fallback,
+            disk_class: pool.disk_class.clone(),
         }
     }
 }
@@ -148,6 +152,7 @@ impl TryFrom<proto::Pool> for Pool {
             profile: Field::new("Pool", "profile").decode(message.profile)?,
             cell_len: message.cell_len,
             is_fallback: message.is_fallback,
+            disk_class: message.disk_class,
         })
     }
 }
@@ -191,6 +196,7 @@ impl From<&Topology> for proto::Topology {
             meta_nodes: encode_all(&topology.meta_nodes),
             write_pool: topology.write_pool.get(),
             maintenance: (*maintenance != Maintenance::default()).then(|| maintenance.into()),
+            storage_classes: class_targets_message(&topology.storage_classes),
         }
     }
 }
@@ -215,6 +221,7 @@ impl TryFrom<proto::Topology> for Topology {
             meta_nodes: message.meta_nodes.into_iter().map(Into::into).collect(),
             write_pool: PoolId::new(message.write_pool),
             maintenance: maintenance.unwrap_or_default(),
+            storage_classes: class_targets(at("storage_classes"), message.storage_classes)?,
         })
     }
 }

@@ -135,10 +135,22 @@ impl Field {
     /// # Errors
     /// `Length`.
     pub fn bytes_16(self, bytes: &[u8]) -> Result<[u8; LEN_128], DecodeError> {
+        self.array(bytes)
+    }
+
+    /// Decodes a field of exactly 32 bytes.
+    ///
+    /// # Errors
+    /// `Length`.
+    pub fn bytes_32(self, bytes: &[u8]) -> Result<[u8; 32], DecodeError> {
+        self.array(bytes)
+    }
+
+    fn array<const LEN: usize>(self, bytes: &[u8]) -> Result<[u8; LEN], DecodeError> {
         bytes.try_into().map_err(|_| DecodeError::Length {
             at: self,
             len: bytes.len(),
-            expected: LEN_128,
+            expected: LEN,
         })
     }
 

@@ -18,7 +18,9 @@ pub mod command;
 pub mod field;
 
 mod account;
+mod archive;
 mod cluster;
+mod encryption;
 mod maintenance;
 mod namespace;
 mod object;
@@ -29,7 +31,10 @@ pub use command::{decode_command, encode_command};
 pub use field::DecodeError;
 pub use maintenance::{disk_health, disk_health_number};
 pub use namespace::{bucket_state, bucket_state_message};
-pub use object::{storage_class, storage_class_number, versioning, versioning_number};
+pub use object::{
+    class_targets, class_targets_message, storage_class, storage_class_number, versioning,
+    versioning_number,
+};
 pub use settings::{
     canonical_id_text, document, document_kind, document_kind_number, initial_settings,
     initial_settings_message, object_settings, object_settings_message, optional_canonical_id,

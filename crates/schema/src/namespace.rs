@@ -18,8 +18,10 @@ impl From<&Mutation> for proto::Mutation {
         let kind = match (change, change.min_apply_version()) {
             (Mutation::Root(root), 1) => mutation::Kind::Root(root.into()),
             (Mutation::Data(data), 1) => mutation::Kind::Data(data.into()),
-            (Mutation::Root(root), _) => mutation::Kind::RootV2(root.into()),
-            (Mutation::Data(data), _) => mutation::Kind::DataV2(data.into()),
+            (Mutation::Root(root), 2..=5) => mutation::Kind::RootV2(root.into()),
+            (Mutation::Data(data), 2..=5) => mutation::Kind::DataV2(data.into()),
+            (Mutation::Root(root), _) => mutation::Kind::RootV6(root.into()),
+            (Mutation::Data(data), _) => mutation::Kind::DataV6(data.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -30,12 +32,12 @@ impl TryFrom<proto::Mutation> for Mutation {
 
     fn try_from(message: proto::Mutation) -> Result<Self, DecodeError> {
         match Field::new("Mutation", "kind").required(message.kind)? {
-            mutation::Kind::Root(root) | mutation::Kind::RootV2(root) => {
-                Ok(Self::Root(root.try_into()?))
-            }
-            mutation::Kind::Data(data) | mutation::Kind::DataV2(data) => {
-                Ok(Self::Data(data.try_into()?))
-            }
+            mutation::Kind::Root(root)
+            | mutation::Kind::RootV2(root)
+            | mutation::Kind::RootV6(root) => Ok(Self::Root(root.try_into()?)),
+            mutation::Kind::Data(data)
+            | mutation::Kind::DataV2(data)
+            | mutation::Kind::DataV6(data) => Ok(Self::Data(data.try_into()?)),
         }
     }
 }

@@ -19,7 +19,10 @@ use crate::settings::{
     canonical_id_text, object_settings, object_settings_message, optional_canonical_id,
 };
 
-pub use self::storage_class::{storage_class, storage_class_number};
+pub(crate) use self::storage_class::{class_mapping, class_mapping_message};
+pub use self::storage_class::{
+    class_targets, class_targets_message, storage_class, storage_class_number,
+};
 
 impl From<&ObjectVersion> for proto::ObjectVersion {
     fn from(object: &ObjectVersion) -> Self {
@@ -34,6 +37,7 @@ impl From<&ObjectVersion> for proto::ObjectVersion {
             headers: Some((&object.headers).into()),
             content: Some((&object.content).into()),
             settings: object_settings_message(&object.settings),
+            archive: object.archive.as_deref().map(Into::into),
         }
     }
 }
@@ -43,6 +47,7 @@ impl TryFrom<proto::ObjectVersion> for ObjectVersion {
 
     fn try_from(message: proto::ObjectVersion) -> Result<Self, DecodeError> {
         let at = |name| Field::new("ObjectVersion", name);
+        let archive = message.archive.map(TryInto::try_into).transpose()?;
         Ok(Self {
             key: at("key").object_key(&message.key)?,
             version: version_id(at("version"), &message.version)?,
@@ -54,6 +59,7 @@ impl TryFrom<proto::ObjectVersion> for ObjectVersion {
             headers: at("headers").decode(message.headers)?,
             settings: object_settings(message.settings)?,
             content: at("content").decode(message.content)?,
+            archive: archive.map(Box::new),
         })
     }
 }
@@ -160,6 +166,7 @@ impl From<&ObjectHeaders> for proto::ObjectHeaders {
             website_redirect: headers.website_redirect.clone(),
             user: user.collect(),
             storage_class: storage_class_number(headers.storage_class),
+            encryption: headers.encryption.as_deref().map(Into::into),
         }
     }
 }
@@ -170,6 +177,7 @@ impl TryFrom<proto::ObjectHeaders> for ObjectHeaders {
     fn try_from(message: proto::ObjectHeaders) -> Result<Self, DecodeError> {
         let at = |name| Field::new("ObjectHeaders", name);
         let user = message.user.into_iter();
+        let encryption = message.encryption.map(TryInto::try_into).transpose()?;
         Ok(Self {
             content_type: message.content_type,
             content_encoding: message.content_encoding,
@@ -180,6 +188,7 @@ impl TryFrom<proto::ObjectHeaders> for ObjectHeaders {
             website_redirect: message.website_redirect,
             user: user.map(|header| (header.name, header.value)).collect(),
             storage_class: storage_class(at("storage_class"), message.storage_class)?,
+            encryption: encryption.map(Box::new),
         })
     }
 }

@@ -414,6 +414,7 @@ fn ids_are_big_endian() {
         id: DiskId::new(1),
         node: cairn_types::id::NodeId::new(2),
         capacity_bytes: 3,
+        class: String::new(),
     });
     assert_eq!(disk.id.last(), Some(&1));
     assert_eq!(disk.id.len(), 16);
@@ -429,7 +430,29 @@ fn ids_are_big_endian() {
         meta_nodes: Vec::new(),
         write_pool: cairn_types::id::PoolId::new(0),
         maintenance: cairn_types::cluster::Maintenance::default(),
+        storage_classes: std::collections::BTreeMap::new(),
     });
     assert_eq!(topology.cluster.first(), Some(&1));
     assert_eq!(topology.maintenance, None);
+}
+
+#[test]
+fn storage_class_of_a_topology_has_exactly_one_target() {
+    let at = Field::new("Topology", "storage_classes");
+    let mapping = |target| proto::ClassMapping {
+        storage_class: proto::StorageClass::Glacier.into(),
+        target,
+    };
+    let to_pool = |pool| {
+        mapping(Some(proto::ClassTarget {
+            kind: Some(proto::class_target::Kind::Pool(pool)),
+        }))
+    };
+    for (mappings, expected) in [
+        (vec![mapping(None)], "target is not set"),
+        (vec![to_pool(1), to_pool(2)], "each class at most once"),
+    ] {
+        let error = cairn_schema::class_targets(at, mappings).unwrap_err();
+        assert!(error.to_string().ends_with(expected), "{error}");
+    }
 }

@@ -5,8 +5,12 @@
 //! hexadecimal. A new apply version adds a file; released files never change. A command without a line fails
 //! the test, which prints the line to add.
 
+#[path = "golden/kinds.rs"]
+mod kinds;
 #[path = "golden/maintenance.rs"]
 mod maintenance;
+#[path = "golden/version_6.rs"]
+mod version_6;
 
 use std::num::NonZeroU32;
 
@@ -43,11 +47,14 @@ use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
 
+use self::kinds::{KINDS, kind};
+
 const RECORDED: &str = concat!(
     include_str!("golden/commands-v1.txt"),
     include_str!("golden/commands-v3.txt"),
     include_str!("golden/commands-v4.txt"),
     include_str!("golden/commands-v5.txt"),
+    include_str!("golden/commands-v6.txt"),
 );
 
 const BUCKET: BucketId = BucketId::new(0x0102_0304_0506);
@@ -102,110 +109,6 @@ fn recorded(name: &str) -> Option<Bytes> {
     )
 }
 
-const KINDS: [&str; 44] = [
-    "genesis",
-    "register_storage",
-    "retire_storage",
-    "register_meta",
-    "set_meta_voter",
-    "retire_meta",
-    "create_pool",
-    "set_write_pool",
-    "create_placement_groups",
-    "reserve_bucket",
-    "activate_bucket",
-    "begin_delete_bucket",
-    "revive_bucket",
-    "commit_delete_bucket",
-    "release_bucket",
-    "activate_apply_version",
-    "put_account",
-    "delete_account",
-    "put_access_key",
-    "delete_access_key",
-    "reseal_keys",
-    "open_bucket",
-    "fence_bucket",
-    "purge_bucket",
-    "unfence_bucket",
-    "drain_bucket",
-    "change_settings",
-    "set_object_tags",
-    "set_object_acl",
-    "set_retention",
-    "set_legal_hold",
-    "put_object",
-    "delete_objects",
-    "create_upload",
-    "put_part",
-    "complete_upload",
-    "abort_upload",
-    "condemn_blobs",
-    "raise_horizon",
-    "forget_blobs",
-    "expire_requests",
-    "maintenance",
-    "mark_repaired",
-    "replace_blob",
-];
-
-/// Returns the mutation's name as listed in `KINDS`. The match is exhaustive, so adding a kind of mutation
-/// without a name is a compile error.
-fn kind(mutation: &Mutation) -> &'static str {
-    match mutation {
-        Mutation::Root(root) => match root {
-            RootMutation::Genesis { .. } => "genesis",
-            RootMutation::RegisterStorage { .. } => "register_storage",
-            RootMutation::RetireStorage { .. } => "retire_storage",
-            RootMutation::RegisterMeta { .. } => "register_meta",
-            RootMutation::SetMetaVoter { .. } => "set_meta_voter",
-            RootMutation::RetireMeta { .. } => "retire_meta",
-            RootMutation::CreatePool { .. } => "create_pool",
-            RootMutation::SetWritePool { .. } => "set_write_pool",
-            RootMutation::CreatePlacementGroups { .. } => "create_placement_groups",
-            RootMutation::ReserveBucket { .. } => "reserve_bucket",
-            RootMutation::ActivateBucket { .. } => "activate_bucket",
-            RootMutation::BeginDeleteBucket { .. } => "begin_delete_bucket",
-            RootMutation::ReviveBucket { .. } => "revive_bucket",
-            RootMutation::CommitDeleteBucket { .. } => "commit_delete_bucket",
-            RootMutation::ReleaseBucket { .. } => "release_bucket",
-            RootMutation::ActivateApplyVersion { .. } => "activate_apply_version",
-            RootMutation::Maintenance(_) => "maintenance",
-            RootMutation::Account(change) => match change {
-                AccountMutation::Put { .. } => "put_account",
-                AccountMutation::Delete { .. } => "delete_account",
-                AccountMutation::PutKey { .. } => "put_access_key",
-                AccountMutation::DeleteKey { .. } => "delete_access_key",
-                AccountMutation::ResealKeys { .. } => "reseal_keys",
-            },
-        },
-        Mutation::Data(data) => match data {
-            DataMutation::OpenBucket { .. } => "open_bucket",
-            DataMutation::FenceBucket { .. } => "fence_bucket",
-            DataMutation::PurgeBucket { .. } => "purge_bucket",
-            DataMutation::UnfenceBucket { .. } => "unfence_bucket",
-            DataMutation::DrainBucket { .. } => "drain_bucket",
-            DataMutation::ChangeSettings { .. } => "change_settings",
-            DataMutation::SetObjectTags { .. } => "set_object_tags",
-            DataMutation::SetObjectAcl { .. } => "set_object_acl",
-            DataMutation::SetRetention { .. } => "set_retention",
-            DataMutation::SetLegalHold { .. } => "set_legal_hold",
-            DataMutation::PutObject { .. } => "put_object",
-            DataMutation::DeleteObjects { .. } => "delete_objects",
-            DataMutation::CreateUpload { .. } => "create_upload",
-            DataMutation::PutPart { .. } => "put_part",
-            DataMutation::CompleteUpload { .. } => "complete_upload",
-            DataMutation::AbortUpload { .. } => "abort_upload",
-            DataMutation::CondemnBlobs { .. } => "condemn_blobs",
-            DataMutation::RaiseHorizon { .. } => "raise_horizon",
-            DataMutation::ForgetBlobs { .. } => "forget_blobs",
-            DataMutation::RunCleanup => "expire_requests",
-            DataMutation::MarkRepaired { .. } => "mark_repaired",
-            DataMutation::ReplaceBlob { .. } => "replace_blob",
-        },
-    }
-}
-
 fn command(mutation: Mutation) -> Command {
     Command {
         apply_version: 1,
@@ -236,6 +139,7 @@ fn fixtures() -> Vec<(&'static str, Mutation)> {
         .chain(upload_fixtures())
         .chain(blob_fixtures());
     root.chain(data.map(|(name, mutation)| (name, Mutation::Data(mutation))))
+        .chain(version_6::fixtures())
         .collect()
 }
 
@@ -261,6 +165,7 @@ fn cluster_fixtures() -> Vec<(&'static str, RootMutation)> {
         id: DiskId::new(0xd1),
         node: NodeId::new(3),
         capacity_bytes: 1 << 40,
+        class: String::new(),
     };
     let pool = RootMutation::CreatePool {
         id: PoolId::new(1),
@@ -268,6 +173,7 @@ fn cluster_fixtures() -> Vec<(&'static str, RootMutation)> {
         profile: Profile::parse("4+2").expect("a supported profile"),
         cell_len: 1 << 20,
         is_fallback: true,
+        disk_class: None,
     };
     let groups = RootMutation::CreatePlacementGroups {
         pool: PoolId::new(1),
@@ -777,5 +683,6 @@ fn headers() -> ObjectHeaders {
             ("a".to_owned(), "1".to_owned()),
         ],
         storage_class: StorageClass::Standard,
+        encryption: None,
     }
 }

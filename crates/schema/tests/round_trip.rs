@@ -5,7 +5,9 @@ use cairn_testkit::arbitrary;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::cluster::{Disk, PlacementGroup, Pool, Profile, StorageNode, Topology};
 use cairn_types::etag::ETag;
-use cairn_types::namespace::data::{UploadInfo, UploadKey, WriteCondition};
+use cairn_types::namespace::data::{
+    LifecycleMutation, LifecycleQuery, LifecycleView, UploadInfo, UploadKey, WriteCondition,
+};
 use cairn_types::namespace::root::{BucketEntry, ClusterInfo};
 use cairn_types::namespace::{Mutation, MutationRequest, Query, Refusal, Reply, View};
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectVersion};
@@ -58,6 +60,9 @@ round_trip_tests! {
     upload_infos_round_trip: UploadInfo, proto::UploadInfo, upload_info;
     bucket_entries_round_trip: BucketEntry, proto::BucketEntry, bucket_entry;
     cluster_infos_round_trip: ClusterInfo, proto::ClusterInfo, cluster_info;
+    lifecycle_mutations_round_trip: LifecycleMutation, proto::LifecycleMutation, lifecycle_mutation;
+    lifecycle_queries_round_trip: LifecycleQuery, proto::LifecycleQuery, lifecycle_query;
+    lifecycle_views_round_trip: LifecycleView, proto::LifecycleView, lifecycle_view;
     mutations_round_trip: Mutation, proto::Mutation, mutation;
     mutation_requests_round_trip: MutationRequest, proto::MutationRequest, mutation_request;
     replies_round_trip: Reply, proto::Reply, reply;

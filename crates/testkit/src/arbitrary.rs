@@ -1,13 +1,15 @@
 //! Proptest strategies for the types of `cairn-types`.
 //!
 //! Bucket names and keys are valid, an extent has as many roots as its profile requires, and the length of a
-//! new object matches its content. Other rules may be broken: a query may have an invalid limit, and a part
-//! may refer to an upload that does not exist. Names and bucket ids mostly come from a small set, so that
-//! generated values collide.
+//! new object matches its content. Other rules may be broken: a query may have an invalid limit, a part
+//! may refer to an upload that does not exist, and an encrypted object may have plain content. Names and bucket
+//! ids mostly come from a small set, so that generated values collide.
 
 mod account;
 mod cluster;
 mod data;
+mod encryption;
+mod lifecycle;
 mod maintenance;
 mod object;
 mod root;
@@ -27,11 +29,15 @@ pub use account::{
     identity_page, issued_key,
 };
 pub use cluster::{
-    disk, disk_id, meta_node, placement_group, pool, profile, storage_node, topology,
+    class_target, disk, disk_id, meta_node, placement_group, pool, profile, storage_node, topology,
 };
 pub use data::{
     data_mutation, data_query, data_reply, data_view, upload_info, upload_key, version_target,
     write_condition,
+};
+pub use encryption::{cluster_key, encryption};
+pub use lifecycle::{
+    archive, lifecycle_mutation, lifecycle_query, lifecycle_view, remote_copy, restore_state,
 };
 pub use maintenance::{blob_entry, maintenance, maintenance_mutation, work_record};
 pub use object::{
@@ -145,6 +151,7 @@ pub fn refusal() -> impl Strategy<Value = Refusal> {
         Just(Refusal::UpgradeIncomplete),
         Just(Refusal::MetadataDiskFull),
         Just(Refusal::QuotaExceeded),
+        Just(Refusal::InvalidObjectState),
         account_refusal().prop_map(Refusal::Account),
         text().prop_map(|reason| Refusal::Malformed { reason }),
     ]

@@ -88,8 +88,16 @@ impl Store for BTreeStore {
     fn cursor(&self) -> BTreeCursor<'_> {
         BTreeCursor {
             store: self,
+            end: None,
             rest: None,
             current: None,
+        }
+    }
+
+    fn cursor_before(&self, end: &[u8]) -> BTreeCursor<'_> {
+        BTreeCursor {
+            end: Some(end.to_vec()),
+            ..self.cursor()
         }
     }
 }
@@ -108,6 +116,8 @@ impl Txn for BTreeStore {
 #[derive(Debug)]
 pub struct BTreeCursor<'a> {
     store: &'a BTreeStore,
+    /// Lowest key that the cursor hides.
+    end: Option<Vec<u8>>,
     rest: Option<Range<'a, Vec<u8>, Bytes>>,
     current: Option<(&'a [u8], &'a [u8])>,
 }
@@ -115,6 +125,7 @@ pub struct BTreeCursor<'a> {
 impl BTreeCursor<'_> {
     fn advance(&mut self) {
         let next = self.rest.as_mut().and_then(Iterator::next);
+        let next = next.filter(|(key, _)| self.end.as_ref().is_none_or(|end| *key < end));
         self.current = next.map(|(key, value)| (key.as_slice(), value.as_ref()));
     }
 }

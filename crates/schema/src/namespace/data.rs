@@ -1,8 +1,10 @@
 //! Conversion of mutations and queries of data groups.
 
+mod data_keys;
 mod mutation;
 mod query;
 mod reply;
+mod schedule;
 mod view;
 
 use bytes::Bytes;

@@ -14,6 +14,7 @@ use cairn_types::time::Timestamp;
 use crate::account::canonical_id;
 use crate::cluster::{disk_id_bytes, disk_ids};
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
+use crate::object::{class_mapping, class_mapping_message};
 use crate::proto;
 use crate::proto::{
     BucketStep, BucketTarget, Empty, root_mutation, root_query, root_reply, root_view,
@@ -21,6 +22,10 @@ use crate::proto::{
 use crate::settings::{initial_settings, initial_settings_message};
 
 impl From<&RootMutation> for proto::RootMutation {
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a flat match with one arm per mutation"
+    )]
     fn from(change: &RootMutation) -> Self {
         use root_mutation::{ActivateApplyVersion, Kind, RegisterStorage, SetWritePool};
         let kind = match change {
@@ -51,12 +56,14 @@ impl From<&RootMutation> for proto::RootMutation {
                 profile,
                 cell_len,
                 is_fallback,
+                disk_class,
             } => Kind::CreatePool(proto::Pool {
                 id: id.get(),
                 name: name.clone(),
                 profile: Some(profile.into()),
                 cell_len: *cell_len,
                 is_fallback: *is_fallback,
+                disk_class: disk_class.clone(),
             }),
             RootMutation::SetWritePool { pool } => {
                 Kind::SetWritePool(SetWritePool { pool: pool.get() })
@@ -89,6 +96,10 @@ impl From<&RootMutation> for proto::RootMutation {
             }
             RootMutation::Account(change) => Kind::Account(change.into()),
             RootMutation::Maintenance(change) => Kind::Maintenance(change.into()),
+            RootMutation::MapStorageClass { class, target } => {
+                Kind::MapStorageClass(class_mapping_message(*class, target.as_ref()))
+            }
+            RootMutation::PutClusterKey(key) => Kind::PutClusterKey(key.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -203,9 +214,16 @@ impl TryFrom<proto::RootMutation> for RootMutation {
                 },
                 Kind::Account(change) => Self::Account(change.try_into()?),
                 Kind::Maintenance(change) => Self::Maintenance(change.try_into()?),
+                Kind::MapStorageClass(mapping) => map_storage_class(mapping)?,
+                Kind::PutClusterKey(key) => Self::PutClusterKey(key.into()),
             },
         )
     }
+}
+
+fn map_storage_class(message: proto::ClassMapping) -> Result<RootMutation, DecodeError> {
+    let (class, target) = class_mapping(message)?;
+    Ok(RootMutation::MapStorageClass { class, target })
 }
 
 fn create_pool(pool: Pool) -> RootMutation {
@@ -215,6 +233,7 @@ fn create_pool(pool: Pool) -> RootMutation {
         profile: pool.profile,
         cell_len: pool.cell_len,
         is_fallback: pool.is_fallback,
+        disk_class: pool.disk_class,
     }
 }
 
@@ -357,7 +376,7 @@ pub fn bucket_state(at: Field, number: i32, opened_below: u64) -> Result<BucketS
 
 impl From<&RootQuery> for proto::RootQuery {
     fn from(question: &RootQuery) -> Self {
-        use root_query::{BucketQuery, BucketsQuery, Kind, TopologyQuery};
+        use root_query::{BucketQuery, BucketsQuery, ClusterKeysQuery, Kind, TopologyQuery};
         let kind = match question {
             RootQuery::Topology { known } => Kind::Topology(TopologyQuery {
                 known_epoch: known.get(),
@@ -379,6 +398,10 @@ impl From<&RootQuery> for proto::RootQuery {
             }),
             RootQuery::Cluster => Kind::Cluster(Empty {}),
             RootQuery::WorkRecords { prefix } => Kind::WorkRecordsPrefix(prefix.clone()),
+            RootQuery::ClusterKeys { from, limit } => Kind::ClusterKeys(ClusterKeysQuery {
+                from: from.clone(),
+                limit: *limit,
+            }),
             RootQuery::Identities {
                 known,
                 after,
@@ -417,6 +440,10 @@ impl TryFrom<proto::RootQuery> for RootQuery {
                 },
                 Kind::Cluster(Empty {}) => Self::Cluster,
                 Kind::WorkRecordsPrefix(prefix) => Self::WorkRecords { prefix },
+                Kind::ClusterKeys(query) => Self::ClusterKeys {
+                    from: query.from,
+                    limit: query.limit,
+                },
                 Kind::Identities(query) => {
                     let at = Field::new("RootQuery.IdentitiesQuery", "after");
                     let after = Some(query.after).filter(|after| !after.is_empty());
@@ -480,6 +507,9 @@ impl From<&RootView> for proto::RootView {
             RootView::WorkRecords(records) => Kind::WorkRecords(root_view::WorkRecordsView {
                 records: encode_all(records),
             }),
+            RootView::ClusterKeys(keys) => Kind::ClusterKeys(root_view::ClusterKeysView {
+                keys: encode_all(keys),
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -503,6 +533,9 @@ impl TryFrom<proto::RootView> for RootView {
                 Kind::Cluster(view) => Self::Cluster(view.info.map(TryInto::try_into).transpose()?),
                 Kind::Identities(view) => {
                     Self::Identities(view.page.map(TryInto::try_into).transpose()?)
+                }
+                Kind::ClusterKeys(view) => {
+                    Self::ClusterKeys(view.keys.into_iter().map(Into::into).collect())
                 }
                 Kind::WorkRecords(view) => {
                     Self::WorkRecords(view.records.into_iter().map(Into::into).collect())

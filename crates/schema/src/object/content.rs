@@ -1,4 +1,4 @@
-//! Conversion of object content, which is stored inline, in extents, or in the parts of an upload.
+//! Conversion of object content, which is stored inline, in extents, in the parts of an upload, or in a tier.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cairn_types::cluster::Profile;
@@ -7,6 +7,7 @@ use cairn_types::object::{Content, Extent, PartSpan};
 
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::proto;
+use crate::proto::Empty;
 use crate::proto::content::{Extents, Kind, Parts};
 
 /// Length of a shard's root hash in bytes.
@@ -23,6 +24,7 @@ impl From<&Content> for proto::Content {
                 upload: bits_128(upload.get()),
                 parts: encode_all(parts),
             }),
+            Content::Archived => Kind::Archived(Empty {}),
         };
         Self { kind: Some(kind) }
     }
@@ -39,6 +41,7 @@ impl TryFrom<proto::Content> for Content {
                 upload: UploadId::new(Field::new("Content.Parts", "upload").bits_128(&upload)?),
                 parts: decode_all(parts)?,
             }),
+            Kind::Archived(Empty {}) => Ok(Self::Archived),
         }
     }
 }

@@ -4,11 +4,13 @@ use cairn_types::cluster::{
     Disk, Location, MetaNode, PlacementGroup, Pool, Profile, StorageNode, Topology,
 };
 use cairn_types::id::{ClusterId, DiskId, NodeId, PlacementGroupId, PoolId};
-use proptest::collection::vec;
-use proptest::prelude::{Strategy, any};
+use cairn_types::storage_class::ClassTarget;
+use proptest::collection::{btree_map, vec};
+use proptest::option;
+use proptest::prelude::{Strategy, any, prop_oneof};
 use proptest::sample::select;
 
-use super::{epoch, group_id, maintenance, text};
+use super::{epoch, group_id, maintenance, storage_class, text};
 
 /// Generates one of the supported erasure profiles.
 pub fn profile() -> impl Strategy<Value = Profile> {
@@ -51,26 +53,38 @@ pub fn meta_node() -> impl Strategy<Value = MetaNode> {
     )
 }
 
-/// Generates disks of any capacity.
+/// Generates disks of any capacity and class.
 pub fn disk() -> impl Strategy<Value = Disk> {
-    (disk_id(), any::<u64>(), any::<u64>()).prop_map(|(id, node, capacity_bytes)| Disk {
-        id,
-        node: NodeId::new(node),
-        capacity_bytes,
+    (disk_id(), any::<u64>(), any::<u64>(), text()).prop_map(|(id, node, capacity_bytes, class)| {
+        Disk {
+            id,
+            node: NodeId::new(node),
+            capacity_bytes,
+            class,
+        }
     })
 }
 
-/// Generates regular and fallback pools.
+/// Generates write pools, fallback pools and pools for storage classes.
 pub fn pool() -> impl Strategy<Value = Pool> {
-    (any::<u32>(), text(), profile(), any::<u32>(), any::<bool>()).prop_map(
-        |(id, name, profile, cell_len, is_fallback)| Pool {
-            id: PoolId::new(id),
-            name,
-            profile,
-            cell_len,
-            is_fallback,
-        },
+    (
+        any::<u32>(),
+        text(),
+        profile(),
+        any::<u32>(),
+        any::<bool>(),
+        option::of(text()),
     )
+        .prop_map(
+            |(id, name, profile, cell_len, is_fallback, disk_class)| Pool {
+                id: PoolId::new(id),
+                name,
+                profile,
+                cell_len,
+                is_fallback,
+                disk_class,
+            },
+        )
 }
 
 /// Generates placement groups with as many members as one of the profiles requires.
@@ -86,6 +100,14 @@ pub fn placement_group() -> impl Strategy<Value = PlacementGroup> {
     })
 }
 
+/// Generates pools and tiers as targets of storage classes.
+pub fn class_target() -> impl Strategy<Value = ClassTarget> {
+    prop_oneof![
+        any::<u32>().prop_map(|pool| ClassTarget::Pool(PoolId::new(pool))),
+        "[a-c]{1,3}".prop_map(ClassTarget::Tier),
+    ]
+}
+
 /// Generates topologies whose nodes, disks, pools and groups do not refer to each other.
 pub fn topology() -> impl Strategy<Value = Topology> {
     (
@@ -98,6 +120,7 @@ pub fn topology() -> impl Strategy<Value = Topology> {
         vec(placement_group(), 0..3),
         vec(meta_node(), 0..3),
         (any::<u32>(), maintenance()),
+        btree_map(storage_class(), class_target(), 0..3),
     )
         .prop_map(
             |(
@@ -110,6 +133,7 @@ pub fn topology() -> impl Strategy<Value = Topology> {
                 placement_groups,
                 meta_nodes,
                 (pool, maintenance),
+                storage_classes,
             )| Topology {
                 cluster: ClusterId::new(cluster),
                 epoch,
@@ -121,6 +145,7 @@ pub fn topology() -> impl Strategy<Value = Topology> {
                 meta_nodes,
                 write_pool: PoolId::new(pool),
                 maintenance,
+                storage_classes,
             },
         )
 }

@@ -1,5 +1,6 @@
 //! Strategies for mutations, queries and replies of data groups.
 
+use bytes::Bytes;
 use cairn_types::id::Order;
 use cairn_types::namespace::data::{
     Committed, CompletedPart, Counters, DeleteCondition, DeleteRefusal, DeleteTarget, Deleted,
@@ -12,13 +13,15 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
 
+use super::encryption::{listed_data_key, resealed_data_key};
 use super::object::{new_content, part_number};
 use super::{
     acl, blob_entry, blob_id, bucket_id, bucket_name, bucket_settings, canonical_id, checksum,
-    checksum_spec, epoch, etag, extent, initial_settings, legal_hold, named_version, new_object,
-    new_part, new_upload, object_checksum, object_headers, object_key, object_settings,
-    object_version, retention, setting_change, storage_class, tags, text, timestamp, upload_id,
-    version_id, versioning,
+    checksum_spec, epoch, etag, extent, initial_settings, legal_hold, lifecycle_mutation,
+    lifecycle_query, lifecycle_view, named_version, new_object, new_part, new_upload,
+    object_checksum, object_headers, object_key, object_settings, object_version, restore_state,
+    retention, setting_change, storage_class, tags, text, timestamp, upload_id, version_id,
+    versioning,
 };
 
 /// Generates write conditions of every variant.
@@ -48,6 +51,8 @@ pub fn data_mutation() -> impl Strategy<Value = DataMutation> {
         4 => version_mutation(),
         4 => upload_mutation(),
         6 => blob_mutation(),
+        1 => vec(resealed_data_key(), 0..3).prop_map(DataMutation::ResealDataKeys),
+        8 => lifecycle_mutation().prop_map(DataMutation::Lifecycle),
     ]
 }
 
@@ -265,6 +270,8 @@ pub fn data_reply() -> impl Strategy<Value = DataReply> {
             .prop_map(|(upload, initiated)| DataReply::UploadCreated { upload, initiated }),
         timestamp().prop_map(|last_modified| DataReply::PartCommitted { last_modified }),
         vec(blob_id(), 0..4).prop_map(DataReply::Condemned),
+        vec(any::<bool>(), 0..4).prop_map(DataReply::Decided),
+        restore_state().prop_map(DataReply::RestoreRequested),
     ]
 }
 
@@ -309,6 +316,9 @@ pub fn data_query() -> impl Strategy<Value = DataQuery> {
         vec(blob_id(), 0..4).prop_map(|blobs| DataQuery::BlobsById { blobs }),
         (option::of(blob_id()), any::<u32>())
             .prop_map(|(after, limit)| DataQuery::DegradedBlobs { after, limit }),
+        (bucket_id(), text().prop_map(Bytes::from))
+            .prop_map(|(bucket, from)| DataQuery::DataKeys { bucket, from }),
+        lifecycle_query().prop_map(DataQuery::Lifecycle),
     ]
 }
 
@@ -423,6 +433,12 @@ pub fn data_view() -> impl Strategy<Value = DataView> {
         group_status().prop_map(DataView::Status),
         (vec(blob_entry(), 0..3), option::of(blob_id()))
             .prop_map(|(entries, next)| DataView::Blobs { entries, next }),
+        (
+            vec(listed_data_key(), 0..3),
+            option::of(text().prop_map(Bytes::from))
+        )
+            .prop_map(|(entries, next)| DataView::DataKeys { entries, next }),
+        lifecycle_view().prop_map(DataView::Lifecycle),
     ]
 }
 

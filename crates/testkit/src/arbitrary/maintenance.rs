@@ -12,7 +12,8 @@ use proptest::sample::select;
 
 use super::object::part_number;
 use super::{
-    bucket_id, disk_id, epoch, extent, object_key, text, timestamp, upload_id, version_id,
+    bucket_id, disk_id, epoch, extent, object_key, storage_class, text, timestamp, upload_id,
+    version_id,
 };
 
 /// Generates maintenance states whose rows do not refer to each other. Half of them are the default.
@@ -96,14 +97,24 @@ pub fn blob_entry() -> BoxedStrategy<BlobEntry> {
             }
         }),
     ];
-    (extent(), bucket_id(), object_key(), holder, any::<bool>())
-        .prop_map(|(extent, bucket, key, holder, is_only_blob)| BlobEntry {
-            extent,
-            bucket,
-            key,
-            holder,
-            is_only_blob,
-        })
+    (
+        extent(),
+        bucket_id(),
+        object_key(),
+        holder,
+        any::<bool>(),
+        storage_class(),
+    )
+        .prop_map(
+            |(extent, bucket, key, holder, is_only_blob, storage_class)| BlobEntry {
+                extent,
+                bucket,
+                key,
+                holder,
+                is_only_blob,
+                storage_class,
+            },
+        )
         .boxed()
 }
 

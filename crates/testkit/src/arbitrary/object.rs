@@ -16,8 +16,8 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use proptest::sample::{select, subsequence};
 
 use super::{
-    blob_id, canonical_id, object_key, object_settings, profile, text, timestamp, upload_id,
-    write_condition,
+    archive, blob_id, canonical_id, encryption, object_key, object_settings, profile, text,
+    timestamp, upload_id, write_condition,
 };
 
 /// Maximum length of a blob, in bytes.
@@ -90,6 +90,7 @@ pub fn object_headers() -> impl Strategy<Value = ObjectHeaders> {
         [header(), header()],
         user,
         storage_class(),
+        option::weighted(0.2, encryption().prop_map(Box::new)),
     )
         .prop_map(
             |(
@@ -101,6 +102,7 @@ pub fn object_headers() -> impl Strategy<Value = ObjectHeaders> {
                 [expires, website_redirect],
                 user,
                 storage_class,
+                encryption,
             )| ObjectHeaders {
                 content_type,
                 content_encoding,
@@ -111,6 +113,7 @@ pub fn object_headers() -> impl Strategy<Value = ObjectHeaders> {
                 website_redirect,
                 user,
                 storage_class,
+                encryption,
             },
         )
 }
@@ -142,13 +145,13 @@ pub fn extent() -> impl Strategy<Value = Extent> {
     )
 }
 
-/// Generates inline bytes, extents and lists of parts.
+/// Generates inline bytes, extents, lists of parts and archived content.
 pub fn content() -> impl Strategy<Value = Content> {
     let span =
         (1..=MAX_PART_NUMBER, any::<u64>()).prop_map(|(number, len)| PartSpan { number, len });
     let parts =
         (upload_id(), vec(span, 1..5)).prop_map(|(upload, parts)| Content::Parts { upload, parts });
-    prop_oneof![2 => new_content(), 1 => parts]
+    prop_oneof![2 => new_content(), 1 => parts, 1 => Just(Content::Archived)]
 }
 
 /// Generates versions whose length is independent of their content.
@@ -163,6 +166,7 @@ pub fn object_version() -> impl Strategy<Value = ObjectVersion> {
         option::of(object_checksum()),
         (object_headers(), object_settings()),
         content(),
+        option::weighted(0.2, archive().prop_map(Box::new)),
     )
         .prop_map(
             |(
@@ -175,6 +179,7 @@ pub fn object_version() -> impl Strategy<Value = ObjectVersion> {
                 checksum,
                 (headers, settings),
                 content,
+                archive,
             )| {
                 ObjectVersion {
                     key,
@@ -187,6 +192,7 @@ pub fn object_version() -> impl Strategy<Value = ObjectVersion> {
                     headers,
                     settings,
                     content,
+                    archive,
                 }
             },
         )
@@ -267,6 +273,7 @@ fn plain_len(content: &Content) -> u64 {
         Content::Inline(bytes) => u64::try_from(bytes.len()).expect("a length fits in 64 bits"),
         Content::Extents(extents) => extents.iter().map(|extent| extent.plain_len).sum(),
         Content::Parts { parts, .. } => parts.iter().map(|part| part.len).sum(),
+        Content::Archived => 0,
     }
 }
 

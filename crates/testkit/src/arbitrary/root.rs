@@ -8,9 +8,9 @@ use proptest::option;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
 use super::{
-    account_mutation, bucket_id, bucket_name, canonical_id, disk, disk_id, epoch, group_id,
-    identity_page, initial_settings, maintenance_mutation, meta_node, pool, profile, storage_node,
-    text, timestamp, topology, work_record,
+    account_mutation, bucket_id, bucket_name, canonical_id, class_target, cluster_key, disk,
+    disk_id, epoch, group_id, identity_page, initial_settings, maintenance_mutation, meta_node,
+    pool, profile, storage_class, storage_node, text, timestamp, topology, work_record,
 };
 
 /// Generates mutations of the root group, all variants equally often.
@@ -40,6 +40,7 @@ pub fn root_mutation() -> impl Strategy<Value = RootMutation> {
             profile: pool.profile,
             cell_len: pool.cell_len,
             is_fallback: pool.is_fallback,
+            disk_class: pool.disk_class,
         }),
         any::<u32>().prop_map(|pool| RootMutation::SetWritePool {
             pool: PoolId::new(pool),
@@ -70,6 +71,9 @@ pub fn root_mutation() -> impl Strategy<Value = RootMutation> {
         any::<u32>().prop_map(|version| RootMutation::ActivateApplyVersion { version }),
         account_mutation().prop_map(RootMutation::Account),
         maintenance_mutation().prop_map(RootMutation::Maintenance),
+        (storage_class(), option::of(class_target()))
+            .prop_map(|(class, target)| RootMutation::MapStorageClass { class, target }),
+        cluster_key().prop_map(RootMutation::PutClusterKey),
     ]
 }
 
@@ -142,6 +146,7 @@ pub fn root_query() -> impl Strategy<Value = RootQuery> {
         ),
         Just(RootQuery::Cluster),
         text().prop_map(|prefix| RootQuery::WorkRecords { prefix }),
+        (text(), any::<u32>()).prop_map(|(from, limit)| RootQuery::ClusterKeys { from, limit }),
         (epoch(), option::of(canonical_id()), any::<u32>()).prop_map(|(known, after, limit)| {
             RootQuery::Identities {
                 known,
@@ -182,6 +187,7 @@ pub fn root_view() -> impl Strategy<Value = RootView> {
         option::of(cluster_info()).prop_map(RootView::Cluster),
         option::of(identity_page()).prop_map(RootView::Identities),
         vec(work_record(), 0..3).prop_map(RootView::WorkRecords),
+        vec(cluster_key(), 0..3).prop_map(RootView::ClusterKeys),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! Conversion of data mutations.
 
+mod lifecycle;
 mod version;
 
 use cairn_types::checksum::Checksum;
@@ -19,7 +20,7 @@ use crate::object::{named_version, named_version_bytes};
 use crate::proto;
 use crate::proto::data_mutation::{
     self, ChangeSettings, CompleteUpload, CreateUpload, DeleteObjects, DeleteVersions, DrainBucket,
-    Kind, OpenBucket, PutObject, PutPart, RaiseHorizon, ReplaceBlob,
+    Kind, OpenBucket, PutObject, PutPart, RaiseHorizon, ReplaceBlob, ResealDataKeys,
 };
 use crate::proto::{BucketStep, Empty};
 use crate::settings::{
@@ -107,6 +108,10 @@ impl From<&DataMutation> for proto::DataMutation {
                 old: bits_128(old.get()),
                 replacements: encode_all(new),
             }),
+            DataMutation::ResealDataKeys(keys) => Kind::ResealDataKeys(ResealDataKeys {
+                keys: encode_all(keys),
+            }),
+            DataMutation::Lifecycle(change) => Kind::Lifecycle(change.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -307,6 +312,8 @@ impl TryFrom<proto::DataMutation> for DataMutation {
                 blobs: blobs.try_into()?,
             }),
             Kind::ReplaceBlob(replace) => replace_blob(replace),
+            Kind::ResealDataKeys(reseal) => Ok(Self::ResealDataKeys(decode_all(reseal.keys)?)),
+            Kind::Lifecycle(change) => Ok(Self::Lifecycle(change.try_into()?)),
         }
     }
 }

@@ -11,8 +11,8 @@ use crate::field::{DecodeError, Field, bits_128};
 use crate::object::{named_version, named_version_bytes};
 use crate::proto;
 use crate::proto::data_query::{
-    BlobsQuery, DegradedBlobsQuery, FreedBlobsQuery, Kind, ObjectQuery, PartContentsQuery,
-    PartsQuery,
+    BlobsQuery, DataKeysQuery, DegradedBlobsQuery, FreedBlobsQuery, Kind, ObjectQuery,
+    PartContentsQuery, PartsQuery,
 };
 use crate::proto::{BucketTarget, Empty};
 
@@ -161,6 +161,11 @@ impl From<&DataQuery> for proto::DataQuery {
                 after: after.map(|blob| bits_128(blob.get())),
                 limit: *limit,
             }),
+            DataQuery::DataKeys { bucket, from } => Kind::DataKeys(DataKeysQuery {
+                bucket: bucket.get(),
+                from: from.clone(),
+            }),
+            DataQuery::Lifecycle(query) => Kind::Lifecycle(query.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -243,6 +248,11 @@ impl TryFrom<proto::DataQuery> for DataQuery {
                     let after = optional_blob_id(at, after)?;
                     Self::DegradedBlobs { after, limit }
                 }
+                Kind::DataKeys(DataKeysQuery { bucket, from }) => Self::DataKeys {
+                    bucket: BucketId::new(bucket),
+                    from,
+                },
+                Kind::Lifecycle(query) => Self::Lifecycle(query.try_into()?),
             },
         )
     }

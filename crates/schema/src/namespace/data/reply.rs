@@ -10,7 +10,7 @@ use crate::object::{version_id, version_id_bytes};
 use crate::proto;
 use crate::proto::Empty;
 use crate::proto::data_reply::{
-    self, DeleteMarker, DeletedVersion, DeletedVersions, Drained, Kind, PartCommitted,
+    self, Decided, DeleteMarker, DeletedVersion, DeletedVersions, Drained, Kind, PartCommitted,
     SettingsEpoch, UploadCreated, VersionChanged, deleted_version,
 };
 
@@ -144,6 +144,10 @@ impl From<&DataReply> for proto::DataReply {
                 last_modified_ms: last_modified.as_millis(),
             }),
             DataReply::Condemned(blobs) => Kind::Condemned(blobs.as_slice().into()),
+            DataReply::Decided(applied) => Kind::Decided(Decided {
+                applied: applied.clone(),
+            }),
+            DataReply::RestoreRequested(before) => Kind::RestoreRequested(before.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -185,6 +189,8 @@ impl TryFrom<proto::DataReply> for DataReply {
                     last_modified: Timestamp::from_millis(last_modified_ms),
                 },
                 Kind::Condemned(blobs) => Self::Condemned(blobs.try_into()?),
+                Kind::Decided(Decided { applied }) => Self::Decided(applied),
+                Kind::RestoreRequested(before) => Self::RestoreRequested(before.try_into()?),
             },
         )
     }

@@ -10,8 +10,8 @@ use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::object::{named_version, named_version_bytes, versioning, versioning_number};
 use crate::proto;
 use crate::proto::data_view::{
-    Blobs, FreedBlobs, Kind, Objects, PartContents, Parts, Uploads, UploadsCursor, VersioningView,
-    Versions, VersionsCursor,
+    Blobs, DataKeys, FreedBlobs, Kind, Objects, PartContents, Parts, Uploads, UploadsCursor,
+    VersioningView, Versions, VersionsCursor,
 };
 
 impl From<&DataView> for proto::DataView {
@@ -87,6 +87,11 @@ impl From<&DataView> for proto::DataView {
                 entries: encode_all(entries),
                 next: next.map(|blob| bits_128(blob.get())),
             }),
+            DataView::DataKeys { entries, next } => Kind::DataKeys(DataKeys {
+                entries: encode_all(entries),
+                next: next.clone(),
+            }),
+            DataView::Lifecycle(view) => Kind::Lifecycle(view.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -129,6 +134,11 @@ impl TryFrom<proto::DataView> for DataView {
                 entries: decode_all(page.entries)?,
                 next: optional_blob_id(Field::new("DataView.Blobs", "next"), page.next)?,
             }),
+            Kind::DataKeys(page) => Ok(Self::DataKeys {
+                entries: decode_all(page.entries)?,
+                next: page.next,
+            }),
+            Kind::Lifecycle(view) => Ok(Self::Lifecycle(view.try_into()?)),
         }
     }
 }

@@ -4,7 +4,7 @@ use cairn_types::id::{BucketId, UploadId};
 use cairn_types::namespace::data::{BlobEntry, BlobHolder};
 
 use crate::field::{DecodeError, Field, bits_128};
-use crate::object::{version_id, version_id_bytes};
+use crate::object::{storage_class, storage_class_number, version_id, version_id_bytes};
 use crate::proto;
 use crate::proto::blob_entry::{Holder, Part, Version};
 
@@ -31,6 +31,7 @@ impl From<&BlobEntry> for proto::BlobEntry {
             key: entry.key.as_str().to_owned(),
             holder: Some(holder),
             is_only_blob: entry.is_only_blob,
+            storage_class: storage_class_number(entry.storage_class),
         }
     }
 }
@@ -57,6 +58,7 @@ impl TryFrom<proto::BlobEntry> for BlobEntry {
             key: at("key").object_key(&message.key)?,
             holder,
             is_only_blob: message.is_only_blob,
+            storage_class: storage_class(at("storage_class"), message.storage_class)?,
         })
     }
 }
