@@ -187,6 +187,7 @@ fn topology() -> Topology {
         meta_nodes: Vec::new(),
         write_pool: PoolId::new(0),
         maintenance: cairn_types::cluster::Maintenance::default(),
+        storage_classes: std::collections::BTreeMap::new(),
     }
 }
 

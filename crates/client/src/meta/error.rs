@@ -155,7 +155,8 @@ impl QueryError {
         }
     }
 
-    pub(crate) fn unexpected_view() -> Self {
+    /// Creates the error for a view that does not belong to the query.
+    pub fn unexpected_view() -> Self {
         Self::malformed(&"the view does not match the query")
     }
 }
