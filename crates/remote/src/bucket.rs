@@ -1,0 +1,282 @@
+//! Client of a bucket on any S3 server, with path-style requests.
+//!
+//! The signature of a request covers the SHA-256 of its body, so the server rejects a body that was damaged on
+//! its way.
+
+mod multipart;
+mod xml;
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_iam::SecretKey;
+use cairn_runtime::SharedClock;
+use cairn_s3::auth::{Purpose, sign_request};
+use http::request::Builder;
+use http::{Method, Request, Response, StatusCode, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use sha2::{Digest, Sha256};
+
+use crate::HttpClient;
+pub(crate) use multipart::Upload;
+use xml::{elements, unescape};
+
+/// Timeout for one attempt, which transfers about 10 MiB at most.
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Pauses before the second and the third attempt of a request.
+const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+
+/// Maximum length of a response body in bytes.
+const RESPONSE_LIMIT: usize = 64 * 1024 * 1024;
+
+/// Maximum number of pages of a listing, each with up to 1,000 names.
+const PAGES_MAX: usize = 10_000;
+
+/// Characters that are percent-encoded in a query.
+const QUERY_ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+/// Characters that are percent-encoded in a path.
+const PATH_ENCODED: &AsciiSet = &QUERY_ENCODED.remove(b'/');
+
+/// Location and credentials of a bucket.
+pub struct BucketConfig {
+    /// Name of the bucket.
+    pub bucket: String,
+    /// Start of all keys: empty, or ending in `/`.
+    pub prefix: String,
+    /// Region in signatures. Must be printable ASCII.
+    pub region: String,
+    /// Id of the access key. Must be printable ASCII.
+    pub access_key: String,
+    /// Secret of the access key.
+    pub secret_key: SecretKey,
+}
+
+/// Client of the objects under one prefix of a bucket. The *name* of an object is its key without the prefix.
+///
+/// A request is attempted up to three times. After an error, the outcome of a write is unknown.
+#[derive(Clone)]
+pub struct Bucket {
+    http: HttpClient,
+    config: Arc<BucketConfig>,
+    clock: SharedClock,
+}
+
+impl Bucket {
+    /// Creates a client. Sends no request.
+    pub fn new(http: HttpClient, config: BucketConfig, clock: SharedClock) -> Self {
+        Self {
+            http,
+            config: Arc::new(config),
+            clock,
+        }
+    }
+
+    /// Returns the bucket and the prefix as `s3://bucket/prefix`.
+    pub fn location(&self) -> String {
+        let url = format!("s3://{}/{}", self.config.bucket, self.config.prefix);
+        url.trim_end_matches('/').to_owned()
+    }
+
+    /// Stores an object.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects the request.
+    pub async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
+        let stored = self.call(Request::put(self.path(name)), content).await;
+        stored.map(drop)
+    }
+
+    /// Reads an object of up to 64 MiB. Returns `None` if the object does not exist.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects the request.
+    pub async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
+        let response = self.call(Request::get(self.path(name)), Bytes::new()).await;
+        Ok(if_found(response)?.map(Response::into_body))
+    }
+
+    /// Returns the names of the objects and folders in `folder`, which is empty or ends in `/`.
+    ///
+    /// # Errors
+    /// When the server does not reply, rejects a request, or does not return a complete listing.
+    pub async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let prefix = self.key(folder);
+        let first = format!(
+            "/{}?list-type=2&delimiter=%2F&prefix={}",
+            self.config.bucket,
+            encode(&prefix)
+        );
+        let (mut names, mut target) = (Vec::new(), first.clone());
+        for _ in 0..PAGES_MAX {
+            let page = self.call(Request::get(target), Bytes::new()).await?;
+            let page = String::from_utf8_lossy(page.body());
+            let keys = elements(&page, "Key").chain(elements(&page, "Prefix"));
+            names.extend(keys.map(unescape).filter_map(|key| {
+                let name = key.strip_prefix(&prefix)?.trim_end_matches('/');
+                (!name.is_empty()).then(|| name.to_owned())
+            }));
+            if !is_truncated(&page)? {
+                return Ok(names);
+            }
+            let token = elements(&page, "NextContinuationToken").next();
+            let token = token.ok_or_else(|| io::Error::other("the listing has no continuation"))?;
+            target = format!("{first}&continuation-token={}", encode(&unescape(token)));
+        }
+        Err(io::Error::other("the listing does not end"))
+    }
+
+    /// Deletes an object, if it exists.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects the request.
+    pub async fn delete(&self, name: &str) -> io::Result<()> {
+        let request = Request::delete(self.path(name));
+        if_found(self.call(request, Bytes::new()).await).map(drop)
+    }
+
+    /// Reads exactly the bytes of `range`, which must not be empty.
+    pub(crate) async fn get_range(&self, name: &str, range: Range<u64>) -> io::Result<Bytes> {
+        let bytes = format!("bytes={}-{}", range.start, range.end - 1);
+        let request = Request::get(self.path(name)).header(header::RANGE, bytes);
+        let body = self.call(request, Bytes::new()).await?.into_body();
+        let (got, expected) = (body.len() as u64, range.end - range.start);
+        if got != expected {
+            let reason = format!("the server returned {got} bytes instead of {expected}");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+        }
+        Ok(body)
+    }
+
+    /// Returns the length of an object; `None` if the object or the bucket does not exist.
+    pub(crate) async fn len_of(&self, name: &str) -> io::Result<Option<u64>> {
+        let request = Request::head(self.path(name));
+        let Some(response) = if_found(self.call(request, Bytes::new()).await)? else {
+            return Ok(None);
+        };
+        let len = response.headers().get(header::CONTENT_LENGTH);
+        let len = len.and_then(|len| len.to_str().ok()?.parse().ok());
+        len.map(Some)
+            .ok_or_else(|| io::Error::other("the response has no Content-Length"))
+    }
+
+    fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.config.prefix)
+    }
+
+    fn path(&self, name: &str) -> String {
+        let path = format!("/{}/{}", self.config.bucket, self.key(name));
+        utf8_percent_encode(&path, PATH_ENCODED).to_string()
+    }
+
+    async fn call(&self, request: Builder, body: Bytes) -> io::Result<Response<Bytes>> {
+        self.call_within(REQUEST_TIMEOUT, request, body).await
+    }
+
+    /// Sends a request, which must be safe to repeat, with `timeout` for each attempt. Returns a successful
+    /// response. The kind of the error is `NotFound` if the object or the upload does not exist.
+    async fn call_within(
+        &self,
+        timeout: Duration,
+        request: Builder,
+        body: Bytes,
+    ) -> io::Result<Response<Bytes>> {
+        let hashed = body.clone();
+        let hash = tokio::task::spawn_blocking(move || hex::encode(Sha256::digest(hashed))).await?;
+        let mut request = request
+            .header(header::HOST, self.http.host())
+            .header("x-amz-content-sha256", hash);
+        if matches!(request.method_ref(), Some(&Method::PUT | &Method::POST)) {
+            // S3 needs the header also for an empty body, for which hyper omits it.
+            request = request.header(header::CONTENT_LENGTH, body.len());
+        }
+        let request = request.body(body).map_err(io::Error::other)?;
+        let mut pauses = RETRY_INTERVALS.into_iter();
+        loop {
+            let sending = Box::pin(self.http.send(self.signed(&request), RESPONSE_LIMIT));
+            let sent = tokio::time::timeout(timeout, sending).await;
+            let sent = sent.unwrap_or_else(|_| Err(io::Error::other("no response in time")));
+            let is_final = sent.as_ref().is_ok_and(|sent| !is_transient(sent.status()));
+            match pauses.next() {
+                Some(pause) if !is_final => tokio::time::sleep(pause).await,
+                _ => return successful(request.method(), sent?),
+            }
+        }
+    }
+
+    fn signed(&self, request: &Request<Bytes>) -> Request<Bytes> {
+        let (mut parts, body) = request.clone().into_parts();
+        let (config, now) = (&self.config, self.clock.now());
+        let purpose = Purpose {
+            service: "s3",
+            region: &config.region,
+        };
+        sign_request(
+            &mut parts,
+            &config.access_key,
+            &config.secret_key,
+            purpose,
+            now,
+        );
+        Request::from_parts(parts, body)
+    }
+}
+
+impl std::fmt::Debug for Bucket {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.location())
+    }
+}
+
+fn is_transient(status: StatusCode) -> bool {
+    status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
+}
+
+fn successful(method: &Method, response: Response<Bytes>) -> io::Result<Response<Bytes>> {
+    if response.status().is_success() {
+        return Ok(response);
+    }
+    Err(rejection(method, &response))
+}
+
+/// Converts an error response to an error.
+fn rejection(method: &Method, response: &Response<Bytes>) -> io::Error {
+    let (status, body) = (response.status(), String::from_utf8_lossy(response.body()));
+    let code = elements(&body, "Code").next().unwrap_or_default();
+    let kind = match code {
+        "NoSuchKey" | "NoSuchUpload" => io::ErrorKind::NotFound,
+        _ if method == Method::HEAD && status == StatusCode::NOT_FOUND => io::ErrorKind::NotFound,
+        _ => io::ErrorKind::Other,
+    };
+    io::Error::new(kind, format!("the server returned {status} {code:.64}"))
+}
+
+/// Converts the error for a missing object or upload to `None`.
+fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        // The system has errors of this kind too, for example when it resolves a host name.
+        Err(error) if error.kind() == io::ErrorKind::NotFound && error.raw_os_error().is_none() => {
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+fn is_truncated(page: &str) -> io::Result<bool> {
+    let flag = elements(page, "IsTruncated").next();
+    let flag = flag.ok_or_else(|| io::Error::other("the response is not an S3 listing"))?;
+    Ok(flag == "true")
+}
+
+/// Encodes the value of a query parameter.
+fn encode(value: &str) -> String {
+    utf8_percent_encode(value, QUERY_ENCODED).to_string()
+}

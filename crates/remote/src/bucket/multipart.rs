@@ -1,0 +1,91 @@
+//! Multipart uploads.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Method, Request, header};
+
+use super::xml::{elements, unescape};
+use super::{Bucket, encode, if_found, is_truncated, rejection};
+
+/// Timeout for one attempt to complete an upload. Some servers copy all parts at that point.
+const COMPLETION_TIMEOUT: Duration = Duration::from_mins(15);
+
+/// Open multipart upload.
+pub(crate) struct Upload {
+    /// Path of the object, with the id of the upload as the query.
+    target: String,
+    /// `Part` element of each stored part, in order.
+    parts: Vec<String>,
+}
+
+impl Bucket {
+    /// Opens an upload. A repeated attempt may leave another one behind, which `abort_uploads` finds.
+    pub(crate) async fn create_upload(&self, name: &str) -> io::Result<Upload> {
+        let request = Request::post(format!("{}?uploads", self.path(name)));
+        let response = self.call(request, Bytes::new()).await?;
+        let response = String::from_utf8_lossy(response.body());
+        let id = elements(&response, "UploadId").next();
+        let id = id.ok_or_else(|| io::Error::other("the response has no upload id"))?;
+        Ok(Upload {
+            target: self.upload_target(name, id),
+            parts: Vec::new(),
+        })
+    }
+
+    /// Stores the next part of an upload.
+    pub(crate) async fn put_part(&self, upload: &mut Upload, content: Bytes) -> io::Result<()> {
+        let number = upload.parts.len() + 1;
+        let request = Request::put(format!("{}&partNumber={number}", upload.target));
+        let response = self.call(request, content).await?;
+        let etag = response.headers().get(header::ETAG);
+        let etag = etag.and_then(|etag| etag.to_str().ok());
+        let etag = etag.ok_or_else(|| io::Error::other("the response has no ETag"))?;
+        let etag = etag.replace('&', "&amp;").replace('<', "&lt;");
+        let part = format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
+        upload.parts.push(part);
+        Ok(())
+    }
+
+    /// Completes an upload. An upload that no longer exists is not an error, because an earlier attempt may have
+    /// completed it. So the caller has to check that the object exists.
+    pub(crate) async fn complete_upload(&self, upload: Upload) -> io::Result<()> {
+        let parts = upload.parts.concat();
+        let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+        let request = Request::post(upload.target);
+        let response = self.call_within(COMPLETION_TIMEOUT, request, body.into());
+        match if_found(response.await)? {
+            // S3 may send the status 200 first, and an error in the body later.
+            Some(response) if String::from_utf8_lossy(response.body()).contains("<Code>") => {
+                Err(rejection(&Method::POST, &response))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Aborts the open uploads of an object. Fails if more than one page of them exists; a further call continues.
+    pub(crate) async fn abort_uploads(&self, name: &str) -> io::Result<()> {
+        let key = self.key(name);
+        let target = format!("/{}?uploads&prefix={}", self.config.bucket, encode(&key));
+        let page = self.call(Request::get(target), Bytes::new()).await?;
+        let page = String::from_utf8_lossy(page.body());
+        let uploads = elements(&page, "Key").zip(elements(&page, "UploadId"));
+        let targets: Vec<String> = uploads
+            .filter(|(listed, _)| unescape(listed) == key)
+            .map(|(_, id)| self.upload_target(name, id))
+            .collect();
+        for target in targets {
+            if_found(self.call(Request::delete(target), Bytes::new()).await)?;
+        }
+        if is_truncated(&page)? {
+            return Err(io::Error::other("more uploads are left to abort"));
+        }
+        Ok(())
+    }
+
+    fn upload_target(&self, name: &str, escaped_id: &str) -> String {
+        let id = encode(&unescape(escaped_id));
+        format!("{}?uploadId={id}", self.path(name))
+    }
+}

@@ -1,0 +1,228 @@
+//! HTTP/1.1 client for one server, with bodies in memory.
+
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::{BoxFuture, Fuse, FusedFuture};
+use http::{HeaderValue, Request, Response, Uri, header};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
+
+/// Timeout for a new connection, including the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Time after which an idle connection is not used again. Firewalls drop old connections without notice.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Maximum number of idle connections.
+const IDLE_CONNECTIONS_MAX: usize = 16;
+
+/// Client of one HTTP or HTTPS server. Clones share their idle connections.
+#[derive(Clone)]
+pub struct HttpClient {
+    endpoint: Uri,
+    host: HeaderValue,
+    /// `None` for plain HTTP.
+    tls: Option<TlsConnector>,
+    idle: Arc<Mutex<Vec<IdleConnection>>>,
+}
+
+/// Connection without a task of its own: the request that uses the connection also polls it.
+struct Connection {
+    sender: http1::SendRequest<Full<Bytes>>,
+    /// Future that reads and writes the socket until the connection ends.
+    driver: Fuse<BoxFuture<'static, hyper::Result<()>>>,
+}
+
+struct IdleConnection {
+    connection: Connection,
+    expiry: BoxFuture<'static, ()>,
+}
+
+impl HttpClient {
+    /// Creates a client for the scheme, host and port of `endpoint`. With HTTPS, the client trusts the
+    /// certificates in `ca_file`, or those of the system if the path is empty. Blocks while it reads them.
+    ///
+    /// # Errors
+    /// When `endpoint` is not an HTTP or HTTPS URL, or no CA certificate can be read.
+    pub fn new(endpoint: Uri, ca_file: &Path) -> io::Result<Self> {
+        let (Some(scheme @ ("http" | "https")), Some(authority)) =
+            (endpoint.scheme_str(), endpoint.authority())
+        else {
+            let reason = "the URL does not begin with http:// or https://";
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+        };
+        Ok(Self {
+            host: authority.as_str().parse().map_err(io::Error::other)?,
+            tls: (scheme == "https")
+                .then(|| connector(ca_file))
+                .transpose()?,
+            endpoint,
+            idle: Arc::default(),
+        })
+    }
+
+    /// Sends a request whose URI is a path with an optional query, and adds the `Host` header.
+    ///
+    /// The request must be safe to repeat: if a reused connection fails before the response, the request is sent
+    /// again on a new one. Only connecting has a timeout. Cancel safe: dropping the future closes its connection.
+    ///
+    /// # Errors
+    /// When the connection fails, or the body of the response has more than `response_limit` bytes. The request
+    /// may have had its effect.
+    pub async fn send(
+        &self,
+        mut request: Request<Bytes>,
+        response_limit: usize,
+    ) -> io::Result<Response<Bytes>> {
+        request.headers_mut().insert(header::HOST, self.host());
+        let (mut connection, response) = self.begin(request.map(Full::new)).await?;
+        let (head, body) = response.into_parts();
+        let collecting = async {
+            let collected = Limited::new(body, response_limit).collect().await;
+            collected.map_err(io::Error::other)
+        };
+        let body = drive(&mut connection.driver, collecting).await?.to_bytes();
+        self.put_idle(connection);
+        Ok(Response::from_parts(head, body))
+    }
+
+    /// Returns the value of the `Host` header.
+    pub(crate) fn host(&self) -> HeaderValue {
+        self.host.clone()
+    }
+
+    /// Sends a request, and waits for the head of the response.
+    async fn begin(
+        &self,
+        request: Request<Full<Bytes>>,
+    ) -> io::Result<(Connection, Response<Incoming>)> {
+        if let Some(mut reused) = self.take_idle()
+            && let Ok(response) = reused.send(request.clone()).await
+        {
+            return Ok((reused, response));
+        }
+        let connecting = tokio::time::timeout(CONNECT_TIMEOUT, Box::pin(self.connect()));
+        let mut connection = connecting.await??;
+        let response = connection.send(request).await?;
+        Ok((connection, response))
+    }
+
+    async fn connect(&self) -> io::Result<Connection> {
+        let host = self.endpoint.host().unwrap_or_default();
+        let host = host.trim_matches(['[', ']']);
+        let default_port = if self.tls.is_some() { 443 } else { 80 };
+        let port = self.endpoint.port_u16().unwrap_or(default_port);
+        let stream = TcpStream::connect((host, port)).await?;
+        stream.set_nodelay(true)?;
+        let Some(tls) = &self.tls else {
+            return Connection::open(stream).await;
+        };
+        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        Connection::open(tls.connect(name, stream).await?).await
+    }
+
+    fn take_idle(&self) -> Option<Connection> {
+        let mut idle = self.idle();
+        idle.retain_mut(IdleConnection::is_usable);
+        idle.pop().map(|newest| newest.connection)
+    }
+
+    fn put_idle(&self, connection: Connection) {
+        let expiry = tokio::time::sleep(IDLE_TIMEOUT).boxed();
+        let mut new = IdleConnection { connection, expiry };
+        let mut idle = self.idle();
+        if idle.len() < IDLE_CONNECTIONS_MAX && new.is_usable() {
+            idle.push(new);
+        }
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<IdleConnection>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl std::fmt::Debug for HttpClient {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "client of {}", self.endpoint)
+    }
+}
+
+impl Connection {
+    async fn open(
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    ) -> io::Result<Self> {
+        let handshake = http1::handshake(TokioIo::new(stream)).await;
+        let (sender, driver) = handshake.map_err(io::Error::other)?;
+        Ok(Self {
+            sender,
+            driver: driver.boxed().fuse(),
+        })
+    }
+
+    async fn send(&mut self, request: Request<Full<Bytes>>) -> io::Result<Response<Incoming>> {
+        let sending = async {
+            self.sender.ready().await.map_err(io::Error::other)?;
+            let response = self.sender.send_request(request).await;
+            response.map_err(io::Error::other)
+        };
+        drive(&mut self.driver, sending).await
+    }
+}
+
+impl IdleConnection {
+    /// Whether the connection is neither expired nor closed. Does not wait.
+    fn is_usable(&mut self) -> bool {
+        let driver = &mut self.connection.driver;
+        !driver.is_terminated()
+            && driver.now_or_never().is_none()
+            && (&mut self.expiry).now_or_never().is_none()
+    }
+}
+
+/// Waits for a step of an exchange while polling its connection.
+async fn drive<T>(
+    driver: &mut Fuse<BoxFuture<'static, hyper::Result<()>>>,
+    step: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    tokio::select! {
+        biased;
+        result = step => result,
+        Err(error) = driver => Err(io::Error::other(error)),
+    }
+}
+
+fn connector(ca_file: &Path) -> io::Result<TlsConnector> {
+    let certificates = if ca_file.as_os_str().is_empty() {
+        rustls_native_certs::load_native_certs().certs
+    } else {
+        let failed =
+            |error| io::Error::other(format!("cannot read {}: {error}", ca_file.display()));
+        CertificateDer::pem_file_iter(ca_file)
+            .and_then(Iterator::collect)
+            .map_err(failed)?
+    };
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates);
+    if roots.is_empty() {
+        return Err(io::Error::other("found no CA certificate"));
+    }
+    let config = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(io::Error::other)?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    Ok(TlsConnector::from(Arc::new(config)))
+}

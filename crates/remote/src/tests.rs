@@ -1,0 +1,88 @@
+//! Tests of the clients against a server in memory.
+
+mod server;
+
+use std::io;
+
+use bytes::Bytes;
+use http::Request;
+
+use crate::Volumes;
+use server::Server;
+
+/// Returns a stream with parts of 4 bytes and volumes of 12.
+fn volumes(server: &Server) -> Volumes<'_> {
+    let mut volumes = Volumes::new(&server.bucket, "copy".to_owned());
+    (volumes.part_len, volumes.volume_len) = (4, 12);
+    volumes
+}
+
+async fn write(server: &Server, bytes: &[u8]) -> io::Result<u64> {
+    let mut writer = volumes(server).writer();
+    for piece in bytes.chunks(7) {
+        writer.write(piece).await?;
+    }
+    writer.finish().await
+}
+
+async fn read(server: &Server, len: u64) -> io::Result<Vec<u8>> {
+    let (mut reader, mut all) = (volumes(server).reader(len), Vec::new());
+    while let Some(bytes) = reader.next().await? {
+        all.extend(bytes);
+    }
+    Ok(all)
+}
+
+#[tokio::test]
+async fn streams_of_all_lengths_are_stored_read_and_deleted_on_one_connection() {
+    let server = Server::start().await;
+    for len in 0..=36 {
+        let bytes: Vec<u8> = (0..len).collect();
+        assert_eq!(write(&server, &bytes).await.unwrap(), u64::from(len));
+        let names = &["copy", "copy.1", "copy.2"][..bytes.len().div_ceil(12).max(1)];
+        assert!(server.contents().objects.keys().eq(names), "{len}");
+        assert_eq!(read(&server, len.into()).await.unwrap(), bytes);
+        assert!(read(&server, u64::from(len) + 1).await.is_err());
+        volumes(&server).delete().await.unwrap();
+        assert!(server.contents().objects.is_empty());
+    }
+    assert_eq!(server.contents().connections, 1);
+}
+
+#[tokio::test]
+async fn deletion_of_an_unfinished_stream_aborts_only_its_own_upload() {
+    let server = Server::start().await;
+    server.bucket.create_upload("copy2").await.unwrap();
+    volumes(&server).writer().write(&[1; 30]).await.unwrap();
+    assert!(server.contents().uploads.contains_key("copy.2"));
+    volumes(&server).delete().await.unwrap();
+    assert!(server.contents().objects.is_empty());
+    assert!(server.contents().uploads.keys().eq(["copy2"]));
+}
+
+#[tokio::test]
+async fn status_200_alone_does_not_complete_a_stream() {
+    let server = Server::start().await;
+    for (body, reason) in [
+        ("<Error><Code>InternalError</Code></Error>", "InternalError"),
+        ("", "does not have the 9 bytes"),
+    ] {
+        server.contents().false_completion = Some(body);
+        let error = write(&server, &[1; 9]).await.unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn broken_idle_connection_is_replaced_and_long_response_is_an_error() {
+    let server = Server::start().await;
+    server.bucket.put("key", "value".into()).await.unwrap();
+    let request = || Request::get("/bucket/key").body(Bytes::new()).unwrap();
+    server.contents().hangs_up = true;
+    assert_eq!(
+        server.http.send(request(), 5).await.unwrap().body(),
+        "value"
+    );
+    assert_eq!(server.contents().connections, 2);
+    assert!(server.http.send(request(), 4).await.is_err());
+}

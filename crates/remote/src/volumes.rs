@@ -1,0 +1,191 @@
+//! Stream of any length in a bucket, written and read with the memory of one part.
+//!
+//! An S3 object has at most 10,000 parts, so a long stream is cut into *volumes* of 64 GiB: the objects `name`,
+//! `name.1`, `name.2` and so on. All volumes but the last one are full. These names and lengths are a stored
+//! format.
+
+use std::io;
+
+use bytes::{Bytes, BytesMut};
+
+use crate::bucket::{Bucket, Upload};
+
+/// Bytes per request.
+const PART_LEN: usize = 8 << 20;
+
+/// Length of a full volume in bytes, a multiple of `PART_LEN`.
+const VOLUME_LEN: u64 = 64 << 30;
+
+/// Maximum number of volumes. They hold more than the largest S3 object, which has 10,000 parts of 5 GiB.
+const VOLUMES_MAX: u64 = 1024;
+
+/// Objects that hold one stream.
+#[derive(Debug)]
+pub struct Volumes<'a> {
+    bucket: &'a Bucket,
+    name: String,
+    pub(crate) part_len: usize,
+    pub(crate) volume_len: u64,
+}
+
+/// Writer of a stream. After an error or a dropped future, the stream can only be deleted.
+pub struct VolumeWriter<'a> {
+    volumes: Volumes<'a>,
+    /// Bytes of the next part.
+    part: BytesMut,
+    /// Bytes that were sent.
+    offset: u64,
+    /// Upload of the current volume, once a part of it was sent.
+    upload: Option<Upload>,
+}
+
+/// Reader of a stream.
+pub struct VolumeReader<'a> {
+    volumes: Volumes<'a>,
+    offset: u64,
+    len: u64,
+}
+
+impl<'a> Volumes<'a> {
+    /// Refers to the stream with this name, which need not exist.
+    pub fn new(bucket: &'a Bucket, name: String) -> Self {
+        Self {
+            bucket,
+            name,
+            part_len: PART_LEN,
+            volume_len: VOLUME_LEN,
+        }
+    }
+
+    /// Returns a writer. A name must be written only once.
+    pub fn writer(self) -> VolumeWriter<'a> {
+        VolumeWriter {
+            volumes: self,
+            part: BytesMut::new(),
+            offset: 0,
+            upload: None,
+        }
+    }
+
+    /// Returns a reader of the first `len` bytes.
+    pub fn reader(self, len: u64) -> VolumeReader<'a> {
+        VolumeReader {
+            volumes: self,
+            offset: 0,
+            len,
+        }
+    }
+
+    /// Deletes whatever exists of the stream, including unfinished uploads.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects a request. Repeating the call continues the work.
+    pub async fn delete(&self) -> io::Result<()> {
+        let mut existing = Vec::new();
+        for index in 0..VOLUMES_MAX {
+            let name = self.name_at(index * self.volume_len);
+            self.bucket.abort_uploads(&name).await?;
+            let len = self.bucket.len_of(&name).await?;
+            existing.extend(len.map(|_| name));
+            if len != Some(self.volume_len) {
+                break;
+            }
+        }
+        // The last volume goes first, so that an interruption leaves no gap that would hide later ones.
+        while let Some(name) = existing.pop() {
+            self.bucket.delete(&name).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the name of the volume that holds the byte at `offset`.
+    fn name_at(&self, offset: u64) -> String {
+        match offset / self.volume_len {
+            0 => self.name.clone(),
+            index => format!("{}.{index}", self.name),
+        }
+    }
+}
+
+impl VolumeWriter<'_> {
+    /// Appends bytes. They are copied, because a part must be whole before it can be signed.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects a request.
+    pub async fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            if self.part.len() == self.volumes.part_len {
+                let end = self.offset + self.part.len() as u64;
+                self.send_part(end.is_multiple_of(self.volumes.volume_len))
+                    .await?;
+                self.part.reserve(self.volumes.part_len);
+            }
+            let room = self.volumes.part_len - self.part.len();
+            let (head, rest) = bytes.split_at(room.min(bytes.len()));
+            self.part.extend_from_slice(head);
+            bytes = rest;
+        }
+        Ok(())
+    }
+
+    /// Ends the stream and returns its length. By then, the server has confirmed the length of each volume.
+    ///
+    /// # Errors
+    /// When the server does not reply, rejects a request, or has not stored all bytes.
+    pub async fn finish(mut self) -> io::Result<u64> {
+        self.send_part(true).await?;
+        Ok(self.offset)
+    }
+
+    async fn send_part(&mut self, ends_volume: bool) -> io::Result<()> {
+        let (bucket, name) = (self.volumes.bucket, self.volumes.name_at(self.offset));
+        let part = self.part.split().freeze();
+        let volume_len = self.offset % self.volumes.volume_len + part.len() as u64;
+        self.offset += part.len() as u64;
+        let mut upload = match self.upload.take() {
+            Some(upload) => upload,
+            None if ends_volume => {
+                bucket.put(&name, part).await?;
+                return confirm(bucket, &name, volume_len).await;
+            }
+            None => bucket.create_upload(&name).await?,
+        };
+        bucket.put_part(&mut upload, part).await?;
+        if ends_volume {
+            bucket.complete_upload(upload).await?;
+            return confirm(bucket, &name, volume_len).await;
+        }
+        self.upload = Some(upload);
+        Ok(())
+    }
+}
+
+impl VolumeReader<'_> {
+    /// Returns the next bytes, up to 8 MiB; `None` at the end. Cancel safe.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects the request; also if a volume is missing or too short.
+    pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        let volumes = &self.volumes;
+        let len = (self.len - self.offset).min(volumes.part_len as u64);
+        if len == 0 {
+            return Ok(None);
+        }
+        let (name, start) = (
+            volumes.name_at(self.offset),
+            self.offset % volumes.volume_len,
+        );
+        let bytes = volumes.bucket.get_range(&name, start..start + len).await?;
+        self.offset += len;
+        Ok(Some(bytes))
+    }
+}
+
+/// Checks that an object exists with this length.
+async fn confirm(bucket: &Bucket, name: &str, len: u64) -> io::Result<()> {
+    if bucket.len_of(name).await? == Some(len) {
+        return Ok(());
+    }
+    let reason = format!("the server does not have the {len} bytes that it has accepted");
+    Err(io::Error::other(reason))
+}
