@@ -1,16 +1,19 @@
-//! Conversion of blobs to the write pool: the blobs that are due, and the work records through which
-//! `cairn admin convert` and the worker communicate.
+//! Conversion of blobs to the pool of their storage class: the blobs that are due, and the work records
+//! through which `cairn admin convert` and the worker communicate.
 //!
 //! Each record has one writer, so no update is lost. The admin API stores a [`Conversion`] under a new name
 //! to request it, and deletes that record to cancel it. The worker stores the [`Journal`], and deletes a
 //! request once the journal lists it as finished. Releases may add fields, so every field has a default.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use cairn_client::topology::Layout;
 use cairn_client::{Blobs, MutateError, QueryError, ShardClient, WorkRecords};
 use cairn_types::cluster::PlacementGroup;
-use cairn_types::id::{BlobId, GroupId, PlacementGroupId};
+use cairn_types::id::{BlobId, GroupId, PlacementGroupId, PoolId};
 use cairn_types::namespace::data::BlobEntry;
+use cairn_types::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 
 use crate::reports::Census;
@@ -88,6 +91,8 @@ pub struct Journal {
     pub current: Option<Conversion>,
     /// Write pool for which `current` was counted.
     pub pool: u32,
+    /// Pools of the mapped storage classes for which `current` was counted, by the name of the class.
+    pub class_pools: BTreeMap<String, u32>,
     /// Id of the first blob that `current` has not visited in its present stage; empty at the start.
     pub position: String,
     /// Latest finished conversions, oldest first.
@@ -101,6 +106,53 @@ pub struct Conversions {
     pub requests: Vec<Conversion>,
     /// State of the worker.
     pub journal: Journal,
+}
+
+/// Pools that blobs are converted to, by storage class.
+pub struct Destinations<'a> {
+    layout: &'a Layout,
+    /// One group of each class's pool. New blobs go to the groups that are not crowded, and these are all spread
+    /// equally well.
+    groups: BTreeMap<StorageClass, PlacementGroupId>,
+}
+
+impl<'a> Destinations<'a> {
+    /// Looks up the pools of all storage classes. Blobs whose pool `is_wanted` rejects are not due.
+    pub fn new(layout: &'a Layout, is_wanted: impl Fn(PoolId) -> bool) -> Self {
+        let groups = StorageClass::ALL.into_iter().filter_map(|class| {
+            let pool = layout.pool_of(class);
+            let mut groups = layout.topology().placement_groups.iter();
+            let group = groups.find(|to| to.pool == pool && !layout.is_crowded(to.id))?;
+            is_wanted(pool).then_some((class, group.id))
+        });
+        Self {
+            layout,
+            groups: groups.collect(),
+        }
+    }
+
+    /// Returns the topology that the pools were looked up in.
+    pub fn layout(&self) -> &'a Layout {
+        self.layout
+    }
+
+    /// Whether a placement group can have blobs that are due.
+    pub fn may_have_due(&self, group: &PlacementGroup) -> bool {
+        self.groups
+            .keys()
+            .any(|class| self.accepts(*class, group.id))
+    }
+
+    /// Whether a blob is outside the pool of its class, and may be re-encoded to that pool.
+    pub fn is_due(&self, entry: &BlobEntry) -> bool {
+        self.accepts(entry.storage_class, entry.extent.blob.placement_group())
+    }
+
+    fn accepts(&self, class: StorageClass, from: PlacementGroupId) -> bool {
+        let to = self.groups.get(&class);
+        !self.layout.is_home(class, from)
+            && to.is_some_and(|to| self.layout.may_recode(class, *to, from))
+    }
 }
 
 impl Amount {
@@ -127,19 +179,17 @@ impl Conversion {
         layout: &Layout,
         from: BlobId,
     ) -> Result<Option<BlobId>, QueryError> {
-        let write_pool = layout.topology().write_pool;
-        let is_outside = |group: &PlacementGroup| group.pool != write_pool;
-        let (mut entries, next) = page(blobs, layout, is_outside, from).await?;
+        let homes = layout.written_pools();
+        let is_selected = |group: &PlacementGroup| homes.iter().any(|home| *home != group.pool);
+        let (mut entries, next) = page(blobs, layout, is_selected, from).await?;
         entries.retain(|entry| self.covers(entry));
-        // All blobs of a page are in the same placement group.
-        let first = entries.first();
-        let group = first.and_then(|one| layout.placement_group(one.extent.blob.placement_group()));
-        let amount = match group {
-            Some(group) if is_convertible(layout, group) => &mut self.due,
-            _ => &mut self.kept,
-        };
+        let destinations = Destinations::new(layout, |_| true);
         for entry in &entries {
-            amount.add(entry);
+            if destinations.is_due(entry) {
+                self.due.add(entry);
+            } else if !layout.is_home(entry.storage_class, entry.extent.blob.placement_group()) {
+                self.kept.add(entry);
+            }
         }
         Ok(next)
     }
@@ -166,6 +216,17 @@ impl Conversion {
 }
 
 impl Journal {
+    /// Records the pools that blobs are converted to. Returns whether they have changed.
+    pub fn update_pools(&mut self, layout: &Layout) -> bool {
+        let mapped =
+            |class: StorageClass| Some((class.name().to_owned(), layout.mapped_pool(class)?.get()));
+        let class_pools = StorageClass::ALL.into_iter().filter_map(mapped).collect();
+        let pool = layout.topology().write_pool.get();
+        let has_changed = self.pool != pool || self.class_pools != class_pools;
+        (self.pool, self.class_pools) = (pool, class_pools);
+        has_changed
+    }
+
     /// Returns whether the conversion with this id is finished.
     pub fn has_finished(&self, id: &str) -> bool {
         self.finished.iter().any(|done| done.id == id)
@@ -214,24 +275,18 @@ impl Conversions {
     }
 }
 
-/// Returns whether the blobs of a placement group are outside the write pool, and would be protected at least
-/// as well there.
-pub fn is_convertible(layout: &Layout, group: &PlacementGroup) -> bool {
-    let write_pool = layout.topology().write_pool;
-    // New blobs go to the groups that are not crowded, and these are all spread equally well.
-    let mut targets = layout.topology().placement_groups.iter();
-    let target = targets.find(|to| to.pool == write_pool && !layout.is_crowded(to.id));
-    group.pool != write_pool && target.is_some_and(|to| layout.protects_as_well(to.id, group.id))
-}
-
 /// Returns the reason why no blob may be re-encoded now, if there is one.
 pub fn obstacle(layout: &Layout, shards: &ShardClient) -> Option<String> {
     if layout.controls().is_repair_paused {
         return Some("repair is paused".to_owned());
     }
-    let topology = layout.topology();
-    let groups = topology.placement_groups.iter();
-    let groups = groups.filter(|group| group.pool == topology.write_pool);
+    pool_obstacle(layout, shards, layout.topology().write_pool)
+}
+
+/// Returns the reason why no blob may be converted to this pool now, if there is one.
+pub fn pool_obstacle(layout: &Layout, shards: &ShardClient, pool: PoolId) -> Option<String> {
+    let groups = layout.topology().placement_groups.iter();
+    let groups = groups.filter(|group| group.pool == pool);
     let mut members = groups.flat_map(|group| &group.members);
     let disk = members.find(|disk| !shards.is_writable(**disk))?;
     Some(format!("waiting until disk {disk} can be written to"))
@@ -244,9 +299,11 @@ pub fn offer(layout: &Layout, census: &Census) -> Option<String> {
     let used = census.placement_groups.iter().filter(|one| one.blobs > 0);
     let mut groups =
         used.filter_map(|one| layout.placement_group(PlacementGroupId::new(one.group)));
+    let destinations = Destinations::new(layout, |_| true);
     let earlier = groups.find_map(|group| {
         let pool = layout.pool(group.pool)?;
-        let is_due = !pool.is_fallback && pool.profile != profile && is_convertible(layout, group);
+        let is_earlier = !pool.is_fallback && pool.disk_class.is_none() && pool.profile != profile;
+        let is_due = is_earlier && destinations.accepts(StorageClass::Standard, group.id);
         is_due.then_some(pool.profile)
     })?;
     Some(format!(

@@ -2,13 +2,18 @@
 //!
 //! A [`Surveyor`] finds the state of each shard, a [`Tally`] adds these states up to a [`Census`], and
 //! [`reports`] has the records in which the coordinator publishes its results. Nothing here changes a disk.
+//!
+//! The plans that the workers share with the admin API are here too: [`planning`] of pools, [`placement`] of
+//! members that move, [`conversion`] of blobs, and the mapping of [`storage_classes`].
 
 pub mod conversion;
 mod listing;
 pub mod placement;
+pub mod planning;
 mod presence;
 pub mod reports;
 mod scan;
+pub mod storage_classes;
 mod survey;
 mod tally;
 

@@ -15,6 +15,7 @@ use cairn_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup, Profile};
 use cairn_types::id::{DiskId, PlacementGroupId};
 
+use crate::storage_classes::disk_class_name;
 pub use balance::balance;
 use forecast::Forecast;
 
@@ -71,7 +72,7 @@ pub struct PlannedMove {
 }
 
 /// Reason why a member of a placement group cannot be replaced.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {}", self.reason(), self.advice())]
 pub enum NoPlace {
     /// The topology has no such group or member.
@@ -80,6 +81,13 @@ pub enum NoPlace {
     Disks {
         /// Profile of the group.
         profile: Profile,
+    },
+    /// Like `Disks`, in a cluster that also has disks of another class than the group's.
+    DisksOfClass {
+        /// Profile of the group.
+        profile: Profile,
+        /// Class of the group's disks; empty for the default class.
+        class: String,
     },
     /// All other usable disks are on nodes that hold as many shards of the group as they may.
     Nodes {
@@ -102,6 +110,11 @@ impl NoPlace {
                 "profile {profile} needs {} usable disks, and there are fewer",
                 profile.width()
             ),
+            Self::DisksOfClass { profile, class } => format!(
+                "profile {profile} needs {} usable disks of class {}, and there are fewer",
+                profile.width(),
+                disk_class_name(class)
+            ),
             Self::Nodes { profile } => format!(
                 "with profile {profile}, the other disks would leave so many shards on one node that its loss makes objects unreadable"
             ),
@@ -117,6 +130,7 @@ impl NoPlace {
         match self {
             Self::Unknown => "try again",
             Self::Disks { .. } => "add a storage node or a disk, or bring back those that are down",
+            Self::DisksOfClass { .. } => "add a disk of that class, or bring back those that are down",
             Self::Nodes { .. } => {
                 "add a storage node, or a disk to a node that loses one, or bring back those that are down"
             }
@@ -127,7 +141,7 @@ impl NoPlace {
 }
 
 /// Chooses the disk that replaces member `shard` of a group. `is_usable` returns whether a disk may receive
-/// shards now; a draining disk never does.
+/// shards now; a draining disk never does, nor does a disk of another class than the group's pool uses.
 ///
 /// The disk has room for the member, and does not give its node more than `m` shards of the group, unless a
 /// node has as many already. Of such disks, the result is the one with the best spread over nodes, hosts and
@@ -152,7 +166,8 @@ pub fn replacement(
 /// Plans the moves that empty the disks `leaving` and all disks that are draining already, as repeated calls
 /// of [`replacement`] would.
 ///
-/// A disk that still works is not drained into the place that a lost member of the same group needs.
+/// A disk that still works is not drained into the place that a lost member of the same group needs. Empty
+/// groups of a pool that no storage class uses any more need no place, because the coordinator removes them.
 ///
 /// # Errors
 /// The first member without a place.
@@ -174,7 +189,10 @@ pub fn drain_plan(
         let gives_up_a_working_disk = members().any(|(_, disk)| is_leaving(disk) && works(disk));
         for (shard, disk) in members() {
             if is_leaving(disk) || (gives_up_a_working_disk && !works(disk)) {
-                let planned = forecast.best_move(group.id, shard)?;
+                let planned = match forecast.best_move(group.id, shard) {
+                    Err(_) if is_disused(layout, usage, group) => continue,
+                    planned => planned?,
+                };
                 forecast.apply(&planned);
                 moves.extend(is_leaving(disk).then_some(planned));
             }
@@ -194,7 +212,7 @@ pub fn weakened_groups(layout: &Layout, moves: &[PlannedMove]) -> [u64; 2] {
     let [mut hosts, mut zones] = [0, 0];
     for group in forecast.groups.values() {
         let survives = |members| {
-            let most = forecast.domains.most_members(members);
+            let most = group.domains.most_members(members);
             most.map(|count| count <= group.profile.m())
         };
         let [_, host_before, zone_before] = survives(group.present_members);
@@ -210,4 +228,20 @@ pub fn is_working(layout: &Layout, usage: &Usage, disk: DiskId) -> bool {
     let health = layout.condition(disk).health;
     usage.disks.contains_key(&disk)
         && matches!(health, DiskHealth::In | DiskHealth::Slow | DiskHealth::Full)
+}
+
+/// Whether a group is empty, and in a pool for storage classes that none is mapped to.
+fn is_disused(layout: &Layout, usage: &Usage, group: &PlacementGroup) -> bool {
+    // The size of a group is that of the last census, whereas the disks report their present state.
+    let is_empty = |disk| {
+        usage
+            .disks
+            .get(disk)
+            .is_some_and(|disk| disk.live_bytes == 0)
+    };
+    layout
+        .pool(group.pool)
+        .is_some_and(|pool| pool.disk_class.is_some())
+        && !layout.written_pools().contains(&group.pool)
+        && (usage.member_bytes(group.id) == 0 || group.members.iter().all(is_empty))
 }

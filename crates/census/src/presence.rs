@@ -143,6 +143,7 @@ pub(crate) fn example(order: u64, states: &[Presence]) -> BlobSurvey {
             is_null: false,
         },
         is_only_blob: true,
+        storage_class: cairn_types::storage_class::StorageClass::Standard,
     };
     BlobSurvey {
         entry,

@@ -1,5 +1,7 @@
 //! Cache of the cluster's topology: nodes, disks, pools and placement groups.
 
+mod classes;
+pub mod pools;
 mod spread;
 
 use std::collections::HashMap;
@@ -357,6 +359,7 @@ mod tests {
             id: DiskId::new(id),
             node: NodeId::new(node),
             capacity_bytes: 1,
+            class: String::new(),
         };
         Topology {
             cluster: ClusterId::new(1),
@@ -370,6 +373,7 @@ mod tests {
                 profile: Profile::new(1, 1).unwrap(),
                 cell_len: 1 << 20,
                 is_fallback: false,
+                disk_class: None,
             }],
             placement_groups: vec![PlacementGroup {
                 id: PlacementGroupId::new(7),
@@ -380,6 +384,7 @@ mod tests {
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),
             maintenance: cairn_types::cluster::Maintenance::default(),
+            storage_classes: std::collections::BTreeMap::new(),
         }
     }
 }

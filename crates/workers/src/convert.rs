@@ -1,5 +1,5 @@
-//! Background task that re-encodes blobs to the write pool: those of fallback pools by itself, and those of
-//! earlier write pools when an operator requests it.
+//! Background task that re-encodes blobs to the pool of their storage class: those of fallback pools by itself,
+//! and all others when an operator requests it.
 //!
 //! The leader of the root group does the work, one blob at a time. A converted blob has left its old
 //! placement group, so repeating any part of the work is harmless. The journal only saves the next leader
@@ -8,7 +8,9 @@
 use std::error::Error;
 use std::time::Duration;
 
-use cairn_census::conversion::{self, Conversion, ConversionState, Conversions, Journal};
+use cairn_census::conversion::{
+    self, Conversion, ConversionState, Conversions, Destinations, Journal,
+};
 use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
@@ -42,7 +44,7 @@ const MAX_NOTE_LEN: usize = 300;
 /// Position before all blobs.
 const START: BlobId = BlobId::from_bits(0);
 
-/// Re-encodes blobs that are outside the write pool.
+/// Re-encodes blobs that are outside the pool of their storage class.
 pub struct Converter {
     /// Returns whether this process does the work. Called for the root group only.
     pub is_responsible: IsResponsible,
@@ -156,11 +158,12 @@ impl Converter {
         layout: &Layout,
         pass: &mut FallbackPass,
     ) -> Result<RoundResult, RoundError> {
-        let is_selected = |group: &PlacementGroup| {
-            is_fallback(layout, group) && conversion::is_convertible(layout, group)
-        };
+        // A pool that cannot be written must not hold up the blobs of other storage classes.
+        let is_writable = |pool| conversion::pool_obstacle(layout, &self.shards, pool).is_none();
+        let destinations = Destinations::new(layout, is_writable);
+        let is_source = |group: &PlacementGroup| is_fallback(layout, group);
         let from = pass.position.unwrap_or(START);
-        let converting = self.convert(layout, is_selected, from, &mut pass.progress);
+        let converting = self.convert(&destinations, is_source, from, &mut pass.progress);
         let (result, next) = converting.await?;
         pass.position = next;
         if next.is_none() {
@@ -188,10 +191,10 @@ impl Converter {
         mut job: Conversion,
         journal: &mut Journal,
     ) -> Result<RoundResult, RoundError> {
-        // The operator may have changed the write pool or the controls just before the request.
+        // The operator may have changed the pools or the controls just before the request.
         let layout = self.topology.refresh().await?;
-        let write_pool = layout.topology().write_pool.get();
-        if job.state == ConversionState::Queued || journal.pool != write_pool {
+        let has_other_pools = journal.update_pools(&layout);
+        if job.state == ConversionState::Queued || has_other_pools {
             job = Conversion {
                 id: job.id,
                 bucket: job.bucket,
@@ -199,7 +202,6 @@ impl Converter {
                 state: ConversionState::Counting,
                 ..Conversion::default()
             };
-            journal.pool = write_pool;
             journal.position.clear();
         }
         let from = BlobId::parse(&journal.position).unwrap_or(START);
@@ -207,8 +209,9 @@ impl Converter {
             let next = self.count(&layout, from, &mut job).await?;
             (RoundResult::Worked, next)
         } else {
-            let is_selected = |group: &PlacementGroup| conversion::is_convertible(&layout, group);
-            self.convert(&layout, is_selected, from, &mut job).await?
+            let destinations = Destinations::new(&layout, |_| true);
+            self.convert(&destinations, |_| true, from, &mut job)
+                .await?
         };
         journal.position = next.map(|blob| blob.to_string()).unwrap_or_default();
         if next.is_none() {
@@ -247,16 +250,19 @@ impl Converter {
         Ok(next)
     }
 
-    /// Re-encodes the blobs of `job` in the selected placement groups for about `ROUND_INTERVAL`. Also
-    /// returns the first blob that was not visited.
+    /// Re-encodes the due blobs of `job` in the groups that `is_source` accepts, for about `ROUND_INTERVAL`.
+    /// Also returns the first blob that was not visited.
     async fn convert(
         &self,
-        layout: &Layout,
-        is_selected: impl Fn(&PlacementGroup) -> bool,
+        destinations: &Destinations<'_>,
+        is_source: impl Fn(&PlacementGroup) -> bool,
         from: BlobId,
         job: &mut Conversion,
     ) -> Result<(RoundResult, Option<BlobId>), QueryError> {
         let blobs = Blobs::new(self.meta.clone());
+        let layout = destinations.layout();
+        let is_selected =
+            |group: &PlacementGroup| is_source(group) && destinations.may_have_due(group);
         let (mut next, mut deadline) = (Some(from), None);
         // The search for the next blob has its own time, so that the last blob ends the work without a rest.
         let mut search_deadline = self.now() + ROUND_INTERVAL;
@@ -264,12 +270,17 @@ impl Converter {
             && self.now() < search_deadline
         {
             let (mut entries, after) = conversion::page(&blobs, layout, &is_selected, from).await?;
-            entries.retain(|entry| job.covers(entry));
+            entries.retain(|entry| job.covers(entry) && destinations.is_due(entry));
             // The time starts after the first query, so that a round makes progress however slow that is.
             let end = *deadline.get_or_insert_with(|| self.now() + ROUND_INTERVAL);
             for entry in &entries {
                 let here = Some(entry.extent.blob);
                 if conversion::obstacle(&self.topology.current(), &self.shards).is_some() {
+                    return Ok((RoundResult::Idle, here));
+                }
+                let pool = layout.pool_of(entry.storage_class);
+                if let Some(obstacle) = conversion::pool_obstacle(layout, &self.shards, pool) {
+                    job.note = obstacle;
                     return Ok((RoundResult::Idle, here));
                 }
                 if self.now() >= end {
@@ -287,7 +298,7 @@ impl Converter {
 
     /// Re-encodes one blob and counts the result. Returns `false` if the blob has to be tried again.
     async fn recode(&self, entry: &BlobEntry, job: &mut Conversion) -> bool {
-        let error = match self.engine.recode(&entry.extent).await {
+        let error = match self.engine.recode(&entry.extent, entry.storage_class).await {
             Ok(recoded) => {
                 if recoded == Recoded::Replaced {
                     let converted = self.metrics.counter("cairn_converted_bytes_total", &[]);

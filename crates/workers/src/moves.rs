@@ -4,7 +4,8 @@
 //! go to the new member, and reads try both. An opening forgets nothing, so it is always safe. Repair then
 //! fills the new member, and `closing` forgets the source. Only after that does `stale` remove the old copy.
 //!
-//! This module opens the moves away from lost and draining disks, and `rebalancing` opens all others.
+//! This module opens the moves away from lost and draining disks, and from disks whose class has changed.
+//! `rebalancing` opens all others.
 
 pub(crate) mod closing;
 mod empty;
@@ -142,7 +143,8 @@ fn leaving_members(term: &Term<'_>, layout: &Layout, group: &PlacementGroup) -> 
         let has_filled_up = is_moving && health == Some(DiskHealth::Full);
         let takes_writes = health.is_some_and(|health| health != DiskHealth::ReadOnly);
         let has_turn = !takes_writes || is_moving || moves.is_empty();
-        if has_turn && (has_filled_up || must_leave(term, layout, member)) {
+        let is_unfit = has_filled_up || layout.is_foreign(group, member);
+        if has_turn && (is_unfit || must_leave(term, layout, member)) {
             leaving.push((health.is_some(), shard));
         }
     }
@@ -190,7 +192,7 @@ async fn replace_one_member(term: &Term<'_>, id: PlacementGroupId) -> Result<Ste
             },
         }
     };
-    let is_written = pool.id == layout.topology().write_pool;
+    let is_written = layout.written_pools().contains(&pool.id);
     if !is_written && empty::remove(term, &layout, group, pool.profile).await? {
         return Ok(Step::Nothing);
     }

@@ -1,17 +1,19 @@
-//! Background task that creates the write pool and adds placement groups, until the pool uses all disks that
-//! it can.
+//! Background task that creates the write pool and adds placement groups, until that pool and those of
+//! storage classes use all disks that they can.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cairn_census::planning::{
+    PlanningError, disks_of, ensure_pool, extend_pool, of_class, present_disks,
+};
 use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, ShardClient, TopologyCache};
 use cairn_erasure::placement::default_profile;
-use cairn_types::cluster::{DiskHealth, Profile};
+use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, GroupId, NodeId, PoolId};
 
 use crate::IsResponsible;
-use crate::planning::{PlanningError, disks_of, ensure_pool, extend_pool};
 
 /// Interval of planning rounds while there may be something to plan.
 const PLANNING_INTERVAL: Duration = Duration::from_millis(500);
@@ -46,19 +48,20 @@ pub struct Planner {
 enum RoundResult {
     /// There is, or may be, more to do.
     Unfinished,
-    /// The write pool uses all present disks that it can.
+    /// The pools that are written use all present disks that they can.
     Finished,
 }
 
 /// State that the planner carries over from one round to the next.
 #[derive(Default)]
 struct RoundHistory {
-    disks: Vec<DiskId>,
+    /// Present disks with their classes.
+    disks: Vec<(DiskId, String)>,
     /// Number of rounds since `disks` changed.
     stable_rounds: u32,
     failed_rounds: u32,
-    /// Pool that needs no new groups: it already uses all disks in `disks` that it can use.
-    complete_pool: Option<PoolId>,
+    /// Pools that need no new groups: they already use all disks in `disks` that they can use.
+    complete_pools: BTreeSet<PoolId>,
 }
 
 impl Planner {
@@ -94,8 +97,9 @@ impl Planner {
 
     async fn run_round(&self, history: &mut RoundHistory) -> Result<RoundResult, PlanningError> {
         let layout = self.topology.refresh().await?;
-        let present = self.present_disks(&layout);
-        history.record(&present);
+        let present = present_disks(&layout, &self.shards);
+        history.record(&layout, &present);
+        let default_disks = of_class(&layout, &present, "");
         let pool = layout.pool(layout.topology().write_pool);
         let wanted = match (self.profile, pool) {
             (Some(profile), _) => profile,
@@ -103,68 +107,57 @@ impl Planner {
             // Switch to a wider profile if the cluster has grown. Never switch to a narrower one, because
             // unavailable nodes are expected to come back.
             (None, pool) => {
-                let fitting = fitting_profile(&layout, &present);
+                let fitting = fitting_profile(&layout, &default_disks);
                 pool.map(|pool| pool.profile)
                     .filter(|profile| profile.width() >= fitting.width())
                     .unwrap_or(fitting)
             }
         };
         if pool.is_some_and(|pool| pool.profile == wanted && pool.cell_len == self.cell_len) {
-            return self.extend_write_pool(&layout, &present, history).await;
+            return self.extend_pools(&layout, &present, history).await;
         }
         let pool = ensure_pool(&self.meta, &self.topology, wanted, self.cell_len, &present).await?;
-        tracing::info!(profile = %wanted, pool = pool.get(), disks = present.len(), "selected write pool");
+        tracing::info!(profile = %wanted, pool = pool.get(), disks = default_disks.len(), "selected write pool");
         Ok(RoundResult::Unfinished)
     }
 
-    /// Adds placement groups to the write pool until it uses all disks that it can.
-    async fn extend_write_pool(
+    /// Adds placement groups to the first pool that is written and does not use all disks that it can.
+    async fn extend_pools(
         &self,
         layout: &Layout,
         present: &[DiskId],
         history: &mut RoundHistory,
     ) -> Result<RoundResult, PlanningError> {
-        let pool = layout.topology().write_pool;
         if !history.is_stable() {
             return Ok(RoundResult::Unfinished);
         }
-        if history.complete_pool == Some(pool) || uses_all(layout, pool, present) {
+        let may_grow = |pool: &PoolId| {
+            !history.complete_pools.contains(pool) && !uses_all(layout, *pool, present)
+        };
+        let Some(pool) = layout.written_pools().into_iter().find(may_grow) else {
             return Ok(RoundResult::Finished);
-        }
+        };
         if !extend_pool(&self.meta, layout, pool, present).await? {
             tracing::info!(
+                pool = pool.get(),
                 "some disks will not store new objects: too few disks are available, or the unused ones are much smaller than the rest"
             );
-            history.complete_pool = Some(pool);
+            history.complete_pools.insert(pool);
         }
         Ok(RoundResult::Unfinished)
-    }
-
-    /// Returns the disks that may join new groups: they are not known to be unavailable, and not leaving.
-    fn present_disks(&self, layout: &Layout) -> Vec<DiskId> {
-        let disks = layout.topology().disks.iter().map(|disk| disk.id);
-        let stays = |disk: &DiskId| {
-            let condition = layout.condition(*disk);
-            let is_lost = matches!(
-                condition.health,
-                DiskHealth::ReadOnly | DiskHealth::Failed | DiskHealth::Gone
-            );
-            !is_lost && !condition.is_draining()
-        };
-        disks
-            .filter(|disk| self.shards.is_writable(*disk) && stays(disk))
-            .collect()
     }
 }
 
 impl RoundHistory {
-    fn record(&mut self, disks: &[DiskId]) {
+    fn record(&mut self, layout: &Layout, present: &[DiskId]) {
+        let disks = present.iter().filter_map(|disk| layout.disk(*disk));
+        let disks: Vec<_> = disks.map(|disk| (disk.id, disk.class.clone())).collect();
         if self.disks == disks {
             self.stable_rounds += 1;
         } else {
-            self.disks = disks.to_vec();
+            self.disks = disks;
             self.stable_rounds = 0;
-            self.complete_pool = None;
+            self.complete_pools.clear();
         }
     }
 
@@ -184,5 +177,6 @@ fn fitting_profile(layout: &Layout, present: &[DiskId]) -> Profile {
 
 fn uses_all(layout: &Layout, pool: PoolId, disks: &[DiskId]) -> bool {
     let members = disks_of(layout, pool);
+    let disks = of_class(layout, disks, layout.disk_class_of(pool));
     disks.iter().all(|disk| members.contains(disk))
 }

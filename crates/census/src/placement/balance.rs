@@ -29,11 +29,11 @@ const FREE_MIN_PERCENT: u64 = 15;
 /// Maximum number of moves in a plan.
 const MOVES_MAX: usize = 1024;
 
-/// Plans the moves that improve badly spread groups, and then those that even out the disks. `is_usable`
-/// returns whether a disk may receive shards now.
+/// Plans the moves that improve badly spread groups, and then those that even out the disks of each
+/// class. `is_usable` returns whether a disk may receive shards now.
 ///
-/// Each move is also safe without the others. A group with a member that is draining or not working is left
-/// alone, and so is a member that is moving already.
+/// Each move is also safe without the others. A group with a member that is draining, not working or of
+/// another class is left alone, and so is a member that is moving already.
 ///
 /// Cost per move: usually that of sorting the disks; at worst, the number of members times that of disks.
 pub fn balance(
@@ -47,7 +47,11 @@ pub fn balance(
     let mut forecast = Forecast::new(layout, usage, &[], is_target);
     forecast.disks.retain(|disk, _| is_settled(disk));
     let groups = layout.topology().placement_groups.iter();
-    let whole = groups.filter(|group| group.members.iter().all(is_settled));
+    let whole = groups.filter(|group| {
+        let mut members = group.members.iter();
+        members.all(|disk| is_settled(disk) && !layout.is_foreign(group, *disk))
+    });
+    let classes: BTreeSet<&str> = forecast.disks.values().map(|disk| disk.class).collect();
     let mut balancer = Balancer {
         forecast,
         whole_groups: whole.map(|group| group.id).collect(),
@@ -56,7 +60,9 @@ pub fn balance(
     for group in balancer.whole_groups.clone() {
         balancer.add_while(|balancer| balancer.spreading_move(group));
     }
-    balancer.add_while(Balancer::evening_move);
+    for class in classes {
+        balancer.add_while(|balancer| balancer.evening_move(class));
+    }
     balancer.moves
 }
 
@@ -79,9 +85,9 @@ impl Balancer<'_> {
 
     /// Returns the move that improves the spread of a group most, if it does so clearly.
     fn spreading_move(&self, id: PlacementGroupId) -> Option<PlannedMove> {
-        let Forecast { disks, domains, .. } = &self.forecast;
+        let disks = &self.forecast.disks;
         let group = self.forecast.groups.get(&id)?;
-        let before = domains.crowding(group.profile, &group.members);
+        let before = group.crowding(&group.members);
         if before.is_harmless() {
             return None;
         }
@@ -101,9 +107,10 @@ impl Balancer<'_> {
         best.map(|(planned, _)| planned)
     }
 
-    /// Returns a move to the emptiest disk that can get one, from the fullest disk that has one for it.
-    fn evening_move(&self) -> Option<PlannedMove> {
+    /// Returns a move to the emptiest disk of a class that can get one, from the fullest disk that has one for it.
+    fn evening_move(&self, class: &str) -> Option<PlannedMove> {
         let mut disks: Vec<(&DiskId, &DiskForecast)> = self.forecast.disks.iter().collect();
+        disks.retain(|(_, disk)| disk.class == class);
         disks.sort_by_key(|(_, disk)| disk.fill(disk.member_bytes));
         let sum = |bytes: fn(&DiskForecast) -> u64| {
             disks
@@ -153,14 +160,15 @@ impl Balancer<'_> {
         let has_room =
             target.room_bytes >= group.bytes + target.usable_bytes / 100 * FREE_MIN_PERCENT;
         if !(is_free_to_move && target.is_target && has_room)
+            || target.class != group.class
             || group.members.contains(&to)
             || forecast.layout.holders(id).contains(&to)
         {
             return None;
         }
         let rate = |members| {
-            let after = forecast.crowding_with(group.profile, members, shard, to);
-            (after <= forecast.domains.crowding(group.profile, members)).then_some(after)
+            let after = group.crowding_with(members, shard, to);
+            (after <= group.crowding(members)).then_some(after)
         };
         rate(group.present_members)?;
         let planned = PlannedMove {

@@ -1,6 +1,7 @@
 //! Model of a cluster after its open moves and the moves that are planned so far.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use cairn_client::topology::Layout;
 use cairn_erasure::placement::{Candidate, Crowding, FailureDomains};
@@ -20,13 +21,13 @@ const MEASURING_ERROR_BYTES: u64 = 1 << 30;
 
 pub(super) struct Forecast<'a> {
     pub(super) layout: &'a Layout,
-    pub(super) domains: FailureDomains,
     /// Disks that are in service.
-    pub(super) disks: BTreeMap<DiskId, DiskForecast>,
+    pub(super) disks: BTreeMap<DiskId, DiskForecast<'a>>,
     pub(super) groups: BTreeMap<PlacementGroupId, GroupForecast<'a>>,
 }
 
-pub(super) struct DiskForecast {
+pub(super) struct DiskForecast<'a> {
+    pub(super) class: &'a str,
     /// Result of `usable_bytes`.
     pub(super) usable_bytes: u64,
     /// Usable bytes times the weight; at least 1.
@@ -43,6 +44,10 @@ pub(super) struct DiskForecast {
 
 pub(super) struct GroupForecast<'a> {
     pub(super) profile: Profile,
+    /// Class of the disks that may become members.
+    pub(super) class: &'a str,
+    /// Failure domains, with the limits that the disks of `class` can meet.
+    pub(super) domains: Rc<FailureDomains>,
     /// Bytes of one member.
     pub(super) bytes: u64,
     /// Members in the topology.
@@ -51,10 +56,22 @@ pub(super) struct GroupForecast<'a> {
     pub(super) members: Vec<DiskId>,
 }
 
-impl DiskForecast {
+impl DiskForecast<'_> {
     /// Returns the share of the weighted capacity that `bytes` fill, in units of 2^-48.
     pub(super) fn fill(&self, bytes: u64) -> u128 {
         (u128::from(bytes) << 48) / u128::from(self.weighted_bytes)
+    }
+}
+
+impl GroupForecast<'_> {
+    /// Rates `members` as the members of this group.
+    pub(super) fn crowding(&self, members: &[DiskId]) -> Crowding {
+        self.domains.crowding(self.profile, members)
+    }
+
+    /// Rates `members` with `to` at index `shard`.
+    pub(super) fn crowding_with(&self, members: &[DiskId], shard: u8, to: DiskId) -> Crowding {
+        self.crowding(&with_member(members, shard, to))
     }
 }
 
@@ -69,25 +86,12 @@ impl<'a> Forecast<'a> {
         let topology = layout.topology();
         let stays =
             |disk: DiskId| !leaving.contains(&disk) && !layout.condition(disk).is_draining();
-        let candidates = topology.disks.iter().map(|disk| Candidate {
-            disk: disk.id,
-            node: disk.node,
-            location: layout
-                .node(disk.node)
-                .map(|node| node.location.clone())
-                .unwrap_or_default(),
-            capacity_bytes: if stays(disk.id) {
-                disk.capacity_bytes
-            } else {
-                0
-            },
-            group_count: 0,
-        });
         let disks = topology.disks.iter().filter_map(|disk| {
             let room_bytes = usage.disks.get(&disk.id)?.available_bytes;
             let usable_bytes = usable_bytes(layout, usage, disk);
             let weight = u64::from(layout.condition(disk.id).weight_percent);
             let forecast = DiskForecast {
+                class: &disk.class,
                 usable_bytes,
                 weighted_bytes: (usable_bytes / 100).saturating_mul(weight).max(1),
                 member_bytes: 0,
@@ -99,16 +103,16 @@ impl<'a> Forecast<'a> {
         });
         let mut forecast = Self {
             layout,
-            domains: FailureDomains::new(&candidates.collect::<Vec<_>>()),
             disks: disks.collect(),
             groups: BTreeMap::new(),
         };
-        forecast.add_groups(usage);
+        forecast.add_groups(usage, stays);
         forecast
     }
 
-    fn add_groups(&mut self, usage: &Usage) {
+    fn add_groups(&mut self, usage: &Usage, stays: impl Fn(DiskId) -> bool) {
         let layout = self.layout;
+        let mut domains_by_class = BTreeMap::new();
         for group in &layout.topology().placement_groups {
             let Some(pool) = layout.pool(group.pool) else {
                 continue;
@@ -120,8 +124,15 @@ impl<'a> Forecast<'a> {
                     disk.memberships.push((group.id, shard));
                 }
             }
+            let class = layout.disk_class_of(pool.id);
+            let domains = domains_by_class.entry(class).or_insert_with(|| {
+                let is_place = |disk: &Disk| disk.class == class && stays(disk.id);
+                Rc::new(failure_domains(layout, is_place))
+            });
             let forecast = GroupForecast {
                 profile: pool.profile,
+                class,
+                domains: Rc::clone(domains),
                 bytes,
                 present_members: &group.members,
                 members: group.members.clone(),
@@ -157,13 +168,19 @@ impl<'a> Forecast<'a> {
         let mut places: Vec<(&DiskId, &DiskForecast)> = self.disks.iter().collect();
         places.retain(|(to, disk)| {
             let is_free = !holders.contains(to) || sources.contains(to);
-            disk.is_target && is_free && !group.members.contains(to)
+            disk.is_target && disk.class == group.class && is_free && !group.members.contains(to)
         });
         if places.is_empty() {
-            return Err(NoPlace::Disks { profile });
+            let class = group.class.to_owned();
+            let is_only_class = self.disks.values().all(|disk| disk.class == class);
+            return Err(if is_only_class {
+                NoPlace::Disks { profile }
+            } else {
+                NoPlace::DisksOfClass { profile, class }
+            });
         }
         let per_node = |members: &[DiskId]| {
-            let [on_node, ..] = self.domains.most_members(members);
+            let [on_node, ..] = group.domains.most_members(members);
             on_node
         };
         let limit = per_node(group.present_members).max(profile.m());
@@ -176,7 +193,7 @@ impl<'a> Forecast<'a> {
         let best = places.into_iter().min_by_key(|(to, disk)| {
             let nominal = NOMINAL_BYTES * (disk.memberships.len() as u64 + 1);
             (
-                self.crowding_with(profile, &group.members, shard, **to),
+                group.crowding_with(&group.members, shard, **to),
                 !sources.contains(to),
                 disk.fill(disk.member_bytes + bytes + nominal),
             )
@@ -189,18 +206,6 @@ impl<'a> Forecast<'a> {
             to,
             bytes,
         })
-    }
-
-    /// Rates `members` with `to` at index `shard`.
-    pub(super) fn crowding_with(
-        &self,
-        profile: Profile,
-        members: &[DiskId],
-        shard: u8,
-        to: DiskId,
-    ) -> Crowding {
-        self.domains
-            .crowding(profile, &with_member(members, shard, to))
     }
 
     /// Changes the model as if the move were done.
@@ -219,6 +224,25 @@ impl<'a> Forecast<'a> {
             to.memberships.push(membership);
         }
     }
+}
+
+/// Indexes all disks. Only those that `is_place` accepts determine how well a group can be spread.
+fn failure_domains(layout: &Layout, is_place: impl Fn(&Disk) -> bool) -> FailureDomains {
+    let candidates = layout.topology().disks.iter().map(|disk| Candidate {
+        disk: disk.id,
+        node: disk.node,
+        location: layout
+            .node(disk.node)
+            .map(|node| node.location.clone())
+            .unwrap_or_default(),
+        capacity_bytes: if is_place(disk) {
+            disk.capacity_bytes
+        } else {
+            0
+        },
+        group_count: 0,
+    });
+    FailureDomains::new(&candidates.collect::<Vec<_>>())
 }
 
 fn with_member(members: &[DiskId], shard: u8, to: DiskId) -> Vec<DiskId> {

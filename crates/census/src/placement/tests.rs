@@ -1,6 +1,6 @@
 //! Tests of the plans on simulated clusters.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_erasure::placement::{Candidate, plan};
 use cairn_types::cluster::{
@@ -36,6 +36,7 @@ impl Simulation {
             profile: Profile::parse(profile).unwrap(),
             cell_len: 1 << 20,
             is_fallback: false,
+            disk_class: None,
         };
         let topology = Topology {
             cluster: ClusterId::new(1),
@@ -48,6 +49,7 @@ impl Simulation {
             placement_groups: Vec::new(),
             meta_nodes: Vec::new(),
             maintenance: Maintenance::default(),
+            storage_classes: BTreeMap::new(),
         };
         Self {
             topology,
@@ -97,6 +99,7 @@ impl Simulation {
                 id,
                 node,
                 capacity_bytes,
+                class: String::new(),
             });
         }
         self.disks().split_off(first)
@@ -346,7 +349,7 @@ fn members_of_a_lost_disk_go_to_many_disks_of_other_nodes() {
             let to = replacement(&cluster.layout(), &cluster.usage(), group, index, |disk| {
                 disk != lost
             });
-            cluster.topology.placement_groups[at].members[shard] = to.unwrap();
+            cluster.topology.placement_groups[at].members[shard] = to.clone().unwrap();
             targets.insert(to.unwrap());
         }
         assert!(targets.len() >= 7, "seed {seed}: {targets:?}");
@@ -428,4 +431,26 @@ fn drain_keeps_groups_safe_from_the_loss_of_a_zone_where_it_can() {
     };
     assert_eq!(weakened(1), [0, 0]);
     assert_eq!(weakened(2), [0, 12]);
+}
+
+#[test]
+fn members_move_only_to_disks_of_the_class_of_their_pool() {
+    for (own, other) in [("", "hdd"), ("hdd", "")] {
+        let mut cluster = Simulation::filled("2+1", (3, 1), 12 * GIB, 1);
+        let new = cluster.add_node("", &[100 * GIB; 2]);
+        cluster.topology.pools[0].disk_class = Some(own.to_owned());
+        for disk in &mut cluster.topology.disks {
+            disk.class = if new.contains(&disk.id) { other } else { own }.to_owned();
+        }
+        let leaving = [cluster.disks()[0]];
+        assert_eq!(cluster.settle(4), []);
+        let refusal = cluster.drain(&leaving).unwrap_err();
+        assert!(matches!(refusal, NoPlace::DisksOfClass { class, .. } if class == own));
+
+        cluster.topology.disks[4].class = own.to_owned();
+        for moves in [cluster.drain(&leaving).unwrap(), cluster.settle(4)] {
+            let targets: BTreeSet<_> = moves.iter().map(|planned| planned.to).collect();
+            assert_eq!(targets, BTreeSet::from([new[1]]));
+        }
+    }
 }

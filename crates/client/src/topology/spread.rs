@@ -6,6 +6,7 @@
 use std::collections::{HashMap, HashSet};
 
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId, PoolId};
+use cairn_types::storage_class::StorageClass;
 
 use super::Layout;
 
@@ -68,6 +69,26 @@ impl Layout {
         };
         let mut risks = new_risks.into_iter().zip(old_risks);
         new_m >= old_m && risks.all(|(is_new_risk, is_old_risk)| is_old_risk || !is_new_risk)
+    }
+
+    /// Whether a blob of a storage class may be re-encoded from the group `old` to the group `new`.
+    ///
+    /// The new group must be in the pool of the class, and protect the blob as well. A mapped pool may protect it
+    /// less, because the operator has chosen that pool for the class; but not by a crowded group.
+    pub fn may_recode(
+        &self,
+        class: StorageClass,
+        new: PlacementGroupId,
+        old: PlacementGroupId,
+    ) -> bool {
+        let is_chosen = self.mapped_pool(class).is_some() && !self.is_crowded(new);
+        self.is_home(class, new) && (is_chosen || self.protects_as_well(new, old))
+    }
+
+    /// Whether the loss of one node can make even the best spread groups of a pool unreadable.
+    pub fn depends_on_one_node(&self, pool: PoolId) -> bool {
+        let best = self.spread.best.get(&pool);
+        best.is_some_and(|best| matches!(best.depends_on_one, [true, ..]))
     }
 
     /// Whether a new group of the pool with these members would be crowded.

@@ -128,6 +128,7 @@ mod tests {
         id: DiskId::new(1),
         node: NodeId::new(1),
         capacity_bytes: 1,
+        class: String::new(),
     };
 
     /// Builds a layout with `node_count` nodes of the same name. The first has `DISK`, unless `health` is
@@ -155,6 +156,7 @@ mod tests {
             placement_groups: Vec::new(),
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(0),
+            storage_classes: std::collections::BTreeMap::new(),
             maintenance: Maintenance {
                 conditions: health.map(condition).into_iter().collect(),
                 ..Maintenance::default()

@@ -3,10 +3,10 @@
 use std::collections::{BTreeSet, HashMap};
 
 use cairn_client::topology::Layout;
-use cairn_client::{MetaClient, MutateError, QueryError, TopologyCache};
-use cairn_engine::pools::{self, TopologyConflicts};
+use cairn_client::topology::pools::{self, TopologyConflicts};
+use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 use cairn_erasure::placement::{Candidate, PlacementError, plan};
-use cairn_types::cluster::{Pool, Profile};
+use cairn_types::cluster::{DiskHealth, Pool, Profile};
 use cairn_types::id::{DiskId, PoolId};
 use cairn_types::namespace::RootMutation;
 
@@ -33,6 +33,11 @@ pub enum PlanningError {
     /// The profile needs more disks.
     #[error("{0}: add directories, or choose a smaller profile")]
     Placement(PlacementError),
+    /// The write pool needs more disks, and disks of other classes cannot serve.
+    #[error(
+        "{0} of the default class, which stores STANDARD: add disks without a class, or choose a smaller profile"
+    )]
+    DefaultClass(PlacementError),
     /// Each attempt failed because another process changed the topology meanwhile.
     #[error(transparent)]
     Conflicts(#[from] TopologyConflicts),
@@ -47,6 +52,7 @@ impl From<PlacementError> for PlanningError {
 
 /// Makes a pool with this profile and cell length the write pool, creating it if necessary, and returns its
 /// id. Adds placement groups if none of the existing ones consists entirely of `present` disks.
+/// Only disks of the default class count.
 ///
 /// If fewer disks are present than the profile needs, a pool that already has groups is used unchanged. New
 /// objects can be written if enough disks for a write quorum are present.
@@ -64,13 +70,14 @@ pub async fn ensure_pool(
 ) -> Result<PoolId, PlanningError> {
     for _ in 0..pools::ATTEMPTS {
         let layout = topology.refresh().await?;
-        let Some(pool) = find_pool(&layout, profile, cell_len) else {
+        let Some(pool) = find_pool(&layout, profile, cell_len, None) else {
             let create = RootMutation::CreatePool {
                 id: pools::next_pool_id(&layout),
                 name: pool_name(profile, cell_len),
                 profile,
                 cell_len,
                 is_fallback: false,
+                disk_class: None,
             };
             pools::change_topology(meta, create).await?;
             continue;
@@ -79,11 +86,17 @@ pub async fn ensure_pool(
             let all = layout.topology().placement_groups.iter();
             all.filter(|group| group.pool == pool.id)
         };
-        let is_present = |disk: &DiskId| present.contains(disk);
+        let usable = of_class(&layout, present, "");
+        let is_present = |disk: &DiskId| usable.contains(disk);
         let is_usable = groups().any(|group| group.members.iter().all(is_present));
-        if !is_usable && (present.len() >= profile.width() || groups().next().is_none()) {
-            let candidates = candidates(&layout, present);
-            let members = plan(profile, &candidates, usual_count(pool, &candidates))?;
+        if !is_usable && (usable.len() >= profile.width() || groups().next().is_none()) {
+            let candidates = candidates(&layout, &usable);
+            let members = match plan(profile, &candidates, usual_count(pool, &candidates)) {
+                Err(error) if usable.len() < present.len() => {
+                    return Err(PlanningError::DefaultClass(error));
+                }
+                planned => planned?,
+            };
             create_groups(meta, &layout, pool, members).await?;
             continue;
         }
@@ -96,8 +109,8 @@ pub async fn ensure_pool(
     Err(TopologyConflicts.into())
 }
 
-/// Creates further placement groups in a pool, spread over all `present` disks. Disks that are in few groups
-/// get more of the new ones. Moves no data.
+/// Creates further placement groups in a pool, spread over all `present` disks of its class. Disks that are in
+/// few groups get more of the new ones. Moves no data.
 ///
 /// Returns `false` if no new group can bring an unused disk into the pool: all are used, too few disks are
 /// present, or the unused ones are much smaller than the others.
@@ -129,15 +142,16 @@ fn extension(
     pool: &Pool,
     present: &[DiskId],
 ) -> Result<Option<Vec<Vec<DiskId>>>, PlacementError> {
-    if present.len() < pool.profile.width() {
+    let present = of_class(layout, present, layout.disk_class_of(pool.id));
+    let used = disks_of(layout, pool.id);
+    if present.len() < pool.profile.width() || present.iter().all(|disk| used.contains(disk)) {
         return Ok(None);
     }
-    let used = disks_of(layout, pool.id);
     // A crowded group leaves its disks unused, so planning such groups would never end.
     let has_unused_disk = |group: &Vec<DiskId>| {
         group.iter().any(|disk| !used.contains(disk)) && !layout.would_be_crowded(pool.id, group)
     };
-    let candidates = candidates(layout, present);
+    let candidates = candidates(layout, &present);
     let usual = plan(pool.profile, &candidates, usual_count(pool, &candidates))?;
     if usual.iter().any(has_unused_disk) {
         return Ok(Some(usual));
@@ -150,6 +164,28 @@ fn extension(
     }))
 }
 
+/// Returns the disks that may join new groups: they are not known to be unavailable, and not leaving.
+pub fn present_disks(layout: &Layout, shards: &ShardClient) -> Vec<DiskId> {
+    let disks = layout.topology().disks.iter().map(|disk| disk.id);
+    let stays = |disk: &DiskId| {
+        let condition = layout.condition(*disk);
+        let is_lost = matches!(
+            condition.health,
+            DiskHealth::ReadOnly | DiskHealth::Failed | DiskHealth::Gone
+        );
+        !is_lost && !condition.is_draining()
+    };
+    disks
+        .filter(|disk| shards.is_writable(*disk) && stays(disk))
+        .collect()
+}
+
+/// Returns those of `disks` that are of a class. The name of the default class is empty.
+pub fn of_class(layout: &Layout, disks: &[DiskId], class: &str) -> Vec<DiskId> {
+    let is_wanted = |id: &DiskId| layout.disk(*id).is_some_and(|disk| disk.class == class);
+    disks.iter().copied().filter(is_wanted).collect()
+}
+
 /// Returns the disks that are in any placement group of the pool that is not crowded.
 pub fn disks_of(layout: &Layout, pool: PoolId) -> BTreeSet<DiskId> {
     let groups = layout.topology().placement_groups.iter();
@@ -160,18 +196,23 @@ pub fn disks_of(layout: &Layout, pool: PoolId) -> BTreeSet<DiskId> {
 }
 
 /// Returns the name of a new pool, which must be unique in the cluster.
-fn pool_name(profile: Profile, cell_len: u32) -> String {
+pub(crate) fn pool_name(profile: Profile, cell_len: u32) -> String {
     if cell_len == DEFAULT_CELL_LEN {
         return profile.to_string();
     }
     format!("{profile} with cells of {cell_len} bytes")
 }
 
-fn find_pool(layout: &Layout, profile: Profile, cell_len: u32) -> Option<&Pool> {
-    let pools = &layout.topology().pools;
-    pools
-        .iter()
-        .find(|pool| pool.profile == profile && pool.cell_len == cell_len && !pool.is_fallback)
+pub(crate) fn find_pool<'a>(
+    layout: &'a Layout,
+    profile: Profile,
+    cell_len: u32,
+    disk_class: Option<&str>,
+) -> Option<&'a Pool> {
+    layout.topology().pools.iter().find(|pool| {
+        let settings = (pool.profile, pool.cell_len, pool.disk_class.as_deref());
+        settings == (profile, cell_len, disk_class) && !pool.is_fallback
+    })
 }
 
 /// Returns a placement candidate for each disk in `present`. A candidate records how many placement groups,
@@ -230,6 +271,7 @@ mod tests {
                     id,
                     node: NodeId::new(1),
                     capacity_bytes: *capacity_bytes,
+                    class: String::new(),
                 })
                 .collect(),
             pools: vec![Pool {
@@ -238,6 +280,7 @@ mod tests {
                 profile: Profile::parse("2+1").unwrap(),
                 cell_len: DEFAULT_CELL_LEN,
                 is_fallback: false,
+                disk_class: None,
             }],
             placement_groups: vec![PlacementGroup {
                 id: PlacementGroupId::new(1),
@@ -248,7 +291,24 @@ mod tests {
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),
             maintenance: cairn_types::cluster::Maintenance::default(),
+            storage_classes: std::collections::BTreeMap::new(),
         })
+    }
+
+    #[test]
+    fn pool_grows_only_over_disks_of_its_class() {
+        let mut topology = layout(&[1 << 40; 7]).topology().clone();
+        let present: Vec<_> = (1..=7).map(DiskId::new).collect();
+        for disk in &mut topology.disks[4..] {
+            disk.class = "hdd".to_owned();
+        }
+        for (class, expected) in [(None, &present[..4]), (Some("hdd"), &present[4..])] {
+            topology.pools[0].disk_class = class.map(str::to_owned);
+            let layout = Layout::new(topology.clone());
+            let members = extension(&layout, &topology.pools[0], &present).unwrap();
+            let used = BTreeSet::from_iter(members.unwrap().concat());
+            assert!(used.iter().eq(expected), "{class:?}: {used:?}");
+        }
     }
 
     #[test]
