@@ -1,12 +1,12 @@
 //! Background work on a cluster.
 //!
-//! - `planning` creates pools and placement groups that fit the disks, and `planner` calls it whenever disks
-//!   are added.
+//! - `planner` creates pools and placement groups whenever disks are added.
 //! - `coordinator` heals the cluster: it runs `disk_states`, which records the health of disks, `repair`, which
 //!   restores shards, and `moves`, which gives placement groups new members.
 //! - `reclaim` removes the shards of freed blobs. These belonged to objects or parts that were replaced or
 //!   deleted.
-//! - `convert` re-encodes blobs of fallback pools and of earlier write pools.
+//! - `convert` re-encodes blobs that are outside the pool of their storage class.
+//! - `lifecycle` applies lifecycle rules, and `transfers` moves the bytes for its transitions and restores.
 //! - `collect` removes orphans: blobs that are on a disk although the metadata does not refer to them.
 //! - `uploads` aborts multipart uploads that their clients have forgotten.
 //!
@@ -18,12 +18,13 @@ pub mod collect;
 mod convert;
 mod coordinator;
 mod disk_states;
+mod lifecycle;
 mod moves;
 mod planner;
-pub mod planning;
 pub mod reclaim;
 mod removal;
 mod repair;
+mod transfers;
 mod uploads;
 
 use std::collections::BTreeSet;
@@ -36,7 +37,9 @@ use cairn_types::id::GroupId;
 
 pub use convert::Converter;
 pub use coordinator::Coordinator;
+pub use lifecycle::Lifecycle;
 pub use planner::Planner;
+pub use transfers::Transfers;
 pub use uploads::UploadExpiry;
 
 /// Intervals of the background tasks, and the minimum age of an orphan.

@@ -1,0 +1,119 @@
+//! Download of an archived version from its cold tier.
+
+use std::io;
+
+use bytes::Bytes;
+use cairn_client::{MutateError, RestoreAttempt};
+use cairn_engine::{DeclaredChecksums, RestoreError, Source, StageError, stored_bodies};
+use cairn_remote::Volumes;
+use cairn_types::namespace::Refusal;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use sha2::{Digest, Sha256};
+
+use super::tiers::{Operation, copy_len, hash};
+use super::{TransferError, Transfers, VersionRef};
+
+/// Reader that cuts a remote copy into bodies.
+struct CopyReader<'a> {
+    /// Bytes of the copy. The stream keeps a request alive when the engine cancels a call of `next`.
+    pieces: BoxStream<'a, io::Result<Bytes>>,
+    /// Rest of the latest piece.
+    piece: Bytes,
+    /// Bytes that are left of the current body.
+    body_left: u64,
+}
+
+impl Transfers {
+    pub(super) async fn restore_bodies(
+        &self,
+        target: &VersionRef,
+        attempt: u64,
+    ) -> Result<(), TransferError> {
+        let version = self.load(target).await?;
+        let archive = version.archive.as_ref().ok_or(TransferError::Superseded)?;
+        let failed = |reason| Operation::Restore.failed(&archive.copy, reason);
+        let volumes = self.tiers.volumes(&archive.copy).map_err(failed)?;
+        let len = copy_len(&version);
+        let mut reader = CopyReader {
+            pieces: verified_pieces(volumes, len, archive.digest),
+            piece: Bytes::new(),
+            body_left: 0,
+        };
+        let attempt = RestoreAttempt {
+            bucket: target.bucket,
+            key: target.key.clone(),
+            version: target.version,
+            attempt,
+        };
+        for body in stored_bodies(&version) {
+            reader.body_left = body.stored_len;
+            // A tier that is away fails here, before the engine reserves memory and opens streams to disks.
+            reader.fill().await.map_err(failed)?;
+            let storing =
+                self.engine
+                    .restore_body(target.group, &attempt, &version, body, &mut reader);
+            storing.await.map_err(|error| match error {
+                RestoreError::Stage(StageError::Source(reason)) => failed(reason).into(),
+                RestoreError::Stage(error) => TransferError::Write(error),
+                RestoreError::Commit(MutateError::Refused(Refusal::InvalidObjectState)) => {
+                    TransferError::Superseded
+                }
+                RestoreError::Commit(error) => error.into(),
+            })?;
+        }
+        self.tiers
+            .count_bytes(&archive.copy.tier, Operation::Restore, len);
+        Ok(())
+    }
+}
+
+impl CopyReader<'_> {
+    /// Fetches the next piece if the current body needs it. Cancel safe.
+    async fn fill(&mut self) -> io::Result<()> {
+        if self.piece.is_empty() && self.body_left > 0 {
+            let piece = self.pieces.try_next().await?;
+            self.piece = piece.ok_or(io::ErrorKind::UnexpectedEof)?;
+        }
+        Ok(())
+    }
+}
+
+impl Source for &mut CopyReader<'_> {
+    type Error = io::Error;
+
+    async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        self.fill().await?;
+        let left = usize::try_from(self.body_left).unwrap_or(usize::MAX);
+        let len = left.min(self.piece.len());
+        self.body_left -= len as u64;
+        Ok((len > 0).then(|| self.piece.split_to(len)))
+    }
+
+    fn declared(&self) -> DeclaredChecksums {
+        DeclaredChecksums::default()
+    }
+}
+
+/// Returns the `len` bytes of a copy in pieces. If they do not have the digest `expected`, an error takes the
+/// place of the last piece. So a damaged copy never yields all bodies.
+fn verified_pieces(
+    volumes: Volumes<'_>,
+    len: u64,
+    expected: [u8; 32],
+) -> BoxStream<'_, io::Result<Bytes>> {
+    let start = (volumes.reader(len), Sha256::new(), len);
+    let pieces = stream::try_unfold(start, move |(mut reader, digest, left)| async move {
+        let Some(piece) = reader.next().await? else {
+            return Ok(None);
+        };
+        let digest = hash(digest, piece.clone()).await?;
+        let left = left - piece.len() as u64;
+        if left == 0 && <[u8; 32]>::from(digest.clone().finalize()) != expected {
+            let reason = "the copy is damaged: its SHA-256 differs from the recorded one";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+        }
+        Ok(Some((piece, (reader, digest, left))))
+    });
+    pieces.boxed()
+}
