@@ -34,7 +34,7 @@ use crate::outages::OutageLog;
 use crate::peers::{CONNECTIONS_MAX, Peers};
 use crate::topology::{Layout, TopologyCache};
 
-pub use compute::{CellRange, DecodedCells, Decoding, ReducedCells, ShardAddress};
+pub use compute::{CellRange, DecodedCells, Decoding, EncryptedPiece, ReducedCells, ShardAddress};
 pub use disks::{
     AddDiskError, AddedDisk, DiskLatency, Latency, ScrubProgress, slow_among, slow_disks,
 };

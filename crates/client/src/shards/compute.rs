@@ -5,12 +5,16 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_compute::{DecodeError, Encoding, Output, Partial, Reduction};
+use cairn_kms::DataKey;
+use cairn_kms::body::PackageRun;
 use cairn_rpc::compute::PIECES_MAX;
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::compute_client::ComputeClient;
 use cairn_rpc::proto::storage::decoded_cells::Outcome;
 use cairn_types::id::{BlobId, DiskId};
+use futures::future::Either;
 use tonic::{Code, Response, Status, Streaming};
 
 use super::{ShardClient, ShardError, blob_bytes, id_bytes};
@@ -40,6 +44,19 @@ pub struct CellRange {
     pub len: usize,
 }
 
+/// Packages in one cell of a shard, or a single package that starts there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EncryptedPiece {
+    /// Position of the first requested byte in the array.
+    pub offset: u64,
+    /// Packages that `range` and `rest` consist of.
+    pub run: PackageRun,
+    /// Stored bytes in the shard.
+    pub range: CellRange,
+    /// Continuation of a package that straddles cells, on any disks.
+    pub rest: Vec<(ShardAddress, CellRange)>,
+}
+
 /// Reply to `ShardClient::reduce_cells`.
 #[derive(Debug)]
 pub struct ReducedCells {
@@ -47,8 +64,10 @@ pub struct ReducedCells {
     pub partial: Partial,
     /// Ascending indexes of the pieces that the node could not read.
     pub skipped: Vec<usize>,
-    /// Bytes that the node read from its disk.
+    /// Bytes that were read from disks.
     pub read_bytes: u64,
+    /// Part of `read_bytes` that came from other nodes.
+    pub peer_bytes: u64,
 }
 
 /// Description of an encoded array and of its reduction.
@@ -58,7 +77,7 @@ pub struct Decoding {
     pub reduction: Reduction,
     /// Compression and filters of the stored bytes.
     pub encoding: Encoding,
-    /// Length of the stored bytes.
+    /// Length of the stored bytes, after their decryption if they are encrypted.
     pub stored_len: u64,
     /// Length in bytes at which decoding fails.
     pub decoded_len_max: u64,
@@ -93,26 +112,65 @@ impl ShardClient {
         let messages = pieces.iter().map(|(offset, range)| proto::ArrayPiece {
             range: Some(range_message(*range)),
             offset: *offset,
+            ..proto::ArrayPiece::default()
         });
+        self.call_reduce(shard, reduction, messages.collect(), None)
+            .await
+    }
+
+    /// Like `reduce_cells`, for an array that is encrypted with `key`. Sends the key to the node.
+    ///
+    /// # Errors
+    /// See `reduce_cells`.
+    pub async fn reduce_encrypted_cells(
+        &self,
+        shard: ShardAddress,
+        reduction: &Reduction,
+        pieces: &[EncryptedPiece],
+        key: &DataKey,
+    ) -> Result<ReducedCells, ShardError> {
+        let messages = pieces.iter().map(|piece| proto::ArrayPiece {
+            range: Some(range_message(piece.range)),
+            offset: piece.offset,
+            run: Some(run_message(&piece.run)),
+            rest: piece.rest.iter().map(stored_message).collect(),
+        });
+        self.call_reduce(shard, reduction, messages.collect(), Some(key))
+            .await
+    }
+
+    async fn call_reduce(
+        &self,
+        shard: ShardAddress,
+        reduction: &Reduction,
+        pieces: Vec<proto::ArrayPiece>,
+        key: Option<&DataKey>,
+    ) -> Result<ReducedCells, ShardError> {
+        let count = pieces.len();
         let request = proto::ReduceCellsRequest {
             reduction: Some(reduction.into()),
             shard: Some(address_message(shard)),
-            pieces: messages.collect(),
+            pieces,
+            data_key: key_bytes(key),
         };
         let (channel, caller) = self.route_to(shard.disk)?;
         let mut stub = ComputeClient::with_interceptor(channel, caller);
-        let call = stub.reduce_cells(request);
+        let call = match key {
+            Some(_) => Either::Left(stub.reduce_encrypted_cells(request)),
+            None => Either::Right(stub.reduce_cells(request)),
+        };
         let reply = self.await_result(shard.disk, call, |message| message.result);
         let reply = reply.await?;
         let skipped: Vec<usize> = reply.skipped.iter().map(|at| *at as usize).collect();
         let is_valid = skipped.is_sorted_by(|first, second| first < second)
-            && skipped.last().is_none_or(|last| *last < pieces.len());
+            && skipped.last().is_none_or(|last| *last < count);
         let partial = reply.partial.filter(|_| is_valid);
         let partial = partial.ok_or_else(|| ShardError::malformed(shard.disk, "partial result"))?;
         Ok(ReducedCells {
             partial: partial.into(),
             skipped,
             read_bytes: reply.read_bytes,
+            peer_bytes: reply.peer_bytes,
         })
     }
 
@@ -127,19 +185,47 @@ impl ShardClient {
         decoding: &Decoding,
         pieces: &[(ShardAddress, CellRange)],
     ) -> Result<DecodedCells, ShardError> {
-        let messages = pieces.iter().map(|(shard, range)| proto::StoredPiece {
-            shard: Some(address_message(*shard)),
-            range: Some(range_message(*range)),
-        });
+        self.call_decode(disk, decoding, pieces, &[], None).await
+    }
+
+    /// Like `decode_cells`, for pieces that consist of the packages `runs`. Sends `key` to the node.
+    ///
+    /// # Errors
+    /// See `decode_cells`.
+    pub async fn decode_encrypted_cells(
+        &self,
+        disk: DiskId,
+        decoding: &Decoding,
+        pieces: &[(ShardAddress, CellRange)],
+        runs: &[PackageRun],
+        key: &DataKey,
+    ) -> Result<DecodedCells, ShardError> {
+        self.call_decode(disk, decoding, pieces, runs, Some(key))
+            .await
+    }
+
+    async fn call_decode(
+        &self,
+        disk: DiskId,
+        decoding: &Decoding,
+        pieces: &[(ShardAddress, CellRange)],
+        runs: &[PackageRun],
+        key: Option<&DataKey>,
+    ) -> Result<DecodedCells, ShardError> {
         let request = proto::DecodeCellsRequest {
             reduction: Some((&decoding.reduction).into()),
             encoding: Some((&decoding.encoding).into()),
             decoded_len_max: decoding.decoded_len_max,
-            pieces: messages.collect(),
+            pieces: pieces.iter().map(stored_message).collect(),
+            data_key: key_bytes(key),
+            runs: runs.iter().map(run_message).collect(),
         };
         let (channel, caller) = self.route_to(disk)?;
         let mut stub = ComputeClient::with_interceptor(channel, caller);
-        let call = stub.decode_cells(request);
+        let call = match key {
+            Some(_) => Either::Left(stub.decode_encrypted_cells(request)),
+            None => Either::Right(stub.decode_cells(request)),
+        };
         let reply = self.await_result(disk, call, |message| message.result);
         let reply = reply.await?;
         let output = match reply.outcome {
@@ -205,4 +291,25 @@ fn range_message(range: CellRange) -> proto::CellRange {
         start: within_cell(range.start),
         len: within_cell(range.len),
     }
+}
+
+fn stored_message((shard, range): &(ShardAddress, CellRange)) -> proto::StoredPiece {
+    proto::StoredPiece {
+        shard: Some(address_message(*shard)),
+        range: Some(range_message(*range)),
+    }
+}
+
+fn run_message(run: &PackageRun) -> proto::PackageRun {
+    proto::PackageRun {
+        part: run.first.part.into(),
+        first: run.first.index,
+        stored_len: run.stored_len,
+        start: run.wanted.start,
+        end: run.wanted.end,
+    }
+}
+
+fn key_bytes(key: Option<&DataKey>) -> Bytes {
+    key.map_or_else(Bytes::new, |key| Bytes::copy_from_slice(key.expose()))
 }

@@ -1,55 +1,35 @@
 //! Decoding of an array whose cells lie on this node and on others.
 
-use std::sync::Arc;
-use std::time::Duration;
-
+use bytes::Bytes;
 use cairn_client::Decoder;
-use cairn_client::shards::{CellRange, DecodedCells, Decoding, ShardAddress, Slice};
+use cairn_client::shards::{DecodedCells, Decoding};
 use cairn_compute::{DecodeError, Output};
-use cairn_erasure::frame::verify_frames;
 use cairn_erasure::{CELL_LEN_MAX, FRAME_LEN};
-use futures::StreamExt;
-use futures::stream::FuturesOrdered;
+use cairn_kms::body::Decryptor;
 
-use super::{Compute, ComputeError, READ_TIMEOUT, in_time};
-use crate::shards::{RangeBytes, Shards, frames_of};
-
-/// Number of pieces that are read ahead of the decoder.
-const READ_AHEAD: usize = 4;
-
-/// Time for which the decoder waits for a piece from another node. The caller can rebuild a late cell from
-/// parity, and this node cannot.
-const PEER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Stored bytes of an array in one cell.
-pub(crate) struct StoredPiece {
-    pub(crate) shard: ShardAddress,
-    pub(crate) range: CellRange,
-    /// Disk of the shard, if it belongs to this node.
-    pub(crate) disk: Option<Arc<Shards>>,
-}
-
-/// Bytes that were read for one array.
-#[derive(Default)]
-struct ReadCounts {
-    all: u64,
-    from_peers: u64,
-}
+use super::plain::giving_way;
+use super::reads::{PieceReads, READ_AHEAD, ReadCounts, StoredPiece, unreadable};
+use super::{Compute, ComputeError};
 
 impl Compute {
-    /// Decodes and reduces the array that consists of `pieces`.
+    /// Decodes and reduces the array that consists of `pieces`, after `decryptor` if they are encrypted.
     pub(crate) async fn decode(
         &self,
         decoding: &Decoding,
         pieces: &[StoredPiece],
+        decryptor: Option<Decryptor>,
     ) -> Result<DecodedCells, ComputeError> {
-        let frames_len = decoding.stored_len + 2 * FRAME_LEN as u64;
+        let pieces_len: u64 = pieces.iter().map(|piece| piece.range.len as u64).sum();
+        let frames_len = pieces_len + 2 * FRAME_LEN as u64;
         let buffers_len = frames_len.min((READ_AHEAD as u64 + 1) * u64::from(CELL_LEN_MAX));
         let needed = decoding.memory_len().saturating_add(buffers_len);
         let _memory = self.memory.reserve(needed).await?;
         let mut counts = ReadCounts::default();
         let output = match Decoder::start(&self.pool, decoding).await {
-            Ok(decoder) => self.feed(decoder, pieces, &mut counts).await?,
+            Ok(decoder) => {
+                let reads = PieceReads::new(self, pieces, &mut counts);
+                self.feed(decoder, reads, decryptor).await?
+            }
             Err(error) => Err(error),
         };
         Ok(DecodedCells {
@@ -63,27 +43,15 @@ impl Compute {
     async fn feed(
         &self,
         mut decoder: Decoder,
-        pieces: &[StoredPiece],
-        counts: &mut ReadCounts,
+        mut reads: PieceReads<'_>,
+        mut decryptor: Option<Decryptor>,
     ) -> Result<Result<Output, DecodeError>, ComputeError> {
-        let (mut unread, mut reads) = (pieces.iter(), FuturesOrdered::new());
-        for piece in pieces {
-            while reads.len() < READ_AHEAD
-                && let Some(next) = unread.next()
-            {
-                reads.push_back(self.read(next));
+        while let Some(mut parts) = reads.next().await? {
+            if let Some(lent) = decryptor {
+                let (lent, plain) = self.decrypt(lent, parts).await?;
+                (decryptor, parts) = (Some(lent), plain);
             }
-            let is_remote = piece.disk.is_none();
-            let timeout = if is_remote {
-                PEER_TIMEOUT
-            } else {
-                READ_TIMEOUT
-            };
-            let read = in_time(timeout, reads.next()).await?;
-            let bytes = read.expect("each piece has a read")?;
-            counts.all += bytes.read_len as u64;
-            counts.from_peers += if is_remote { bytes.read_len as u64 } else { 0 };
-            for part in bytes.parts {
+            for part in parts {
                 decoder = match decoder.push(part).await {
                     Ok(decoder) => decoder,
                     Err(error) => return Ok(Err(error)),
@@ -97,55 +65,20 @@ impl Compute {
         Ok(decoder.finish(&self.decode_seconds).await)
     }
 
-    async fn read(&self, piece: &StoredPiece) -> Result<RangeBytes, ComputeError> {
-        let ShardAddress { blob, shard, .. } = piece.shard;
-        match &piece.disk {
-            Some(disk) => disk
-                .read_range(blob, shard, piece.range)
-                .await
-                .map_err(unreadable),
-            None => self.read_from_peer(piece.shard, piece.range).await,
-        }
-    }
-
-    /// Reads a range from another node, and verifies its frames.
-    async fn read_from_peer(
+    /// Decrypts the next stored bytes at low priority.
+    async fn decrypt(
         &self,
-        address: ShardAddress,
-        range: CellRange,
-    ) -> Result<RangeBytes, ComputeError> {
-        let peers = self.peers.as_ref();
-        let peers = peers.ok_or_else(|| unreadable("its disk is not on this node"))?;
-        let (slice, wanted) = frames_of(range.stripe, range.start..range.start + range.len);
-        let (stripe, first_frame) = (slice.stripe, slice.first_frame);
-        let slice = Slice {
-            stripe,
-            first_frame,
-            frame_count: slice.frame_count,
+        mut decryptor: Decryptor,
+        stored: Vec<Bytes>,
+    ) -> Result<(Decryptor, Vec<Bytes>), ComputeError> {
+        let len = stored.iter().map(|part| part.len() as u64).sum();
+        let job = move || {
+            let mut plain = Vec::new();
+            for part in giving_way(stored) {
+                decryptor.push(part, &mut plain).map_err(unreadable)?;
+            }
+            Ok((decryptor, plain))
         };
-        let reading = peers.read_peer_shard(address, slice);
-        let frames = reading.await.map_err(unreadable)?;
-        if frames.data.len() < wanted.end {
-            return Err(unreadable("its node sent too few bytes"));
-        }
-        // Hashing a cell takes less time than receiving it did, so it stays on this thread.
-        let (data, hashes) = (&frames.data, &frames.frame_hashes);
-        verify_frames(
-            address.blob,
-            stripe,
-            address.shard,
-            first_frame,
-            data,
-            hashes,
-        )
-        .map_err(unreadable)?;
-        Ok(RangeBytes {
-            parts: vec![data.slice(wanted)],
-            read_len: data.len(),
-        })
+        self.pool.run_sized(len, job).await
     }
-}
-
-fn unreadable(reason: impl std::fmt::Display) -> ComputeError {
-    ComputeError::Cell(reason.to_string())
 }

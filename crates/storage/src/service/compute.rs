@@ -6,6 +6,8 @@ use std::time::Duration;
 use cairn_client::shards::{CellRange, Decoding, ShardAddress};
 use cairn_compute::Reduction;
 use cairn_erasure::CELL_LEN_MAX;
+use cairn_kms::DataKey;
+use cairn_kms::body::{BodyKey, Decryptor, PackageId, PackageRun};
 use cairn_rpc::bulk::{self, BulkServer};
 use cairn_rpc::bytes::{blob, disk};
 use cairn_rpc::compute::PIECES_MAX;
@@ -13,10 +15,11 @@ use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::compute_server::ComputeServer;
 use cairn_rpc::proto::storage::decoded_cells::Outcome;
 use cairn_rpc::proto::storage::peer_reads_server::{PeerReads, PeerReadsServer};
+use cairn_types::encryption::PACKAGE_LEN;
 use tonic::{Request, Response, Status};
 
 use super::{ResponseStream, StorageService, heartbeats, read_status, required, shard_index};
-use crate::compute::{Compute, ComputeError, StoredPiece};
+use crate::compute::{ArrayPiece, Compute, ComputeError, StoredPiece};
 use crate::storage::Storage;
 
 /// Interval of the empty messages that precede a result.
@@ -72,13 +75,53 @@ impl PeerReads for StorageService {
 impl proto::compute_server::Compute for ComputeService {
     type ReduceCellsStream = ResponseStream<proto::ReduceCellsResponse>;
     type DecodeCellsStream = ResponseStream<proto::DecodeCellsResponse>;
+    type ReduceEncryptedCellsStream = Self::ReduceCellsStream;
+    type DecodeEncryptedCellsStream = Self::DecodeCellsStream;
 
     async fn reduce_cells(
         &self,
         request: Request<proto::ReduceCellsRequest>,
     ) -> Result<Response<Self::ReduceCellsStream>, Status> {
-        let request = request.into_inner();
-        check_count(request.pieces.len())?;
+        self.reduce(request.into_inner(), None)
+    }
+
+    async fn decode_cells(
+        &self,
+        request: Request<proto::DecodeCellsRequest>,
+    ) -> Result<Response<Self::DecodeCellsStream>, Status> {
+        self.decode(request.into_inner(), None)
+    }
+
+    async fn reduce_encrypted_cells(
+        &self,
+        request: Request<proto::ReduceCellsRequest>,
+    ) -> Result<Response<Self::ReduceCellsStream>, Status> {
+        let key = body_key(&request.get_ref().data_key)?;
+        self.reduce(request.into_inner(), Some(&key))
+    }
+
+    async fn decode_encrypted_cells(
+        &self,
+        request: Request<proto::DecodeCellsRequest>,
+    ) -> Result<Response<Self::DecodeCellsStream>, Status> {
+        let key = body_key(&request.get_ref().data_key)?;
+        self.decode(request.into_inner(), Some(&key))
+    }
+}
+
+impl ComputeService {
+    fn reduce(
+        &self,
+        request: proto::ReduceCellsRequest,
+        key: Option<&BodyKey>,
+    ) -> Result<Response<ResponseStream<proto::ReduceCellsResponse>>, Status> {
+        check_count(
+            request
+                .pieces
+                .iter()
+                .map(|piece| 1 + piece.rest.len())
+                .sum(),
+        )?;
         let reduction = Reduction::try_from(required(request.reduction)?)?;
         if reduction.array_len().is_none() || reduction.partial_len(&[]).is_none() {
             return Err(Status::invalid_argument(
@@ -87,8 +130,8 @@ impl proto::compute_server::Compute for ComputeService {
         }
         let shard = required(request.shard)?;
         let (disk, shard) = (self.disks.shards(&shard.disk)?, address(&shard)?);
-        let pieces = request.pieces.iter();
-        let pieces = pieces.map(|piece| Ok((piece.offset, cell_range(piece.range)?)));
+        let pieces = request.pieces.into_iter().enumerate();
+        let pieces = pieces.map(|(index, piece)| self.array_piece(index, piece, key));
         let pieces = pieces.collect::<Result<_, Status>>()?;
         let compute = Arc::clone(&self.compute);
         Ok(self.respond(async move {
@@ -98,29 +141,31 @@ impl proto::compute_server::Compute for ComputeService {
                 partial: Some(reduced.partial.into()),
                 skipped: reduced.skipped.iter().map(index).collect(),
                 read_bytes: reduced.read_bytes,
+                peer_bytes: reduced.peer_bytes,
             });
             Ok(proto::ReduceCellsResponse { result })
         }))
     }
 
-    async fn decode_cells(
+    fn decode(
         &self,
-        request: Request<proto::DecodeCellsRequest>,
-    ) -> Result<Response<Self::DecodeCellsStream>, Status> {
-        let request = request.into_inner();
+        request: proto::DecodeCellsRequest,
+        key: Option<&BodyKey>,
+    ) -> Result<Response<ResponseStream<proto::DecodeCellsResponse>>, Status> {
         check_count(request.pieces.len())?;
         let pieces = request.pieces.into_iter();
         let pieces = pieces.map(|piece| self.stored_piece(piece));
         let pieces: Vec<StoredPiece> = pieces.collect::<Result<_, _>>()?;
+        let (decryptor, stored_len) = decryption(key, &request.runs, total_len(&pieces))?;
         let decoding = Decoding {
             reduction: required(request.reduction)?.try_into()?,
             encoding: required(request.encoding)?.try_into()?,
-            stored_len: pieces.iter().map(|piece| piece.range.len as u64).sum(),
+            stored_len,
             decoded_len_max: request.decoded_len_max,
         };
         let compute = Arc::clone(&self.compute);
         Ok(self.respond(async move {
-            let decoded = compute.decode(&decoding, &pieces).await?;
+            let decoded = compute.decode(&decoding, &pieces, decryptor).await?;
             let result = Some(proto::DecodedCells {
                 outcome: Some(match decoded.output {
                     Ok(output) => Outcome::Output(output.into()),
@@ -132,15 +177,38 @@ impl proto::compute_server::Compute for ComputeService {
             Ok(proto::DecodeCellsResponse { result })
         }))
     }
-}
 
-impl ComputeService {
     fn respond<M: Default + Send + 'static>(
         &self,
         work: impl Future<Output = Result<M, Status>> + Send + 'static,
     ) -> Response<ResponseStream<M>> {
         let tasks = self.disks.storage.tasks();
         heartbeats::respond(tasks, "compute", HEARTBEAT_INTERVAL, work)
+    }
+
+    fn array_piece(
+        &self,
+        index: usize,
+        piece: proto::ArrayPiece,
+        key: Option<&BodyKey>,
+    ) -> Result<ArrayPiece, Status> {
+        let range = cell_range(piece.range)?;
+        let rest = piece.rest.into_iter().map(|piece| self.stored_piece(piece));
+        let rest: Vec<StoredPiece> = rest.collect::<Result<_, _>>()?;
+        let stored_len = range.len as u64 + total_len(&rest);
+        if !rest.is_empty() && stored_len > PACKAGE_LEN as u64 {
+            return Err(Status::invalid_argument(
+                "only a single package may straddle cells",
+            ));
+        }
+        let (decryptor, _) = decryption(key, piece.run.as_slice(), stored_len)?;
+        Ok(ArrayPiece {
+            index,
+            offset: piece.offset,
+            range,
+            rest,
+            decryptor,
+        })
     }
 
     fn stored_piece(&self, piece: proto::StoredPiece) -> Result<StoredPiece, Status> {
@@ -188,6 +256,51 @@ fn cell_range(message: Option<proto::CellRange>) -> Result<CellRange, Status> {
         start: start as usize,
         len: len as usize,
     })
+}
+
+fn total_len(pieces: &[StoredPiece]) -> u64 {
+    pieces.iter().map(|piece| piece.range.len as u64).sum()
+}
+
+fn body_key(bytes: &[u8]) -> Result<BodyKey, Status> {
+    let bytes = bytes
+        .try_into()
+        .map_err(|_| Status::invalid_argument("a data key must have 32 bytes"))?;
+    Ok(BodyKey::new(&DataKey::from_bytes(bytes)))
+}
+
+/// Returns the decryptor of `stored_len` bytes if they are encrypted, and the number of array bytes in them.
+fn decryption(
+    key: Option<&BodyKey>,
+    runs: &[proto::PackageRun],
+    stored_len: u64,
+) -> Result<(Option<Decryptor>, u64), Status> {
+    if key.is_none() && runs.is_empty() {
+        return Ok((None, stored_len));
+    }
+    check_count(runs.len())?;
+    let runs_len = runs
+        .iter()
+        .map(|run| run.stored_len)
+        .fold(0, u64::saturating_add);
+    let runs: Option<Vec<_>> = runs.iter().map(package_run).collect();
+    let Some((key, runs)) = key.zip(runs).filter(|_| runs_len == stored_len) else {
+        return Err(Status::invalid_argument(
+            "packages need a data key, and must match the stored bytes",
+        ));
+    };
+    let array_len = runs.iter().map(PackageRun::wanted_len).sum();
+    Ok((Some(Decryptor::new(key, runs)), array_len))
+}
+
+fn package_run(message: &proto::PackageRun) -> Option<PackageRun> {
+    let (part, index) = (message.part.try_into().ok()?, message.first);
+    let run = PackageRun {
+        first: PackageId { part, index },
+        stored_len: message.stored_len,
+        wanted: message.start..message.end,
+    };
+    run.is_valid().then_some(run)
 }
 
 fn check_count(pieces: usize) -> Result<(), Status> {

@@ -3,12 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_client::shards::{CellRange, Decoding, ShardAddress};
+use cairn_client::shards::{CellRange, Decoding, EncryptedPiece, ShardAddress};
 use cairn_client::{Peers, ShardClient, ShardErrorKind, TopologyCache};
 use cairn_compute::{
     Compression, DataType, DecodeError, Encoding, Filter, Operation, Reducer, Reduction,
     ReductionSpec,
 };
+use cairn_kms::DataKey;
+use cairn_kms::body::{BodyKey, Encryptor, PackageId, PackageRun};
 use cairn_rpc::bytes::from_u128;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{InProcess, Services, in_process};
@@ -17,6 +19,7 @@ use cairn_rpc::socket::Dialer;
 use cairn_runtime::{LowPriorityPool, Metrics, SystemClock, Tasks};
 use cairn_storage::{Compute, Storage};
 use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
+use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_PLAIN_LEN};
 use cairn_types::id::{ClusterId, DiskId, Epoch, NodeId, PoolId};
 
 use crate::service::{messages, open};
@@ -39,6 +42,10 @@ struct Cluster {
 
 impl Cluster {
     async fn start() -> Self {
+        Self::with_shards(|number| TestShard::new(blob(number.into()), number, &CELL_LENS)).await
+    }
+
+    async fn with_shards(shard_of: impl Fn(u8) -> TestShard) -> Self {
         let (directory, tasks, metrics) =
             (tempfile::tempdir().unwrap(), Tasks::new(), Metrics::new());
         let open = |node: u64| {
@@ -66,7 +73,7 @@ impl Cluster {
             tasks.spawn("serve", async move {
                 router.serve(incoming).await;
             });
-            let shard = TestShard::new(blob(number.into()), number, &CELL_LENS);
+            let shard = shard_of(number);
             let messages = messages(from_u128(storage.disks()[0].id.get()), &shard);
             let mut writer = StorageClient::new(connectors[usize::from(number)].channel());
             writer
@@ -141,6 +148,7 @@ fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
         id: storage.disks()[0].id,
         node,
         capacity_bytes: 1 << 40,
+        class: String::new(),
     });
     let topology = TopologyCache::fixed(Topology {
         cluster: ClusterId::new(1),
@@ -153,6 +161,7 @@ fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
         meta_nodes: Vec::new(),
         write_pool: PoolId::new(1),
         maintenance: cairn_types::cluster::Maintenance::default(),
+        storage_classes: std::collections::BTreeMap::new(),
     });
     let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Gateway);
     let channels = ids().zip(
@@ -402,5 +411,118 @@ async fn node_decodes_with_the_cells_of_a_peer_and_gives_up_without_them() {
         assert!(error.reason.contains("read a cell"), "{error}");
         assert!(cluster.client.is_readable(cluster.disk(0)));
     }
+    cluster.stop().await;
+}
+
+/// Length of the cells of `encrypted_cluster`: one and a half packages.
+const ENCRYPTED_CELL_LEN: usize = 3 * PACKAGE_LEN / 2;
+
+/// Starts a cluster whose shards hold an encrypted array. Returns the clear text of the first two packages.
+async fn encrypted_cluster(key: &DataKey) -> (Cluster, Vec<u8>) {
+    let array: Vec<u8> = (0..251).cycle().take(5 * PACKAGE_PLAIN_LEN).collect();
+    let mut stored = Vec::new();
+    Encryptor::new(&BodyKey::new(key), PackageId::first_of(4)).encrypt(&array, &mut stored);
+    let cells: Vec<_> = stored.chunks(ENCRYPTED_CELL_LEN).collect();
+    let shard_of = |shard| TestShard {
+        blob: blob(1),
+        shard,
+        cells: vec![cells[usize::from(shard)].to_vec().into()],
+    };
+    (
+        Cluster::with_shards(shard_of).await,
+        array[..2 * PACKAGE_PLAIN_LEN].to_vec(),
+    )
+}
+
+fn packages(index: u64, count: u64) -> PackageRun {
+    PackageRun {
+        first: PackageId { part: 4, index },
+        stored_len: count * PACKAGE_LEN as u64,
+        wanted: 0..count * PACKAGE_PLAIN_LEN as u64,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_completes_a_package_from_its_peer_and_skips_those_that_it_cannot_decrypt() {
+    let key = DataKey::generate();
+    let (cluster, array) = encrypted_cluster(&key).await;
+    let reduction = sum(Some(vec![100_000]), None);
+    let straddling = EncryptedPiece {
+        offset: PACKAGE_PLAIN_LEN as u64,
+        run: packages(1, 1),
+        range: range(0, PACKAGE_LEN, PACKAGE_LEN / 2),
+        rest: vec![(cluster.address(1), range(0, 0, PACKAGE_LEN / 2))],
+    };
+    let whole = EncryptedPiece {
+        offset: 0,
+        run: packages(0, 1),
+        range: range(0, 0, PACKAGE_LEN),
+        rest: Vec::new(),
+    };
+    let mut pieces = [straddling, whole];
+    let reduce = async |pieces: &[EncryptedPiece], key: &DataKey| {
+        cluster
+            .client
+            .reduce_encrypted_cells(cluster.address(0), &reduction, pieces, key)
+            .await
+    };
+    let mut expected = Reducer::new(&reduction);
+    expected.push(0, &array).unwrap();
+    let reply = reduce(&pieces, &key).await.unwrap();
+    assert_eq!(
+        (reply.partial, reply.peer_bytes),
+        (expected.into_partial(), 65_536)
+    );
+
+    let reply = reduce(&pieces, &DataKey::generate()).await.unwrap();
+    assert_eq!((reply.partial.elements, reply.skipped), (0, vec![0, 1]));
+    cluster.damage_first_cell(1);
+    assert_eq!(reduce(&pieces, &key).await.unwrap().skipped, [0]);
+    for run in [
+        packages(0, 2),
+        PackageRun {
+            wanted: 0..u64::MAX,
+            ..packages(0, 1)
+        },
+    ] {
+        pieces[1].run = run;
+        assert_eq!(
+            reduce(&pieces, &key).await.unwrap_err().kind,
+            ShardErrorKind::Malformed
+        );
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_decodes_an_encrypted_array_only_with_its_key() {
+    let key = DataKey::generate();
+    let (cluster, array) = encrypted_cluster(&key).await;
+    let decoding = Decoding {
+        reduction: Reduction::new(ReductionSpec::new(Operation::Select, DataType::Int64)).unwrap(),
+        encoding: Encoding {
+            compression: None,
+            filters: vec![Filter::Shuffle { element_size: 1 }],
+        },
+        stored_len: 100_000,
+        decoded_len_max: 1 << 20,
+    };
+    let pieces = [
+        (cluster.address(0), range(0, 0, ENCRYPTED_CELL_LEN)),
+        (cluster.address(1), range(0, 0, PACKAGE_LEN / 2)),
+    ];
+    let runs = [PackageRun {
+        wanted: 3..100_003,
+        ..packages(0, 2)
+    }];
+    let decode = async |key: &DataKey| {
+        cluster
+            .client
+            .decode_encrypted_cells(cluster.disk(0), &decoding, &pieces, &runs, key)
+            .await
+    };
+    assert!(decode(&key).await.unwrap().output.unwrap().bytes == array[3..100_003]);
+    let error = decode(&DataKey::generate()).await.unwrap_err();
+    assert!(error.reason.contains("package 0 of part 4"), "{error}");
     cluster.stop().await;
 }

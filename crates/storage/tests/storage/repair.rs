@@ -238,6 +238,7 @@ fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
             id: disk.id,
             node,
             capacity_bytes: 1 << 40,
+            class: String::new(),
         })
     });
     let topology = TopologyCache::fixed(Topology {
@@ -251,6 +252,7 @@ fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
         meta_nodes: Vec::new(),
         write_pool: PoolId::new(1),
         maintenance: Maintenance::default(),
+        storage_classes: std::collections::BTreeMap::new(),
     });
     let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Meta);
     let channels = ids().zip(
