@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_kms::DataKey;
 use cairn_types::checksum::{ChecksumKind, ObjectChecksum};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Extent, ObjectVersion};
@@ -12,6 +13,7 @@ use cairn_types::object::{Extent, ObjectVersion};
 use crate::engine::Engine;
 use crate::error::ReadError;
 use crate::get::RangeReader;
+use crate::get::plan::ReadForm;
 use crate::source::{DeclaredChecksums, Source};
 
 /// Version or range to be copied.
@@ -23,6 +25,8 @@ pub struct CopyFrom {
     pub version: ObjectVersion,
     /// Bytes to be copied; `None` for all.
     pub range: Option<Range<u64>>,
+    /// Data key of the version, if it is encrypted.
+    pub key: Option<DataKey>,
 }
 
 /// `Source` that reads an existing version in order to copy it. Reads nothing until its bytes are requested.
@@ -73,9 +77,10 @@ impl Engine {
         let len = from.version.len;
         let range = from.range.clone().unwrap_or(0..len);
         let is_whole = range == (0..len);
+        let form = ReadForm::clear(&from.version, from.key.as_ref())?;
         // Boxed to keep the caller's future small, because that future also has to hold the state of the
         // write.
-        let reader = Box::pin(self.get_for_copy(&from.bucket, &from.version, range));
+        let reader = Box::pin(self.get_for_copy(&from.bucket, &from.version, range, form));
         let checksum = from.version.checksum.clone();
         Ok(CopySource {
             reader: reader.await?,
@@ -84,13 +89,9 @@ impl Engine {
         })
     }
 
-    /// Opens the blobs of a staged body as a source, so that they can be copied.
-    pub(crate) async fn staged_source(
-        &self,
-        extents: &[Extent],
-        len: u64,
-    ) -> Result<CopySource, ReadError> {
-        let reader = Box::pin(self.get_staged(extents, len)).await?;
+    /// Opens the blobs of one body as a source, so that they can be copied as they are stored.
+    pub(crate) async fn staged_source(&self, extents: &[Extent]) -> Result<CopySource, ReadError> {
+        let reader = Box::pin(self.get_staged(extents)).await?;
         Ok(CopySource {
             reader,
             checksum: None,

@@ -14,6 +14,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::SettingsGuard;
 use cairn_types::namespace::data::{DeleteTarget, Deleted};
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::storage_class::StorageClass;
 
 use crate::abandoned::{self, AbandonedQueue};
 use crate::budget::{Budget, StripeBudget};
@@ -237,6 +238,16 @@ impl Engine {
     /// Returns the threads for CPU-bound work, which callers may also use.
     pub fn cpu(&self) -> &CpuPool {
         &self.shared.cpu
+    }
+
+    /// Returns whether a body of `len` bytes is stored in the metadata record.
+    pub fn is_inline(&self, len: u64) -> bool {
+        len <= self.shared.config.inline_len_max as u64
+    }
+
+    /// Returns whether the cached topology maps a storage class to a cold tier.
+    pub fn has_tier(&self, class: StorageClass) -> bool {
+        self.shared.topology.current().tier_of(class).is_some()
     }
 
     /// Deletes 1 to 1,000 keys and versions independently of each other, and returns the result of each in

@@ -2,8 +2,10 @@
 
 use std::error::Error;
 
-use cairn_client::{QueryError, ShardError};
+use cairn_client::{MutateError, QueryError, ShardError};
+use cairn_kms::body::DecryptError;
 use cairn_types::id::BlobId;
+use cairn_types::namespace::Refusal;
 
 use crate::budget::BudgetExhausted;
 
@@ -67,6 +69,15 @@ pub enum ReadError {
     /// placement group was looked up. The caller should look up the key again.
     #[error("the version was replaced while its parts were looked up")]
     Superseded,
+    /// The bytes are only in a cold tier.
+    #[error("the version is archived and not restored")]
+    Archived,
+    /// The caller passed no data key for an encrypted version.
+    #[error("the version is encrypted, but no key was given")]
+    KeyRequired,
+    /// The stored bytes match the hashes of their frames, but are not those that the key has encrypted.
+    #[error("decrypt the version")]
+    Decrypt(#[from] DecryptError),
     /// No memory became free in time.
     #[error("too many bytes are in flight")]
     Busy(#[from] BudgetExhausted),
@@ -94,4 +105,10 @@ pub enum ReadError {
     /// The process is stopping, or this download has already failed.
     #[error("the download has stopped")]
     Stopping,
+}
+
+/// Returns the refusal of a commit that contradicts itself, and is not sent.
+pub(crate) fn malformed(reason: &str) -> MutateError {
+    let reason = reason.to_owned();
+    MutateError::Refused(Refusal::Malformed { reason })
 }

@@ -1,20 +1,21 @@
-//! Finds a placement group for a new blob: a group in the write pool or, if necessary, a fallback group.
+//! Finds a placement group for a new blob: a group in the pool of its storage class or a fallback group.
 //!
-//! When too many disks of the write pool are unavailable, new blobs go to fallback groups made of the live
-//! disks. Fallback groups are created on demand, and used until the write pool can take blobs again.
+//! When too many disks of that pool are unavailable, new blobs go to fallback groups made of the live disks of
+//! the default class. Fallback groups are created on demand, and used until the pool can take blobs again.
 
 use std::time::Duration;
 
 use cairn_client::topology::Layout;
+use cairn_client::topology::pools::{self, TopologyConflicts};
 use cairn_client::{MutateError, QueryError};
 use cairn_erasure::placement::{PlacementError, plan};
 use cairn_runtime::random;
 use cairn_types::cluster::Pool;
 use cairn_types::namespace::RootMutation;
+use cairn_types::storage_class::StorageClass;
 
 use crate::engine::SharedEngine;
-use crate::placement::{Choice, FallbackDisks, NoPlacement, Placement, choose};
-use crate::pools::{self, TopologyConflicts};
+use crate::placement::{Choice, FallbackDisks, NoPlacement, Placement, choose, default_disks};
 
 /// Interval at which the search for a placement is repeated while too few nodes are live.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,10 +43,13 @@ pub(crate) enum FindPlacementError {
 ///
 /// # Errors
 /// See `FindPlacementError`. After an error, nothing of the blob has been written to any disk.
-pub(crate) async fn find_placement(shared: &SharedEngine) -> Result<Placement, FindPlacementError> {
+pub(crate) async fn find_placement(
+    shared: &SharedEngine,
+    class: StorageClass,
+) -> Result<Placement, FindPlacementError> {
     let deadline = shared.clock.monotonic() + shared.config.disk_timeout;
     loop {
-        let found = search_once(shared).await;
+        let found = search_once(shared, class).await;
         let is_short_of_nodes = matches!(
             &found,
             Err(FindPlacementError::None(NoPlacement::Nodes { .. }))
@@ -59,25 +63,28 @@ pub(crate) async fn find_placement(shared: &SharedEngine) -> Result<Placement, F
 }
 
 /// Returns whether lack of space is the main reason why disks reject writes: some are full, and no more than
-/// these reject writes for other reasons.
+/// these reject writes for other reasons. Only the default class counts, because all writes fall back to it.
 pub(crate) fn is_cluster_full(shared: &SharedEngine) -> bool {
     let layout = shared.topology.current();
-    let disks = layout.topology().disks.iter().map(|disk| disk.id);
+    let disks = default_disks(&layout).map(|disk| disk.id);
     let unwritable = disks.filter(|disk| !shared.shards.is_writable(*disk));
     let (full, others): (Vec<_>, Vec<_>) =
         unwritable.partition(|disk| shared.shards.is_full(*disk));
     !full.is_empty() && full.len() >= others.len()
 }
 
-async fn search_once(shared: &SharedEngine) -> Result<Placement, FindPlacementError> {
-    if let Ok(Choice::Placement(placement)) = choose_in(shared, &shared.topology.current()) {
+async fn search_once(
+    shared: &SharedEngine,
+    class: StorageClass,
+) -> Result<Placement, FindPlacementError> {
+    if let Ok(Choice::Placement(placement)) = choose_in(shared, &shared.topology.current(), class) {
         return Ok(placement);
     }
     for _ in 0..pools::ATTEMPTS {
         // Concurrent writes share one topology request. So if the root group does not reply, they all fail
         // together instead of timing out one after the other.
         let newest = shared.topology.refresh().await?;
-        let disks = match choose_in(shared, &newest)? {
+        let disks = match choose_in(shared, &newest, class)? {
             Choice::Placement(placement) => return Ok(placement),
             Choice::Fallback(disks) => disks,
         };
@@ -90,8 +97,12 @@ async fn search_once(shared: &SharedEngine) -> Result<Placement, FindPlacementEr
     Err(TopologyConflicts.into())
 }
 
-fn choose_in(shared: &SharedEngine, layout: &Layout) -> Result<Choice, NoPlacement> {
-    choose(layout, &shared.shards, random::below)
+fn choose_in(
+    shared: &SharedEngine,
+    layout: &Layout,
+    class: StorageClass,
+) -> Result<Choice, NoPlacement> {
+    choose(layout, class, &shared.shards, random::below)
 }
 
 /// Creates the fallback pool, or a placement group in it if the pool already exists. A conflict with another
@@ -119,6 +130,7 @@ async fn prepare_fallback_group(
             profile: live.profile,
             cell_len: live.cell_len,
             is_fallback: true,
+            disk_class: None,
         }
     };
     match pools::change_topology(&shared.meta, change).await {

@@ -1,12 +1,14 @@
 //! Read path: streams the bytes of a version, reading a bounded amount ahead of the client.
 
+pub(crate) mod blob;
 mod download;
 mod hedge_budget;
 mod holders;
 mod latency;
+pub(crate) mod parts;
 pub(crate) mod pin;
 pub(crate) mod plan;
-pub(crate) mod stripe;
+mod stripe;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,6 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::FRAME_LEN;
+use cairn_kms::DataKey;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Extent, ObjectVersion};
 use tokio::sync::oneshot;
@@ -22,12 +25,13 @@ use tokio::sync::oneshot;
 use crate::budget::{GrantedRead, Reservation};
 use crate::engine::{Engine, SharedEngine};
 use crate::error::ReadError;
+use blob::ReadSize;
 pub use download::Download;
 pub(crate) use hedge_budget::HedgeBudget;
 pub(crate) use latency::ReadLatency;
+use parts::PartRows;
 use pin::BlobPins;
-use plan::{ReadPlan, ReadSize, ReadStep, StripeRead};
-use stripe::read_stripe;
+use plan::{ReadForm, ReadPlan, ReadStep};
 
 /// Maximum wait for memory once a download has begun. It is long because the client has already received the
 /// response headers, so a failure would abort the response.
@@ -85,7 +89,7 @@ enum StartedRead {
 
 impl Engine {
     /// Starts to read the byte range `range` of a version. `version` must be a complete record, not a `head`
-    /// result.
+    /// result. `key` is its data key, if it is encrypted.
     ///
     /// Returns once the first bytes have arrived, so that an immediate failure is reported here instead of in
     /// the middle of the response body.
@@ -101,9 +105,23 @@ impl Engine {
         bucket: &Arc<BucketEntry>,
         version: &ObjectVersion,
         range: Range<u64>,
+        key: Option<&DataKey>,
     ) -> Result<Download, ReadError> {
-        let (shared, uploads) = (&self.shared, self.uploads());
-        let plan = ReadPlan::for_version(shared, uploads, bucket, version, range.clone()).await?;
+        let form = ReadForm::clear(version, key)?;
+        let rows = PartRows::ByEntry(self.uploads(), bucket);
+        self.download(rows, version, range, form).await
+    }
+
+    /// Starts a download of either form of a version's bytes.
+    pub(crate) async fn download(
+        &self,
+        rows: PartRows<'_>,
+        version: &ObjectVersion,
+        range: Range<u64>,
+        form: ReadForm,
+    ) -> Result<Download, ReadError> {
+        let shared = &self.shared;
+        let plan = ReadPlan::for_version(shared, rows, version, range.clone(), form).await?;
         let mut reader = RangeReader::new(shared, plan, range, Consumer::Client);
         reader.pin_blobs();
         reader.start_next_read().await?;
@@ -118,9 +136,10 @@ impl Engine {
         bucket: &Arc<BucketEntry>,
         version: &ObjectVersion,
         range: Range<u64>,
+        form: ReadForm,
     ) -> Result<RangeReader, ReadError> {
-        let (shared, uploads) = (&self.shared, self.uploads());
-        let plan = ReadPlan::for_version(shared, uploads, bucket, version, range.clone()).await?;
+        let (shared, rows) = (&self.shared, PartRows::ByEntry(self.uploads(), bucket));
+        let plan = ReadPlan::for_version(shared, rows, version, range.clone(), form).await?;
         let mut reader = RangeReader::new(shared, plan, range, Consumer::Copy);
         reader.pin_blobs();
         Ok(reader)
@@ -128,11 +147,8 @@ impl Engine {
 
     /// Opens the blobs of a staged body as the source of a copy. The blobs need no pins, because they are not
     /// removed while the staged body exists.
-    pub(crate) async fn get_staged(
-        &self,
-        extents: &[Extent],
-        len: u64,
-    ) -> Result<RangeReader, ReadError> {
+    pub(crate) async fn get_staged(&self, extents: &[Extent]) -> Result<RangeReader, ReadError> {
+        let len = extents.iter().map(|extent| extent.stored_len).sum();
         let plan = ReadPlan::for_extents(&self.shared, extents, len).await?;
         Ok(RangeReader::new(&self.shared, plan, 0..len, Consumer::Copy))
     }
@@ -376,7 +392,7 @@ impl RangeReader {
         let len = stripe.len();
         self.shared.tasks.spawn("read stripe", async move {
             let result = tokio::select! {
-                result = read_with_memory(&shared, stripe, memory) => result,
+                result = stripe.run(&shared, memory) => result,
                 () = sender.closed() => return,
             };
             // Sending fails if the download was dropped.
@@ -393,22 +409,4 @@ impl std::fmt::Debug for RangeReader {
             .field("len", &self.len)
             .finish_non_exhaustive()
     }
-}
-
-/// Reads the requested bytes of a stripe, and splits `memory` among the returned buffers. Each buffer
-/// releases its share when it is dropped.
-async fn read_with_memory(
-    shared: &SharedEngine,
-    read: StripeRead,
-    memory: Option<Reservation>,
-) -> Result<Vec<Bytes>, ReadError> {
-    let pieces = read_stripe(shared, &read).await?.slices;
-    let Some(mut memory) = memory else {
-        return Ok(pieces);
-    };
-    let pieces = read.slices.iter().zip(pieces).map(|(slice, piece)| {
-        let part = memory.split(slice.frames_len);
-        part.attach_to(piece)
-    });
-    Ok(pieces.collect())
 }

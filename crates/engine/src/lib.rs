@@ -16,6 +16,8 @@
 //! hash, and decodes missing, damaged or late cells from the others. If it cannot continue, it ends with an
 //! error. It never returns wrong bytes.
 //!
+//! Encryption comes before erasure coding, so repair, re-encoding and cold tiers need no key.
+//!
 //! Long bodies are never in memory as a whole: the bytes of all bodies in flight share one budget. While it
 //! is scarce, slow clients lose their share, so that no other request waits for them.
 
@@ -27,11 +29,11 @@ mod error;
 mod fallback;
 mod get;
 mod placement;
-pub mod pools;
 mod put;
 mod receive;
 mod reduce;
 mod source;
+mod stored;
 
 pub use copy::{CopyFrom, CopySource};
 pub use engine::{Config, Dependencies, Engine, Target};
@@ -39,6 +41,7 @@ pub use error::{ReadError, StageError};
 pub use get::Download;
 pub use put::recode::{RecodeError, Recoded};
 pub use put::stragglers::StragglerLimits;
-pub use put::{CommittedPart, ObjectMetadata, StagedBody};
+pub use put::{CommittedPart, ObjectMetadata, StageOptions, StagedBody};
 pub use reduce::{ReduceCost, ReduceError, ReduceLimits, ReduceRequest, Reduced};
 pub use source::{BodyLength, DeclaredChecksums, Source};
+pub use stored::{RestoreError, StoredBody, stored_bodies};

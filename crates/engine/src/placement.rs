@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_client::topology::Layout;
-use cairn_types::cluster::{PlacementGroup, Pool, Profile};
+use cairn_types::cluster::{Disk, PlacementGroup, Pool, Profile};
 use cairn_types::id::{DiskId, NodeId, PoolId};
+use cairn_types::storage_class::StorageClass;
 
 /// Disks and layout of a new blob.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,7 +88,7 @@ struct Rank {
     staying: usize,
 }
 
-/// Chooses a placement group for a new blob. Among the write pool's groups that are not crowded, the
+/// Chooses a placement group for a new blob. Among the groups of the pool of `class` that are not crowded, the
 /// candidates are those of the best `Rank`. Of two random candidates, the one whose disks are less full is
 /// chosen. That spreads the load, fills disks in proportion to their sizes and weights, and keeps gateways from
 /// all making the same choice. `draw` returns a random index below its argument.
@@ -95,26 +96,25 @@ struct Rank {
 /// If no group has a write quorum of live members, the result is an existing fallback group over live disks,
 /// or the disks for a new one. If too few nodes are live for that, crowded groups become candidates too.
 ///
-/// On a single node with fewer than two live disks, no fallback group is possible. Then a group of the write
+/// On a single node with fewer than two live disks, no fallback group is possible. Then a group of the
 /// pool is chosen anyway, because the known state of its disks may be outdated.
 pub(crate) fn choose(
     layout: &Layout,
+    class: StorageClass,
     disks: &impl DiskStates,
     mut draw: impl FnMut(usize) -> usize,
 ) -> Result<Choice, NoPlacement> {
-    let write_pool = layout.topology().write_pool;
-    if write_pool == PoolId::new(0) {
+    let id = layout.pool_of(class);
+    if id == PoolId::new(0) {
         return Err(NoPlacement::NoPool);
     }
-    let pool = layout
-        .pool(write_pool)
-        .ok_or(NoPlacement::Pool(write_pool))?;
+    let pool = layout.pool(id).ok_or(NoPlacement::Pool(id))?;
     let well_spread = groups_of(layout, pool).filter(|group| !layout.is_crowded(group.id));
     choose_among(well_spread, layout, pool, disks, &mut draw)
         .or_else(|_| choose_among(groups_of(layout, pool), layout, pool, disks, &mut draw))
 }
 
-/// Like `choose`, with these groups of the write pool as the candidates.
+/// Like `choose`, with these groups of `pool` as the candidates.
 fn choose_among<'a>(
     groups: impl Iterator<Item = &'a PlacementGroup>,
     layout: &Layout,
@@ -156,8 +156,7 @@ fn choose_fallback(
     disks: &impl DiskStates,
     draw: &mut impl FnMut(usize) -> usize,
 ) -> Result<Option<Choice>, NoPlacement> {
-    let all = &layout.topology().disks;
-    let nodes: BTreeSet<NodeId> = all.iter().map(|disk| disk.node).collect();
+    let nodes: BTreeSet<NodeId> = default_disks(layout).map(|disk| disk.node).collect();
     let is_single = nodes.len() <= 1;
     let mut live = fallback_disks(layout, disks, is_single, |disk| {
         !layout.condition(disk).is_draining()
@@ -211,7 +210,7 @@ fn fallback_disks(
     is_single: bool,
     is_wanted: impl Fn(DiskId) -> bool,
 ) -> Vec<DiskId> {
-    let all = layout.topology().disks.iter();
+    let all = default_disks(layout);
     let live = all.filter(|disk| disks.is_writable(disk.id) && is_wanted(disk.id));
     if is_single {
         return live.map(|disk| disk.id).collect();
@@ -223,6 +222,11 @@ fn fallback_disks(
         *best = (*best).max((free, disk.id));
     }
     emptiest.into_values().map(|(_, disk)| disk).collect()
+}
+
+/// Returns the disks of the default class, which are the only ones for fallback groups.
+pub(crate) fn default_disks(layout: &Layout) -> impl Iterator<Item = &Disk> {
+    layout.disks_of_class("")
 }
 
 fn groups_of<'a>(layout: &'a Layout, pool: &'a Pool) -> impl Iterator<Item = &'a PlacementGroup> {
@@ -293,8 +297,10 @@ fn fullness(group: &PlacementGroup, layout: &Layout, disks: &impl DiskStates) ->
 mod tests {
     use std::collections::HashMap;
 
-    use cairn_types::cluster::{Disk, DiskCondition, Location, StorageNode, Topology};
+    use cairn_types::cluster::{DiskCondition, Location, StorageNode, Topology};
     use cairn_types::id::{ClusterId, Epoch, PlacementGroupId};
+    use cairn_types::storage_class::ClassTarget;
+    use cairn_types::storage_class::StorageClass::{Glacier, Standard, StandardIa};
 
     use super::*;
 
@@ -353,6 +359,7 @@ mod tests {
             profile: Profile::parse(profile).unwrap(),
             cell_len: 1 << 20,
             is_fallback: *is_fallback,
+            disk_class: None,
         };
         Layout::new(Topology {
             cluster: ClusterId::new(1),
@@ -364,6 +371,7 @@ mod tests {
                     id: DiskId::new(disk),
                     node: NodeId::new(node_of(disk)),
                     capacity_bytes: 1,
+                    class: String::new(),
                 })
                 .collect(),
             pools: pools.iter().map(pool).collect(),
@@ -371,12 +379,13 @@ mod tests {
             meta_nodes: Vec::new(),
             write_pool: pools.first().map_or(PoolId::new(0), |(id, _, _)| *id),
             maintenance: cairn_types::cluster::Maintenance::default(),
+            storage_classes: BTreeMap::new(),
         })
     }
 
     fn chosen(groups: &[[u128; 4]], known: &KnownStates, draws: [usize; 2]) -> (u32, Vec<bool>) {
         let mut draws = draws.into_iter();
-        let choice = choose(&layout(groups), known, |_| draws.next().unwrap());
+        let choice = choose(&layout(groups), Standard, known, |_| draws.next().unwrap());
         let Choice::Placement(placement) = choice.unwrap() else {
             panic!("no placement");
         };
@@ -411,13 +420,16 @@ mod tests {
         }));
         let layout = Layout::new(topology);
         for known in [unavailable([]), unavailable(10..=12)] {
-            let chosen = (0..4).map(|draw| match choose(&layout, &known, |count| draw % count) {
-                Ok(Choice::Placement(placement)) => placement.group.id.get(),
-                other => panic!("{other:?}"),
-            });
+            let chosen =
+                (0..4).map(
+                    |draw| match choose(&layout, Standard, &known, |count| draw % count) {
+                        Ok(Choice::Placement(placement)) => placement.group.id.get(),
+                        other => panic!("{other:?}"),
+                    },
+                );
             assert_eq!(chosen.collect::<BTreeSet<_>>(), BTreeSet::from([3, 4]));
         }
-        let last_resort = choose(&layout, &unavailable(4..=12), |_| 0);
+        let last_resort = choose(&layout, Standard, &unavailable(4..=12), |_| 0);
         assert!(
             matches!(last_resort, Ok(Choice::Placement(placement)) if placement.group.id.get() == 1)
         );
@@ -431,7 +443,7 @@ mod tests {
         let layout = cluster(&[WRITE_POOL], &[(1, vec![1, 3, 5, 7, 9, 11])], |disk| {
             u64::try_from(disk.div_ceil(2)).unwrap()
         });
-        let choice = |known: &KnownStates| choose(&layout, known, |_| 0);
+        let choice = |known: &KnownStates| choose(&layout, Standard, known, |_| 0);
         assert!(matches!(
             choice(&unavailable([1])),
             Ok(Choice::Placement(_))
@@ -462,7 +474,7 @@ mod tests {
         let pools = [WRITE_POOL, (PoolId::new(2), "2+2", true)];
         let groups = [(1, (1..=6).collect()), (2, vec![3, 4, 5, 6])];
         let layout = cluster(&pools, &groups, |disk| u64::try_from(disk).unwrap());
-        let group = |known: &KnownStates| match choose(&layout, known, |_| 0) {
+        let group = |known: &KnownStates| match choose(&layout, Standard, known, |_| 0) {
             Ok(Choice::Placement(placement)) => Some(placement.group.id.get()),
             _ => None,
         };
@@ -475,7 +487,7 @@ mod tests {
     #[test]
     fn single_node_uses_a_fallback_group_over_its_live_disks() {
         let layout = cluster(&[WRITE_POOL], &[(1, (1..=6).collect())], |_| 1);
-        let choice = |disks| choose(&layout, &unavailable(disks), |_| 0);
+        let choice = |disks| choose(&layout, Standard, &unavailable(disks), |_| 0);
         assert!(matches!(choice(3..=9), Ok(Choice::Fallback(live)) if live.disks.len() == 5));
         assert!(matches!(choice(1..=9), Ok(Choice::Fallback(live)) if live.profile.m() == 1));
         // One live disk is too few for a fallback group, so the write tries the other disks in case they have
@@ -528,7 +540,9 @@ mod tests {
             let layout = with_condition(&groups[..count], |condition| {
                 condition.draining_since = Some(condition.since);
             });
-            let Ok(Choice::Placement(placement)) = choose(&layout, &unavailable([]), |_| 0) else {
+            let Ok(Choice::Placement(placement)) =
+                choose(&layout, Standard, &unavailable([]), |_| 0)
+            else {
                 panic!("no placement");
             };
             assert_eq!(placement.group.id.get(), expected);
@@ -548,7 +562,7 @@ mod tests {
                 .space
                 .extend((1..=8).map(|disk| (disk, (0, size(disk)))));
             for _ in 0..3_000 {
-                let choice = choose(&layout, &known, cairn_runtime::random::below);
+                let choice = choose(&layout, Standard, &known, cairn_runtime::random::below);
                 let Ok(Choice::Placement(placement)) = choice else {
                     panic!("no placement");
                 };
@@ -564,8 +578,36 @@ mod tests {
 
     #[test]
     fn without_a_pool_or_groups_no_placement_exists() {
-        let none = |layout: &Layout| choose(layout, &unavailable([]), |_| 0).unwrap_err();
+        let none = |layout: &Layout| choose(layout, Standard, &unavailable([]), |_| 0).unwrap_err();
         assert_eq!(none(&layout(&[])), NoPlacement::Empty(PoolId::new(1)));
         assert_eq!(none(&cluster(&[], &[], |_| 1)), NoPlacement::NoPool);
+    }
+
+    #[test]
+    fn class_selects_its_pool_and_fallback_groups_have_only_default_disks() {
+        let pools = [1, 2].map(|id| (PoolId::new(id), "2+2", false));
+        let groups = [(1, vec![1, 2, 3, 4]), (2, vec![5, 6, 7, 8])];
+        let mut topology = cluster(&pools, &groups, |_| 1).topology().clone();
+        for disk in &mut topology.disks[4..] {
+            disk.class = "hdd".to_owned();
+        }
+        topology.storage_classes = [(StandardIa, ClassTarget::Pool(PoolId::new(2)))].into();
+        let layout = Layout::new(topology);
+        for (class, down, expected) in [
+            (Standard, vec![], vec![1, 2, 3, 4]),
+            (Glacier, vec![], vec![1, 2, 3, 4]),
+            (StandardIa, vec![], vec![5, 6, 7, 8]),
+            (Standard, vec![1, 2], vec![3, 4]),
+            (StandardIa, vec![1, 5, 6], vec![2, 3, 4]),
+        ] {
+            let disks = match choose(&layout, class, &unavailable(down), |_| 0).unwrap() {
+                Choice::Placement(placement) => placement.group.members,
+                Choice::Fallback(fallback) => fallback.disks,
+            };
+            assert_eq!(
+                disks,
+                expected.into_iter().map(DiskId::new).collect::<Vec<_>>()
+            );
+        }
     }
 }

@@ -2,7 +2,9 @@
 //! version or part.
 
 mod blob;
+pub(crate) mod body;
 pub(crate) mod digest;
+mod encrypt;
 pub(crate) mod recode;
 mod shard_uploads;
 pub(crate) mod stragglers;
@@ -11,28 +13,42 @@ mod stripe;
 use std::sync::Arc;
 
 use cairn_client::{Indexed, MutateError};
-use cairn_erasure::BLOB_LEN_MAX;
+use cairn_kms::DataKey;
+use cairn_kms::body::BodyKey;
 use cairn_types::checksum::{Checksum, ObjectChecksum};
+use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::etag::ETag;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::data::{Committed, UploadKey, WriteCondition, extents};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, NewObject, NewPart, ObjectHeaders};
 use cairn_types::settings::ObjectSettings;
+use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
 
 use crate::abandoned::UncommittedBlobs;
-use crate::engine::{Engine, SharedEngine, Target};
-use crate::error::StageError;
+use crate::engine::{Engine, Target};
+use crate::error::{StageError, malformed};
 use crate::fallback::is_cluster_full;
 use crate::source::{Body, BodyLength, DeclaredChecksums, Source};
-use digest::Md5Digest;
-use stripe::BlobLength;
+use body::{BodyFormat, BodyWriter};
+use encrypt::encrypt_inline;
+
+/// Placement and encryption of a body.
+#[derive(Debug, Clone, Default)]
+pub struct StageOptions {
+    /// Class of the version or upload, which selects the pool.
+    pub storage_class: StorageClass,
+    /// Data key of the version or upload, and its sealed form; `None` stores clear text.
+    pub encryption: Option<(DataKey, Encryption)>,
+    /// Part number; 0 for a whole object. Encrypted bytes are valid only under this number.
+    pub part: u16,
+}
 
 /// Attributes of a committed part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedPart {
-    /// MD5 of the part's bytes.
+    /// MD5 of the part's bytes, masked for SSE-KMS and SSE-C.
     pub etag: ETag,
     /// Checksum in addition to the MD5, if any: sent by the client or computed by the server.
     pub checksum: Option<ObjectChecksum>,
@@ -64,9 +80,11 @@ impl From<ObjectHeaders> for ObjectMetadata {
 pub struct StagedBody {
     len: u64,
     content: Content,
-    etag: ETag,
+    /// MD5 of the clear text.
+    md5: [u8; 16],
     checksum: Option<ObjectChecksum>,
     default_checksum: Option<Checksum>,
+    options: StageOptions,
     /// Drop guard that removes the body's blobs; `None` after the commit.
     uncommitted: Option<UncommittedBlobs>,
 }
@@ -75,7 +93,7 @@ impl std::fmt::Debug for StagedBody {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("StagedBody")
             .field("len", &self.len)
-            .field("etag", &self.etag)
+            .field("etag", &self.etag())
             .finish_non_exhaustive()
     }
 }
@@ -97,9 +115,10 @@ impl Engine {
         target: &Target,
         len: impl Into<BodyLength>,
         source: S,
+        options: &StageOptions,
     ) -> Result<StagedBody, StageError<S::Error>> {
         // Boxed because this future is large, and would otherwise be part of the future of every caller.
-        match Box::pin(self.store(target.group(), len.into(), source)).await {
+        match Box::pin(self.store(target.group(), len.into(), source, options)).await {
             Err(StageError::Unavailable { reason }) if is_cluster_full(&self.shared) => {
                 Err(StageError::Full { reason })
             }
@@ -119,7 +138,7 @@ impl Engine {
     /// Dropping the future does not stop a commit that was already sent.
     ///
     /// # Errors
-    /// See `MutateError`.
+    /// See `MutateError`. Refused as malformed unless the headers have the encryption of the staged body.
     ///
     /// # Panics
     /// If the body was committed before.
@@ -134,6 +153,13 @@ impl Engine {
             staged.uncommitted.is_some(),
             "a staged body is committed once"
         );
+        staged.check_part(0)?;
+        let encryption = staged.options.encryption.as_ref();
+        if metadata.headers.encryption.as_deref() != encryption.map(|(_, sealed)| sealed) {
+            return Err(malformed(
+                "the headers do not have the encryption of the body",
+            ));
+        }
         let put = async |bucket: &Arc<BucketEntry>, staged: &StagedBody| {
             let object = staged.to_object(metadata);
             let objects = self.objects();
@@ -155,7 +181,7 @@ impl Engine {
     /// Otherwise the same as `commit`.
     ///
     /// # Errors
-    /// See `MutateError`.
+    /// See `MutateError`. Refused as malformed if the body is encrypted for another part number.
     ///
     /// # Panics
     /// If the body was committed before.
@@ -170,6 +196,7 @@ impl Engine {
             staged.uncommitted.is_some(),
             "a staged body is committed once"
         );
+        staged.check_part(number)?;
         let put = async |staged: &StagedBody| {
             let part = staged.to_part();
             let uploads = self.uploads();
@@ -185,7 +212,7 @@ impl Engine {
         staged.keep_blobs();
         Ok(Indexed {
             value: CommittedPart {
-                etag: staged.etag.clone(),
+                etag: staged.etag(),
                 checksum: staged.checksum.clone(),
                 last_modified: committed.value,
             },
@@ -205,13 +232,13 @@ impl Engine {
             group,
             reason: format!("copy the staged body to this group: {error}"),
         };
-        let source = self.staged_source(extents(&staged.content), staged.len);
-        let source = source.await.map_err(|error| unavailable(&error))?;
-        let store = Box::pin(self.store(group, BodyLength::Known(staged.len), source));
-        let mut moved = store.await.map_err(|error| unavailable(&error))?;
-        moved.checksum = staged.checksum.take();
-        moved.default_checksum = staged.default_checksum.take();
-        *staged = moved;
+        let class = staged.options.storage_class;
+        let copying = self.copy_blobs(extents(&staged.content), group, class);
+        let (moved, uncommitted) = Box::pin(copying)
+            .await
+            .map_err(|error| unavailable(&error))?;
+        staged.content = Content::Extents(moved);
+        staged.uncommitted = Some(uncommitted);
         Ok(())
     }
 
@@ -222,41 +249,70 @@ impl Engine {
         group: GroupId,
         length: BodyLength,
         source: S,
+        options: &StageOptions,
     ) -> Result<StagedBody, StageError<S::Error>> {
-        let shared = &*self.shared;
-        let mut body = Body::new(source, length);
-        // The drop guard must exist before the first side effect.
-        let mut uncommitted = shared.abandoned.guard(group);
-        let mut digest = Md5Digest::default();
-        let content = match length {
-            BodyLength::Known(len) => match inline_len(shared, len) {
-                Some(len) => read_inline(shared, &mut body, len, &mut digest).await?,
-                None => write_blobs(shared, &mut body, len, &mut digest, &mut uncommitted).await?,
-            },
-            BodyLength::Unknown => {
-                store_unknown_len(shared, &mut body, &mut digest, &mut uncommitted).await?
-            }
-        };
-        let len = body.read_len();
-        let declared = body.finish().await?;
-        let md5 = digest.finish();
+        let (class, encryption) = (options.storage_class, options.encryption.as_ref());
+        let format = encryption.map_or(BodyFormat::Plain, |(key, _)| {
+            BodyFormat::Encrypt(BodyKey::new(key), options.part)
+        });
+        let body = Body::new(source, length);
+        let mut writer = BodyWriter::new(&self.shared, group, body, format, class);
+        let content = writer.write(length).await?;
+        let len = writer.body.read_len();
+        let declared = writer.body.finish().await?;
+        let md5 = writer.digest.finish();
         check_md5(&declared, md5)?;
         Ok(StagedBody {
             len,
             content,
-            etag: ETag::from_md5(md5),
+            md5,
             checksum: declared.checksum,
             default_checksum: declared.default_checksum,
-            uncommitted: Some(uncommitted),
+            options: options.clone(),
+            uncommitted: Some(writer.uncommitted),
         })
     }
 }
 
 impl StagedBody {
+    /// Changes the encryption after staging, and the ETag with it. That is possible if the body is already
+    /// encrypted with `key`, or is inline and not encrypted. Otherwise returns `false` and changes nothing.
+    #[must_use]
+    pub fn set_encryption(&mut self, key: &DataKey, encryption: Encryption) -> bool {
+        match (&self.options.encryption, &mut self.content) {
+            (Some((used, _)), _) if used.expose() == key.expose() => {}
+            (None, Content::Inline(bytes)) => {
+                *bytes = encrypt_inline(&BodyKey::new(key), self.options.part, bytes).into();
+            }
+            _ => return false,
+        }
+        self.options.encryption = Some((key.clone(), encryption));
+        true
+    }
+
+    /// Returns the ETag. As on AWS, it reveals the MD5 except with SSE-KMS and SSE-C.
+    fn etag(&self) -> ETag {
+        let Some((key, encryption)) = &self.options.encryption else {
+            return ETag::from_md5(self.md5);
+        };
+        ETag::from_md5(match encryption.mode {
+            EncryptionMode::ClusterDefault | EncryptionMode::S3 => self.md5,
+            EncryptionMode::Kms(_) | EncryptionMode::Customer => key.mask_md5(self.md5),
+        })
+    }
+
+    /// Checks that the body could be decrypted as the part `number`.
+    fn check_part(&self, number: u16) -> Result<(), MutateError> {
+        if self.options.encryption.is_some() && self.options.part != number {
+            return Err(malformed("the body is encrypted for another part number"));
+        }
+        Ok(())
+    }
+
     fn to_object(&self, metadata: &ObjectMetadata) -> NewObject {
         NewObject {
             len: self.len,
-            etag: self.etag.clone(),
+            etag: self.etag(),
             checksum: self.checksum.clone(),
             headers: metadata.headers.clone(),
             settings: metadata.settings.clone(),
@@ -267,7 +323,7 @@ impl StagedBody {
     fn to_part(&self) -> NewPart {
         NewPart {
             len: self.len,
-            etag: self.etag.clone(),
+            etag: self.etag(),
             checksum: self.checksum.clone(),
             content: self.content.clone(),
             default_checksum: self.default_checksum.clone(),
@@ -282,85 +338,6 @@ impl StagedBody {
             uncommitted.keep();
         }
     }
-}
-
-/// Returns `len` as a `usize` if a body of this length is short enough to be stored in the metadata record.
-fn inline_len(shared: &SharedEngine, len: u64) -> Option<usize> {
-    let len = usize::try_from(len).ok();
-    len.filter(|len| *len == 0 || *len <= shared.config.inline_len_max)
-}
-
-/// Reads a short body of `len` bytes into memory, to be stored in the metadata record.
-async fn read_inline<S: Source>(
-    shared: &SharedEngine,
-    body: &mut Body<S>,
-    len: usize,
-    digest: &mut Md5Digest,
-) -> Result<Content, StageError<S::Error>> {
-    body.prepare(shared.config.budget_timeout).await?;
-    let mut buffer = Vec::with_capacity(len);
-    body.fill(&mut buffer, len).await?;
-    // Wait for the end of the body before reserving memory: it may arrive much later than the last byte.
-    body.has_more().await?;
-    keep_inline(shared, buffer, digest).await
-}
-
-/// Reserves memory for a short body that has arrived completely. Reserving this late keeps a slow client from
-/// holding budget memory. It is safe because the body is no larger than its connection's buffer.
-async fn keep_inline<E: std::error::Error + Send + Sync + 'static>(
-    shared: &SharedEngine,
-    buffer: Vec<u8>,
-    digest: &mut Md5Digest,
-) -> Result<Content, StageError<E>> {
-    let (budget, timeout) = (&shared.stripe_budget, shared.config.budget_timeout);
-    let memory = budget.take(buffer.capacity(), timeout, false).await?;
-    let bytes = memory.attach_to(buffer);
-    digest
-        .push(&shared.hash_queue, &shared.cpu, vec![bytes.clone()])
-        .await;
-    digest.flush(&shared.cpu).await;
-    Ok(Content::Inline(bytes))
-}
-
-/// Writes a body of `len` bytes to disks, in blobs of at most `BLOB_LEN_MAX` bytes.
-async fn write_blobs<S: Source>(
-    shared: &SharedEngine,
-    body: &mut Body<S>,
-    len: u64,
-    digest: &mut Md5Digest,
-    uncommitted: &mut UncommittedBlobs,
-) -> Result<Content, StageError<S::Error>> {
-    let mut extents = Vec::new();
-    let mut rest = len;
-    while rest > 0 {
-        let length = BlobLength::Exactly(rest.min(BLOB_LEN_MAX));
-        let extent = blob::write(shared, body, length, digest, uncommitted).await?;
-        rest -= extent.plain_len;
-        extents.push(extent);
-    }
-    Ok(Content::Extents(extents))
-}
-
-/// Stores a body of unknown length: in the metadata record if it ends within `inline_len_max` bytes,
-/// otherwise on disks.
-async fn store_unknown_len<S: Source>(
-    shared: &SharedEngine,
-    body: &mut Body<S>,
-    digest: &mut Md5Digest,
-    uncommitted: &mut UncommittedBlobs,
-) -> Result<Content, StageError<S::Error>> {
-    let too_long = shared.config.inline_len_max + 1;
-    let mut buffer = Vec::with_capacity(too_long);
-    if body.fill_some(&mut buffer, too_long).await? < too_long {
-        return keep_inline(shared, buffer, digest).await;
-    }
-    body.unread(buffer.into());
-    let mut extents = Vec::new();
-    while body.has_more().await? {
-        let length = BlobLength::UpTo(BLOB_LEN_MAX);
-        extents.push(blob::write(shared, body, length, digest, uncommitted).await?);
-    }
-    Ok(Content::Extents(extents))
 }
 
 fn check_md5<E: std::error::Error + Send + Sync + 'static>(

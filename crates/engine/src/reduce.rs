@@ -4,6 +4,9 @@
 //!   their partial results.
 //! - `encoded`: a compressed or shuffled array. The storage node that holds most of it decodes it.
 //!
+//! The calls for an encrypted array carry its data key. A package that straddles cells is reduced by the node on
+//! which it starts. The key of an SSE-C version stays in this process, and so does the work.
+//!
 //! Storage nodes are only an optimization. Whatever a node does not deliver, for any reason, is read as for a
 //! download and reduced in this process.
 
@@ -21,15 +24,18 @@ use std::time::Duration;
 
 use cairn_client::shards::Decoding;
 use cairn_compute::{DecodeError, Encoding, LengthError, Operation, Output, Reduction};
+use cairn_kms::DataKey;
 use cairn_runtime::{LowPriorityPool, Metrics};
+use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
 
 use crate::budget::Reservation;
 use crate::engine::{Engine, SharedEngine};
 use crate::error::ReadError;
+use crate::get::parts::PartRows;
 use crate::get::pin::BlobPins;
-use crate::get::plan::ReadPlan;
+use crate::get::plan::{ReadForm, ReadPlan};
 pub use cost::ReduceCost;
 use cost::{CostMeter, ReduceMetrics};
 use memory::ReduceMemory;
@@ -64,6 +70,8 @@ pub struct ReduceRequest {
     pub reduction: Reduction,
     /// Compression and filters of the stored bytes.
     pub encoding: Encoding,
+    /// Data key of the version, if it is encrypted.
+    pub key: Option<DataKey>,
 }
 
 /// Result of a reduction.
@@ -117,6 +125,18 @@ pub(crate) struct Reductions {
 struct Run {
     shared: Arc<SharedEngine>,
     cost: Arc<CostMeter>,
+    access: NodeAccess,
+}
+
+/// Ability of storage nodes to read an array.
+#[derive(Clone)]
+enum NodeAccess {
+    /// The array is not encrypted.
+    Plain,
+    /// The array is encrypted, and calls carry this key.
+    Key(DataKey),
+    /// The array is encrypted with a key that nodes do not get.
+    Withheld,
 }
 
 impl Reductions {
@@ -146,9 +166,17 @@ impl Engine {
         version: &ObjectVersion,
         request: ReduceRequest,
     ) -> Result<Reduced, ReduceError> {
+        let access = match (&version.headers.encryption, &request.key) {
+            (None, _) => NodeAccess::Plain,
+            (Some(sealed), Some(key)) if sealed.mode != EncryptionMode::Customer => {
+                NodeAccess::Key(key.clone())
+            }
+            (Some(_), _) => NodeAccess::Withheld,
+        };
         let run = Run {
             shared: Arc::clone(&self.shared),
             cost: Arc::default(),
+            access,
         };
         // Boxed because this future is large.
         let computed = Box::pin(self.compute(&run, bucket, version, request)).await;
@@ -179,9 +207,12 @@ impl Engine {
             range,
             reduction,
             encoding,
+            key,
         } = request;
+        let form = ReadForm::clear(version, key.as_ref())?;
         let stored_len = range.end.saturating_sub(range.start);
-        let plan = ReadPlan::for_version(&self.shared, self.uploads(), bucket, version, range);
+        let rows = PartRows::ByEntry(self.uploads(), bucket);
+        let plan = ReadPlan::for_version(&self.shared, rows, version, range, form);
         let plan = plan.await?;
         let _pins = plan
             .has_blobs()

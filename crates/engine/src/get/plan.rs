@@ -6,27 +6,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use cairn_client::{QueryError, Uploads};
-use cairn_erasure::{CellSlice, FRAME_LEN, Geometry, codec};
-use cairn_types::id::{BlobId, UploadId};
+use cairn_erasure::{Geometry, codec};
+use cairn_kms::DataKey;
+use cairn_kms::body::{BodyKey, Decryptor, PackageId, PackageRun};
+use cairn_types::encryption::{AES_256_GCM, decrypted_len, encrypted_len};
+use cairn_types::id::UploadId;
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::PartContent;
-use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, Extent, ObjectVersion, PartSpan};
 
+use super::blob::{BlobLocation, BlobRead, ReadSize};
 use super::holders::Holders;
+use super::parts::PartRows;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
 
 /// Maximum number of parts that one metadata query returns.
 const PARTS_PER_PAGE: u32 = 1000;
 
-/// Geometry of a blob and the disks that hold its shards.
+/// Form in which the bytes of a version are read. Ranges and lengths count the bytes of that form.
 #[derive(Debug)]
-pub(crate) struct BlobLocation {
-    pub(crate) blob: BlobId,
-    pub(crate) geometry: Geometry,
-    pub(crate) holders: Holders,
+pub(crate) enum ReadForm {
+    /// Bytes as they are stored.
+    Stored { is_encrypted: bool },
+    /// Clear text of an encrypted version.
+    Decrypted(BodyKey),
 }
 
 /// Contiguous part of the requested bytes that is stored in one place.
@@ -41,33 +44,11 @@ pub(crate) enum Section {
     },
 }
 
-/// Single read from one stripe. It covers all the requested bytes in that stripe, or only one cell or frame
-/// (see `ReadSize`).
-#[derive(Debug, Clone)]
-pub(crate) struct StripeRead {
-    pub(crate) location: Arc<BlobLocation>,
-    /// Number of the stripe in the blob, from 0.
-    pub(crate) stripe: u32,
-    /// Byte ranges to read, in order. There is at most one per data cell.
-    pub(crate) slices: Vec<CellSlice>,
-}
-
-/// Maximum extent of a single read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ReadSize {
-    /// The rest of the current stripe.
-    Stripe,
-    /// The rest of the current cell.
-    Cell,
-    /// The rest of the current frame.
-    Frame,
-}
-
 /// Next step of a `ReadPlan`: either inline bytes or a read from a stripe.
 #[derive(Debug, Clone)]
 pub(super) enum ReadStep {
     Inline(Bytes),
-    Stripe(StripeRead),
+    Stripe(BlobRead),
 }
 
 /// Requested bytes of a version as a sequence of sections, and the current position in them.
@@ -84,16 +65,59 @@ pub(crate) struct ReadPlan {
     delivered_len: u64,
 }
 
-impl StripeRead {
-    /// Returns the number of bytes to read from disks, which is rounded up to whole frames.
-    pub(crate) fn len(&self) -> usize {
-        self.slices.iter().map(|slice| slice.frames_len).sum()
+impl ReadForm {
+    /// Returns the form that yields the bytes as the client has written them.
+    pub(crate) fn clear(version: &ObjectVersion, key: Option<&DataKey>) -> Result<Self, ReadError> {
+        match (&version.headers.encryption, key) {
+            (None, _) => Ok(Self::Stored {
+                is_encrypted: false,
+            }),
+            (Some(_), Some(key)) => Ok(Self::Decrypted(BodyKey::new(key))),
+            (Some(_), None) => Err(ReadError::KeyRequired),
+        }
     }
 
-    /// Returns the number of requested bytes, without the rounding to whole frames.
-    fn requested_len(&self) -> u64 {
-        let requested: usize = self.slices.iter().map(|slice| slice.take).sum();
-        u64::try_from(requested).expect("at most a stripe")
+    fn key(&self) -> Option<&BodyKey> {
+        match self {
+            Self::Stored { .. } => None,
+            Self::Decrypted(key) => Some(key),
+        }
+    }
+
+    /// Returns the length of a body or blob with `plain_len` bytes of clear text.
+    fn len_of(&self, plain_len: u64) -> u64 {
+        match self {
+            Self::Stored { is_encrypted: true } => encrypted_len(plain_len),
+            Self::Stored {
+                is_encrypted: false,
+            }
+            | Self::Decrypted(_) => plain_len,
+        }
+    }
+
+    fn len_of_version(&self, version: &ObjectVersion) -> u64 {
+        match (self, &version.content) {
+            (Self::Stored { is_encrypted: true }, Content::Parts { parts, .. }) => {
+                parts.iter().map(|span| self.len_of(span.len)).sum()
+            }
+            _ => self.len_of(version.len),
+        }
+    }
+
+    /// Checks that a blob is encrypted if and only if its version is.
+    fn check(&self, extent: &Extent) -> Result<(), ReadError> {
+        let expected = match self {
+            Self::Stored {
+                is_encrypted: false,
+            } => (0, extent.plain_len),
+            Self::Stored { is_encrypted: true } | Self::Decrypted(_) => {
+                (AES_256_GCM, encrypted_len(extent.plain_len))
+            }
+        };
+        if extent.codec != 0 || (extent.cipher, extent.stored_len) != expected {
+            return Err(invalid_record("unexpected compression or encryption"));
+        }
+        Ok(())
     }
 }
 
@@ -105,46 +129,45 @@ impl ReadPlan {
     /// while. There are at most 10,000 rows of about 200 bytes.
     pub(crate) async fn for_version(
         shared: &SharedEngine,
-        uploads: &Uploads,
-        bucket: &Arc<BucketEntry>,
+        rows: PartRows<'_>,
         version: &ObjectVersion,
         range: Range<u64>,
+        form: ReadForm,
     ) -> Result<Self, ReadError> {
-        if range.start > range.end || range.end > version.len {
-            return Err(ReadError::Range {
-                start: range.start,
-                end: range.end,
-                len: version.len,
-            });
+        // The bodies of an ongoing restore are not verified yet.
+        if version
+            .archive
+            .as_ref()
+            .is_some_and(|archive| !archive.is_restored())
+        {
+            return Err(ReadError::Archived);
         }
-        let mut builder = PlanBuilder::new(shared, range);
+        let (Range { start, end }, len) = (range.clone(), form.len_of_version(version));
+        if start > end || end > len {
+            return Err(ReadError::Range { start, end, len });
+        }
+        let mut builder = PlanBuilder::new(shared, range, form);
         match &version.content {
-            Content::Inline(bytes) => builder.push_inline(bytes)?,
-            Content::Extents(extents) => builder.push_extents(extents).await?,
+            Content::Inline(bytes) => builder.push_inline(bytes, 0)?,
+            Content::Extents(extents) => builder.push_extents(extents, 0).await?,
+            Content::Archived => return Err(ReadError::Archived),
             Content::Parts { upload, parts } => {
-                let rows = PartRows {
-                    // The request was authorized when the version's record was read. A later change of the
-                    // bucket's settings must not abort it, so no settings guard is used.
-                    uploads: uploads.unguarded(),
-                    bucket,
-                    key: &version.key,
-                    upload: *upload,
-                };
                 // Boxed because this future is large, and most objects have no parts.
-                Box::pin(builder.push_parts(&rows, parts)).await?;
+                Box::pin(builder.push_parts(rows, &version.key, *upload, parts)).await?;
             }
         }
-        builder.finish(version.len)
+        builder.finish(len)
     }
 
-    /// Creates the plan for all bytes of blobs that no version refers to yet.
+    /// Creates the plan for all `len` stored bytes of some blobs of one body.
     pub(super) async fn for_extents(
         shared: &SharedEngine,
         extents: &[Extent],
         len: u64,
     ) -> Result<Self, ReadError> {
-        let mut builder = PlanBuilder::new(shared, 0..len);
-        builder.push_extents(extents).await?;
+        let is_encrypted = extents.iter().any(|extent| extent.cipher != 0);
+        let mut builder = PlanBuilder::new(shared, 0..len, ReadForm::Stored { is_encrypted });
+        builder.push_extents(extents, 0).await?;
         builder.finish(len)
     }
 
@@ -156,13 +179,7 @@ impl ReadPlan {
                 ReadStep::Inline(bytes.slice(offset..))
             }
             Section::Blob { location, range } => {
-                let (stripe, end) = self.next_read(location, range, size);
-                let slices = location.geometry.slices(self.offset..end);
-                ReadStep::Stripe(StripeRead {
-                    location: Arc::clone(location),
-                    stripe,
-                    slices: slices.collect(),
-                })
+                ReadStep::Stripe(location.first_read(self.offset..range.end, size))
             }
         })
     }
@@ -218,21 +235,6 @@ impl ReadPlan {
             Arc::clone(&self.undelivered_section),
         )
     }
-
-    /// Returns the number of the stripe at the current position, and the blob offset at which the next read
-    /// ends if it is limited to `size`.
-    fn next_read(&self, location: &BlobLocation, range: &Range<u64>, size: ReadSize) -> (u32, u64) {
-        let Some(first) = location.geometry.slices(self.offset..range.end).next() else {
-            return (0, range.end);
-        };
-        let after = |len: usize| self.offset + u64::try_from(len).expect("at most a cell");
-        let end = match size {
-            ReadSize::Stripe => location.geometry.stripe_range(first.stripe).end,
-            ReadSize::Cell => after(first.take),
-            ReadSize::Frame => after(first.take.min(FRAME_LEN - first.skip)),
-        };
-        (first.stripe, end.min(range.end))
-    }
 }
 
 fn first_offset(sections: &[Section], index: usize) -> u64 {
@@ -247,16 +249,18 @@ fn first_offset(sections: &[Section], index: usize) -> u64 {
 struct PlanBuilder<'a> {
     shared: &'a SharedEngine,
     range: Range<u64>,
+    form: ReadForm,
     /// Number of bytes of the version that were pushed, including those outside the range.
     pushed_len: u64,
     sections: Vec<Section>,
 }
 
 impl<'a> PlanBuilder<'a> {
-    fn new(shared: &'a SharedEngine, range: Range<u64>) -> Self {
+    fn new(shared: &'a SharedEngine, range: Range<u64>, form: ReadForm) -> Self {
         Self {
             shared,
             range,
+            form,
             pushed_len: 0,
             sections: Vec::new(),
         }
@@ -287,10 +291,21 @@ impl<'a> PlanBuilder<'a> {
         (start < end).then(|| start - begin..end - begin)
     }
 
-    fn push_inline(&mut self, bytes: &Bytes) -> Result<(), ReadError> {
-        let len =
-            u64::try_from(bytes.len()).map_err(|_| invalid_record("inline bytes too long"))?;
-        if let Some(range) = self.push_len(len) {
+    fn push_inline(&mut self, bytes: &Bytes, part: u16) -> Result<(), ReadError> {
+        let len = bytes.len() as u64;
+        if let Some(key) = self.form.key().cloned() {
+            let plain_len =
+                decrypted_len(len).ok_or_else(|| invalid_record("its inline bytes are cut"))?;
+            if let Some(wanted) = self.push_len(plain_len) {
+                let run = PackageRun {
+                    first: PackageId::first_of(part),
+                    stored_len: len,
+                    wanted,
+                };
+                let plain = Decryptor::new(&key, [run]).finish([bytes.clone()])?;
+                self.sections.extend(plain.into_iter().map(Section::Inline));
+            }
+        } else if let Some(range) = self.push_len(len) {
             let within = |at: u64| usize::try_from(at).expect("at most the length of the bytes");
             let requested = bytes.slice(within(range.start)..within(range.end));
             self.sections.push(Section::Inline(requested));
@@ -298,31 +313,39 @@ impl<'a> PlanBuilder<'a> {
         Ok(())
     }
 
-    async fn push_extents(&mut self, extents: &[Extent]) -> Result<(), ReadError> {
+    /// Pushes all blobs of one body.
+    async fn push_extents(&mut self, extents: &[Extent], part: u16) -> Result<(), ReadError> {
+        let mut first = PackageId::first_of(part);
         for extent in extents {
-            if let Some(range) = self.push_len(extent.plain_len) {
-                let location = Arc::new(locate(self.shared, extent).await?);
+            if let Some(range) = self.push_len(self.form.len_of(extent.plain_len)) {
+                self.form.check(extent)?;
+                let decryption = self.form.key().map(|key| (key.clone(), first));
+                let location = Arc::new(locate(self.shared, extent, decryption).await?);
                 self.sections.push(Section::Blob { location, range });
             }
+            first = first.at_offset(extent.plain_len);
         }
         Ok(())
     }
 
     async fn push_parts(
         &mut self,
-        rows: &PartRows<'_>,
+        rows: PartRows<'_>,
+        key: &ObjectKey,
+        upload: UploadId,
         spans: &[PartSpan],
     ) -> Result<(), ReadError> {
         let mut page = VecDeque::new();
         for span in spans {
+            let len = self.form.len_of(span.len);
             let is_requested = self.pushed_len < self.range.end
-                && self.pushed_len.saturating_add(span.len) > self.range.start;
+                && self.pushed_len.saturating_add(len) > self.range.start;
             if !is_requested {
-                self.push_len(span.len);
+                self.push_len(len);
                 continue;
             }
             if page.is_empty() {
-                page.extend(rows.starting_at(span.number).await?);
+                page.extend(rows.page(key, upload, span.number, PARTS_PER_PAGE).await?);
             }
             // Completing an upload removes all parts that are not in the object, so there is one row for each
             // span. A missing row shows that the version was replaced or removed.
@@ -331,8 +354,9 @@ impl<'a> PlanBuilder<'a> {
                 .filter(|part| part.number == span.number && part.len == span.len)
                 .ok_or(ReadError::Superseded)?;
             match &part.content {
-                Content::Inline(bytes) => self.push_inline(bytes)?,
-                Content::Extents(extents) => self.push_extents(extents).await?,
+                Content::Inline(bytes) => self.push_inline(bytes, part.number)?,
+                Content::Extents(extents) => self.push_extents(extents, part.number).await?,
+                Content::Archived => return Err(ReadError::Archived),
                 Content::Parts { .. } => return Err(invalid_record("a part has nested parts")),
             }
         }
@@ -340,29 +364,12 @@ impl<'a> PlanBuilder<'a> {
     }
 }
 
-/// Metadata rows of the parts of one completed upload.
-struct PartRows<'a> {
-    uploads: Uploads,
-    bucket: &'a Arc<BucketEntry>,
-    key: &'a ObjectKey,
-    upload: UploadId,
-}
-
-impl PartRows<'_> {
-    /// Reads a page of rows in ascending order, starting with part `number`.
-    async fn starting_at(&self, number: u16) -> Result<Vec<PartContent>, QueryError> {
-        let (bucket, key, upload) = (self.bucket, self.key, self.upload);
-        self.uploads
-            .part_contents(bucket, key, upload, number, PARTS_PER_PAGE)
-            .await
-    }
-}
-
 /// Looks up the disks of an extent's blob, and checks that this version of the software supports its format.
-async fn locate(shared: &SharedEngine, extent: &Extent) -> Result<BlobLocation, ReadError> {
-    if extent.codec != 0 || extent.cipher != 0 || extent.plain_len != extent.stored_len {
-        return Err(invalid_record("unknown compression or encryption"));
-    }
+async fn locate(
+    shared: &SharedEngine,
+    extent: &Extent,
+    decryption: Option<(BodyKey, PackageId)>,
+) -> Result<BlobLocation, ReadError> {
     if extent.erasure_code != codec::REED_SOLOMON {
         return Err(invalid_record("unknown erasure code"));
     }
@@ -384,10 +391,11 @@ async fn locate(shared: &SharedEngine, extent: &Extent) -> Result<BlobLocation, 
         blob: extent.blob,
         geometry,
         holders: Holders::new(&layout, id),
+        decryption,
     })
 }
 
-fn invalid_record(reason: &str) -> ReadError {
+pub(super) fn invalid_record(reason: &str) -> ReadError {
     ReadError::Record {
         reason: reason.to_owned(),
     }

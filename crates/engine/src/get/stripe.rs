@@ -38,8 +38,8 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 
 use super::ONGOING_DOWNLOAD_TIMEOUT;
+use super::blob::BlobLocation;
 use super::holders::Routes;
-use super::plan::StripeRead;
 use crate::budget::{BudgetExhausted, Reservation};
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
@@ -54,6 +54,15 @@ const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration:
 /// Maximum number of bytes that are decoded directly on the async thread. For so few bytes, handing the work
 /// to the CPU pool costs more time than it saves.
 const ASYNC_DECODING_LEN: usize = 64 * 1024;
+
+/// Stored bytes to read from one stripe.
+pub(super) struct StripeRead<'a> {
+    pub(super) location: &'a BlobLocation,
+    /// Number of the stripe in the blob, from 0.
+    pub(super) stripe: u32,
+    /// Byte ranges to read, in order. There is at most one per data cell.
+    pub(super) slices: &'a [CellSlice],
+}
 
 /// Consecutive frames of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,7 +119,7 @@ enum Event {
 
 struct StripeReader<'a> {
     shared: &'a SharedEngine,
-    read: &'a StripeRead,
+    read: &'a StripeRead<'a>,
     routes: Routes<'a>,
     span: FrameRange,
     /// State of the requested frames in each cell, indexed by shard number.
@@ -128,6 +137,7 @@ struct StripeReader<'a> {
 }
 
 /// Requested bytes of a stripe, verified by frame hashes.
+#[derive(Default)]
 pub(crate) struct StripeBytes {
     /// One buffer for each slice of the read.
     pub(crate) slices: Vec<Bytes>,
@@ -136,9 +146,9 @@ pub(crate) struct StripeBytes {
 }
 
 /// Reads the requested bytes of a stripe.
-pub(crate) async fn read_stripe(
+pub(super) async fn read_stripe(
     shared: &SharedEngine,
-    read: &StripeRead,
+    read: &StripeRead<'_>,
 ) -> Result<StripeBytes, ReadError> {
     let mut reader = StripeReader::new(shared, read);
     reader.request_slices();
@@ -184,7 +194,7 @@ pub(crate) async fn read_stripe(
 }
 
 impl<'a> StripeReader<'a> {
-    fn new(shared: &'a SharedEngine, read: &'a StripeRead) -> Self {
+    fn new(shared: &'a SharedEngine, read: &'a StripeRead<'a>) -> Self {
         let width = read.location.geometry.profile().width();
         let first = read.slices.iter().map(|slice| slice.first_frame).min();
         let end = read
@@ -276,7 +286,7 @@ impl<'a> StripeReader<'a> {
     fn request_slices(&mut self) {
         let readable = (0..self.cells.len()).filter(|shard| self.is_readable(*shard));
         let has_enough = readable.count() >= self.read.location.geometry.profile().k();
-        for slice in &self.read.slices {
+        for slice in self.read.slices {
             let shard = usize::from(slice.cell);
             if self.is_readable(shard) || !has_enough {
                 self.shared.hedge_budget.add_read();
@@ -598,7 +608,7 @@ fn frames_of(slice: &CellSlice) -> FrameRange {
 /// before this function returns them.
 async fn read_frames(
     engine: &SharedEngine,
-    read: &StripeRead,
+    read: &StripeRead<'_>,
     disk: DiskId,
     shard: usize,
     frames: FrameRange,

@@ -1,34 +1,36 @@
-//! Writes one blob: cuts the body into stripes, encodes them and sends them to the disks of a placement
-//! group.
+//! Writes one blob: cuts the body into stripes, encrypts and encodes them, and sends them to the disks of a
+//! placement group.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_erasure::geometry::STRIPES_MAX;
-use cairn_erasure::{CodecError, Geometry, codec, frame};
+use cairn_erasure::geometry::{CELL_ALIGN, STRIPES_MAX};
+use cairn_erasure::{BLOB_LEN_MAX, CodecError, codec, frame};
 use cairn_runtime::random;
 use cairn_types::cluster::Profile;
+use cairn_types::encryption::PACKAGE_LEN;
 use cairn_types::id::BlobId;
 use cairn_types::object::Extent;
 use futures::FutureExt;
 use futures::future::OptionFuture;
 use tokio::sync::watch;
 
+use super::body::{BodyFormat, BodyWriter};
 use super::digest::Md5Digest;
+use super::encrypt::StripeEncryptor;
 use super::shard_uploads::{DurableShards, EncodedStripe, NoQuorum, ShardUploads};
-use super::stripe::{BlobLength, ONGOING_BODY_TIMEOUT, PlainStripe, read_stripe};
-use crate::abandoned::UncommittedBlobs;
+use super::stripe::{BlobLength, ONGOING_BODY_TIMEOUT, PlainStripe, StripeCutter};
 use crate::budget::{BudgetExhausted, Reservation};
 use crate::engine::SharedEngine;
 use crate::error::StageError;
 use crate::fallback::find_placement;
 use crate::placement::Placement;
-use crate::source::{Body, Source};
+use crate::source::Source;
 
 /// Maximum length in bytes of a stripe that is encoded directly on the async thread. For so few bytes,
-/// handing the work to the CPU pool costs more time than it saves.
-const ASYNC_ENCODING_LEN: usize = 64 * 1024;
+/// handing the work to the CPU pool costs more time than it saves. It covers an encrypted body of 64 KiB.
+const ASYNC_ENCODING_LEN: usize = 65 * 1024;
 
 /// Number of copies of a cell that are reserved while it is in flight: the cell itself, and one for the buffers of the
 /// connection, or for the queue of a disk in this process.
@@ -44,6 +46,12 @@ const HASHING_GRACE: Duration = Duration::from_millis(50);
 /// broke: at first only one of its disks is marked as unavailable, so the second attempt may have picked
 /// another disk of the same node.
 const ATTEMPTS: usize = 3;
+
+// A blob of the maximum length ends with a package, whatever the length of its cells.
+const _: () = assert!(
+    BLOB_LEN_MAX.is_multiple_of(PACKAGE_LEN as u64)
+        && ((CELL_ALIGN * STRIPES_MAX) as usize).is_multiple_of(PACKAGE_LEN)
+);
 
 /// Failure of one attempt to write a blob.
 struct FailedAttempt<E: std::error::Error + Send + Sync + 'static> {
@@ -70,31 +78,28 @@ impl<E: std::error::Error + Send + Sync + 'static> From<BudgetExhausted> for Fai
 /// If too many disks fail while all bytes that were read for the blob are still in memory, the blob is
 /// written again to other disks.
 pub(super) async fn write<S: Source>(
-    shared: &SharedEngine,
-    body: &mut Body<S>,
+    writer: &mut BodyWriter<'_, S>,
     length: BlobLength,
-    digest: &mut Md5Digest,
-    uncommitted: &mut UncommittedBlobs,
 ) -> Result<Extent, StageError<S::Error>> {
     let mut attempt = 1;
     loop {
-        let placement = find_placement(shared)
+        let placement = find_placement(writer.shared, writer.class)
             .await
             .map_err(|error| unavailable(&error))?;
-        let mut md5 = digest.fork();
+        let mut md5 = writer.digest.fork();
         let length = limit_stripes(length, &placement);
-        let written = write_to(&placement, shared, body, length, &mut md5, uncommitted);
+        let written = write_to(&placement, writer, length, &mut md5);
         let failed = match written.await {
             Ok(extent) => {
-                *digest = md5;
+                writer.digest = md5;
                 return Ok(extent);
             }
             Err(failed) => failed,
         };
         match failed.retry {
             Some(bytes) if attempt < ATTEMPTS => {
-                uncommitted.abandon_last();
-                body.unread_for_retry(bytes);
+                writer.uncommitted.abandon_last();
+                writer.body.unread_for_retry(bytes);
             }
             Some(_) | None => return Err(failed.error),
         }
@@ -118,20 +123,25 @@ fn limit_stripes(length: BlobLength, placement: &Placement) -> BlobLength {
 /// sending the current one, and adding the current one to the digest.
 async fn write_to<S: Source>(
     placement: &Placement,
-    shared: &SharedEngine,
-    body: &mut Body<S>,
+    writer: &mut BodyWriter<'_, S>,
     length: BlobLength,
     digest: &mut Md5Digest,
-    uncommitted: &mut UncommittedBlobs,
 ) -> Result<Extent, FailedAttempt<S::Error>> {
-    let (BlobLength::Exactly(len) | BlobLength::UpTo(len)) = length;
-    let geometry = Geometry::new(placement.profile, placement.cell_len, len)
-        .map_err(|error| unavailable(&error))?;
-    let first = read_stripe(shared, body, &geometry, 0, length).await?;
+    let (shared, uncommitted) = (writer.shared, &mut writer.uncommitted);
+    let mut encryptor = writer.format.encryptor(writer.body.read_len());
+    let stripes = StripeCutter::new(
+        shared,
+        &mut writer.body,
+        placement,
+        length,
+        encryptor.is_some(),
+    );
+    let mut stripes = stripes.map_err(|error| unavailable(&error))?;
+    let first = stripes.read(0).await?;
     // A blob can be retried only while all bytes read so far are in memory, which ends when its second stripe
     // is read. So the second stripe is read only after a quorum of disks has connected, by which time any
     // unavailable nodes have been detected.
-    let whole_blob = first.is_last.then(|| first.plain_bytes());
+    let whole_blob = first.is_last.then(|| first.received.clone());
     let blob = BlobId::new(
         placement.group.id,
         uncommitted.group(),
@@ -145,26 +155,23 @@ async fn write_to<S: Source>(
         && let Err(error) = uploads.await_connected().await
     {
         // Only the first stripe has been read, so another attempt can begin with it.
-        return Err(without_quorum(shared, error, Some(&first.plain_bytes())).await);
+        return Err(without_quorum(shared, error, Some(&first.received)).await);
     }
-    let mut blob_len = 0;
+    let (profile, mut blob_len) = (placement.profile, 0);
     let mut current = Some(first);
     while let Some(stripe) = current.take() {
-        let plain_bytes = stripe.plain_bytes();
-        blob_len += u64::try_from(stripe.plain_len).expect("a stripe has a few MiB");
+        let plain_bytes = stripe.received.clone();
+        blob_len += stripe.stored_len as u64;
         let next_is_read = watch::Sender::new(false);
         let next = (!stripe.is_last).then_some(stripe.number + 1);
         let read_next = async {
-            let stripe = OptionFuture::from(
-                next.map(|next| read_stripe(shared, body, &geometry, next, length)),
-            )
-            .await;
+            let stripe = OptionFuture::from(next.map(|next| stripes.read(next))).await;
             next_is_read.send_replace(true);
             stripe.transpose().map_err(FailedAttempt::from)
         };
         let encode_and_send = async {
-            let memory = reserve_transfer(shared, placement.profile, &stripe, &mut uploads).await?;
-            let encoded = encode(shared, placement.profile, blob, stripe, memory).await;
+            let memory = reserve_transfer(shared, profile, &stripe, &mut uploads).await?;
+            let encoded = encode(shared, profile, blob, stripe, memory, &mut encryptor).await;
             let encoded = encoded.map_err(|error| unavailable(&error))?;
             if let Err(error) = uploads.send(encoded).await {
                 return Err(without_quorum(shared, error, whole_blob.as_ref()).await);
@@ -184,7 +191,7 @@ async fn write_to<S: Source>(
         Ok(durable) => durable,
         Err(error) => return Err(without_quorum(shared, error, whole_blob.as_ref()).await),
     };
-    Ok(extent(placement, blob, blob_len, durable))
+    Ok(extent(placement, blob, &writer.format, blob_len, durable))
 }
 
 /// Adds a stripe to the digest. Leaves it queued only if other bodies may take it along, and if the next stripe,
@@ -218,16 +225,23 @@ async fn is_set_within(flag: &watch::Sender<bool>, timeout: Duration) -> bool {
         .is_ok()
 }
 
-fn extent(placement: &Placement, blob: BlobId, len: u64, durable: DurableShards) -> Extent {
+fn extent(
+    placement: &Placement,
+    blob: BlobId,
+    format: &BodyFormat,
+    stored_len: u64,
+    durable: DurableShards,
+) -> Extent {
+    let (cipher, plain_len) = format.describe_blob(stored_len);
     Extent {
         blob,
-        plain_len: len,
-        stored_len: len,
+        plain_len,
+        stored_len,
         profile: placement.profile,
         cell_len: placement.cell_len,
         erasure_code: codec::REED_SOLOMON,
         codec: 0,
-        cipher: 0,
+        cipher,
         roots: durable.roots,
         missing_shards: durable.missing,
     }
@@ -244,7 +258,7 @@ async fn reserve_transfer(
     stripe: &PlainStripe,
     uploads: &mut ShardUploads<'_>,
 ) -> Result<Reservation, BudgetExhausted> {
-    let needed = stripe.cells.first().map_or(0, Bytes::len) * IN_FLIGHT_COPIES * profile.width();
+    let needed = stripe.cell_len * IN_FLIGHT_COPIES * profile.width();
     let grace = shared.config.stragglers.grace;
     if let Ok(reservation) = shared.transfer_budget.take(needed, grace).await {
         return Ok(reservation);
@@ -254,21 +268,31 @@ async fn reserve_transfer(
     budget.take(needed, ONGOING_BODY_TIMEOUT).await
 }
 
-/// Computes the parity cells of a stripe and the hashes of all its frames, on the CPU pool if the stripe is
-/// long. `memory` comes from `reserve_transfer`.
+/// Encrypts a stripe if there is an encryptor, and computes its parity cells and the hashes of all its frames.
+/// Does so on the CPU pool if the stripe is long. `memory` comes from `reserve_transfer`.
 async fn encode(
     shared: &SharedEngine,
     profile: Profile,
     blob: BlobId,
-    stripe: PlainStripe,
+    mut stripe: PlainStripe,
     memory: Reservation,
+    encryptor: &mut Option<StripeEncryptor>,
 ) -> Result<EncodedStripe, CodecError> {
-    let len: usize = stripe.cells.iter().map(Bytes::len).sum();
-    if len <= ASYNC_ENCODING_LEN {
-        return encode_blocking(profile, blob, stripe, memory);
-    }
-    let encode = move || encode_blocking(profile, blob, stripe, memory);
-    shared.cpu.run(encode).await
+    let is_short = profile.k() * stripe.cell_len <= ASYNC_ENCODING_LEN;
+    let mut lent = encryptor.take();
+    let job = move || {
+        if let Some(encryptor) = &mut lent {
+            stripe.cells = encryptor.encrypt(&stripe.received, profile.k(), stripe.cell_len);
+        }
+        (encode_blocking(profile, blob, stripe, memory), lent)
+    };
+    let (encoded, lent) = if is_short {
+        job()
+    } else {
+        shared.cpu.run(job).await
+    };
+    *encryptor = lent;
+    encoded
 }
 
 fn encode_blocking(
@@ -277,7 +301,7 @@ fn encode_blocking(
     stripe: PlainStripe,
     mut memory: Reservation,
 ) -> Result<EncodedStripe, CodecError> {
-    let cell_len = stripe.cells.first().map_or(0, Bytes::len);
+    let cell_len = stripe.cell_len;
     let mut cells = stripe.cells;
     cells.extend(codec(profile).encode(&cells)?);
     let hashed = (0..).zip(cells).map(|(shard, cell)| {

@@ -1,15 +1,16 @@
-//! Re-encoding: stores the bytes of a committed blob in the write pool, and replaces the blob by the copy.
+//! Re-encoding: stores the bytes of a committed blob in the pool of its storage class, and replaces the blob by
+//! the copy. Encrypted bytes are copied as they are.
 //!
 //! The steps are those of a write, with `ReplaceBlob` as the commit. The old blob is then freed like that of
 //! an overwritten object, so downloads that have begun keep reading it.
 
 use cairn_client::{Blobs, MutateError};
+use cairn_types::id::GroupId;
 use cairn_types::namespace::Refusal;
-use cairn_types::namespace::data::extents;
 use cairn_types::object::Extent;
+use cairn_types::storage_class::StorageClass;
 
-use super::digest::Md5Digest;
-use super::write_blobs;
+use super::body::{BodyFormat, BodyWriter};
 use crate::abandoned::UncommittedBlobs;
 use crate::engine::Engine;
 use crate::error::{ReadError, StageError};
@@ -34,7 +35,7 @@ pub enum RecodeError {
     /// The copy cannot be stored.
     #[error("write the copy")]
     Write(#[source] StageError<ReadError>),
-    /// The copy lacks shards, is outside the write pool, or survives fewer failures than the old blob.
+    /// The copy lacks shards, is outside the pool of its class, or survives fewer failures than it should.
     #[error("the copy would not be fully protected")]
     Unprotected,
     /// The metadata did not confirm the replacement.
@@ -54,28 +55,29 @@ impl RecodeError {
 }
 
 impl Engine {
-    /// Re-encodes a committed blob with the profile of the write pool. Nothing changes for clients.
+    /// Re-encodes a committed blob with the profile of the pool of `class`. Nothing changes for clients.
     ///
     /// Memory: as for a server-side copy. Dropping the future abandons the copy, unless the commit was
     /// already sent and succeeds.
     ///
     /// # Errors
     /// See `RecodeError`. Repeating the call is harmless.
-    pub async fn recode(&self, old: &Extent) -> Result<Recoded, RecodeError> {
+    pub async fn recode(&self, old: &Extent, class: StorageClass) -> Result<Recoded, RecodeError> {
         let (blobs, group) = (Blobs::new(self.shared.meta.clone()), old.blob.group());
-        // The drop guard must exist before the first side effect.
-        let mut uncommitted = self.shared.abandoned.guard(group);
-        let new = match Box::pin(self.copy_blob(old, &mut uncommitted)).await {
-            Ok(new) => new,
-            Err(error @ RecodeError::Read(_)) => {
+        let copying = self.copy_blobs(std::slice::from_ref(old), group, class);
+        let (new, uncommitted) = match Box::pin(copying).await {
+            Ok(copied) => copied,
+            Err(StageError::Source(error)) => {
                 // The shards of a deleted version may be removed during the read.
                 let unreferenced = blobs.unreferenced(group, &[old.blob]).await;
                 let is_superseded = unreferenced.is_ok_and(|found| !found.is_empty());
-                return is_superseded.then_some(Recoded::Superseded).ok_or(error);
+                return is_superseded
+                    .then_some(Recoded::Superseded)
+                    .ok_or(RecodeError::Read(error));
             }
-            Err(error) => return Err(error),
+            Err(error) => return Err(RecodeError::Write(error)),
         };
-        if !new.iter().all(|new| self.may_replace(old, new)) {
+        if !new.iter().all(|new| self.may_replace(old, new, class)) {
             return Err(RecodeError::Unprotected);
         }
         match blobs.replace(old.blob, new).await {
@@ -88,33 +90,27 @@ impl Engine {
         }
     }
 
-    /// Writes the bytes of a blob as new blobs, also if they are few enough to be stored inline.
-    async fn copy_blob(
+    /// Writes the stored bytes of some blobs of one body as new blobs, for a commit in `group`. Does so also if
+    /// they are few enough to be stored inline.
+    pub(super) async fn copy_blobs(
         &self,
-        old: &Extent,
-        uncommitted: &mut UncommittedBlobs,
-    ) -> Result<Vec<Extent>, RecodeError> {
-        let len = old.plain_len;
-        let source = self.staged_source(std::slice::from_ref(old), len).await;
-        let mut body = Body::new(source.map_err(RecodeError::Read)?, BodyLength::Known(len));
-        let failed = |error| match error {
-            StageError::Source(error) => RecodeError::Read(error),
-            error => RecodeError::Write(error),
-        };
-        let mut digest = Md5Digest::default();
-        let written = write_blobs(&self.shared, &mut body, len, &mut digest, uncommitted);
-        let content = written.await.map_err(failed)?;
-        body.finish().await.map_err(failed)?;
-        Ok(extents(&content).to_vec())
+        old: &[Extent],
+        group: GroupId,
+        class: StorageClass,
+    ) -> Result<(Vec<Extent>, UncommittedBlobs), StageError<ReadError>> {
+        let source = self.staged_source(old).await.map_err(StageError::Source)?;
+        let len = source.len();
+        let body = Body::new(source, BodyLength::Known(len));
+        let format = BodyFormat::as_stored(old.iter().any(|extent| extent.cipher != 0));
+        let mut writer = BodyWriter::new(&self.shared, group, body, format, class);
+        let new = writer.write_blobs(len).await?;
+        Ok((new, writer.finish().await?))
     }
 
-    /// Whether `new` is whole, in the write pool, and protected at least as well as `old`.
-    fn may_replace(&self, old: &Extent, new: &Extent) -> bool {
+    /// Whether `new` is whole, in the pool of `class`, and protected well enough to replace `old`.
+    fn may_replace(&self, old: &Extent, new: &Extent, class: StorageClass) -> bool {
         let layout = self.shared.topology.current();
         let (from, to) = (old.blob.placement_group(), new.blob.placement_group());
-        let pool = layout.placement_group(to).map(|group| group.pool);
-        new.missing_shards.is_empty()
-            && pool == Some(layout.topology().write_pool)
-            && layout.protects_as_well(to, from)
+        new.missing_shards.is_empty() && layout.may_recode(class, to, from)
     }
 }

@@ -7,16 +7,18 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use cairn_kms::DataKey;
+use cairn_kms::body::{BodyKey, Decryptor, Encryptor, PackageId, PackageRun};
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::timer_now;
+use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::Pieces;
 
-/// Size in bytes of the blocks in which space in the spool file is allocated.
-pub(super) const BLOCK_LEN: usize = 64 * 1024;
+/// Maximum number of bytes in a block, which is stored as one package.
+pub(super) const BLOCK_LEN: usize = PACKAGE_PLAIN_LEN;
 
 /// Maximum number of threads that use the file at a time.
 const THREADS: usize = 4;
@@ -31,6 +33,9 @@ const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 ///
 /// The file has no name and exists only while it holds data. So the spool needs only one file descriptor, and
 /// a crash leaves nothing behind. The file is never synced, because none of its data has been acknowledged.
+///
+/// Each write is encrypted with a key of its own, which exists only in memory. That also detects corruption of
+/// the file. The body's checksums cannot, because they are computed before the bytes are spooled.
 pub(crate) struct Spool {
     directory: PathBuf,
     file: Mutex<Weak<SpoolFile>>,
@@ -55,9 +60,8 @@ pub(super) struct Block {
     file: Arc<SpoolFile>,
     offset: u64,
     len: usize,
-    /// Hash that detects corruption in the spool file. The body's checksums cannot, because they are computed
-    /// before the bytes are spooled.
-    hash: u64,
+    key: BodyKey,
+    package: PackageId,
 }
 
 impl Spool {
@@ -87,14 +91,19 @@ impl Spool {
     /// Reads and verifies blocks, and returns their bytes in pieces of `piece_len`.
     pub(super) async fn load(&self, blocks: Vec<Block>, piece_len: usize) -> io::Result<Pieces> {
         self.run(move || {
-            let (mut pieces, mut buffer) = (Pieces::new(piece_len), Vec::new());
+            let mut pieces = Pieces::new(piece_len);
             for block in blocks {
-                buffer.resize(block.len, 0);
-                block.file.file.read_exact_at(&mut buffer, block.offset)?;
-                if xxh3_64(&buffer) != block.hash {
-                    return Err(io::Error::other("a block does not match its hash"));
+                let mut stored = vec![0; block.len + PACKAGE_OVERHEAD];
+                block.file.file.read_exact_at(&mut stored, block.offset)?;
+                let run = PackageRun {
+                    first: block.package,
+                    stored_len: stored.len() as u64,
+                    wanted: 0..block.len as u64,
+                };
+                let plain = Decryptor::new(&block.key, [run]).finish([stored.into()]);
+                for bytes in plain.map_err(io::Error::other)? {
+                    pieces.append(&bytes);
                 }
-                pieces.append(&buffer);
             }
             Ok(pieces)
         })
@@ -116,16 +125,22 @@ impl Spool {
         let space = rustix::fs::fstatvfs(&file.file)?;
         let may_grow = space.f_bavail >= space.f_blocks / 10
             || space.f_bavail.saturating_mul(space.f_frsize) >= FREE_BYTES_MIN;
-        let mut blocks = Vec::new();
+        let (key, mut package) = (BodyKey::new(&DataKey::generate()), PackageId::default());
+        let mut encryptor = Encryptor::new(&key, package);
+        let (mut blocks, mut stored) = (Vec::new(), Vec::new());
         for bytes in bytes.iter().flat_map(|piece| piece.chunks(BLOCK_LEN)) {
             let offset = lock(&file.space).allocate(may_grow)?;
             blocks.push(Block {
                 file: Arc::clone(&file),
                 offset,
                 len: bytes.len(),
-                hash: xxh3_64(bytes),
+                key: key.clone(),
+                package,
             });
-            file.file.write_all_at(bytes, offset)?;
+            package.index += 1;
+            stored.clear();
+            encryptor.encrypt(bytes, &mut stored);
+            file.file.write_all_at(&stored, offset)?;
             self.written_bytes.inc_by(bytes.len() as u64);
         }
         Ok(blocks)
@@ -167,7 +182,7 @@ impl FileSpace {
             return Err(io::Error::other("the file system is nearly full"));
         }
         let offset = self.len;
-        self.len += BLOCK_LEN as u64;
+        self.len += PACKAGE_LEN as u64;
         Ok(offset)
     }
 }
@@ -205,5 +220,17 @@ mod tests {
         let loaded = spool.load(second, 3).await.unwrap();
         assert_eq!(loaded.into_buffers(), [b"sec", b"ond"]);
         assert_eq!(lock(&spool.file).strong_count(), 0);
+    }
+
+    #[tokio::test]
+    async fn file_holds_no_clear_text() {
+        let directory = tempfile::tempdir().unwrap();
+        let spool = Spool::new(directory.path().to_owned(), Counter::default());
+        let mut pieces = Pieces::new(1 << 20);
+        pieces.append(&b"clear text".repeat(20_000));
+        let blocks = spool.store(pieces).await.unwrap();
+        let mut stored = vec![0; 200_000];
+        blocks[0].file.file.read_exact_at(&mut stored, 0).unwrap();
+        assert!(!stored.windows(10).any(|bytes| bytes == b"clear text"));
     }
 }

@@ -6,23 +6,32 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_client::shards::{CellRange, ShardAddress};
 use cairn_erasure::{CellSlice, FRAME_LEN};
+use cairn_kms::body::PackageRun;
 
 use crate::engine::SharedEngine;
-use crate::get::plan::{BlobLocation, ReadPlan, Section};
+use crate::get::blob::{BlobLocation, BlobRead, ReadSize};
+use crate::get::plan::{ReadPlan, Section};
 
-/// Bytes per data shard, and number of pieces, after which a batch ends with its current stripe.
+/// Bytes per data shard, and number of slices, after which a batch ends with its current stripe.
 const SHARD_LEN_MAX: usize = 4 << 20;
 const PIECES_MAX: usize = 1024;
 
 /// Like `SHARD_LEN_MAX`, for `Batches::long`.
 const LONG_SHARD_LEN_MAX: usize = 16 << 20;
 
-/// Needed bytes of one data cell.
-#[derive(Debug, Clone, Copy)]
+/// Needed bytes of one data cell, or of one package that straddles cells.
+#[derive(Debug, Clone)]
 pub(super) struct Piece {
     /// Position of the first needed byte in the array.
     pub(super) offset: u64,
+    /// Number of needed bytes.
+    pub(super) len: u64,
+    /// Stored bytes in the first cell.
     pub(super) slice: CellSlice,
+    /// Stored bytes in further cells.
+    pub(super) rest: Vec<CellSlice>,
+    /// Packages that the stored bytes consist of, if they are encrypted.
+    pub(super) run: Option<PackageRun>,
 }
 
 /// Pieces of one blob, in ascending order.
@@ -53,28 +62,42 @@ pub(super) struct Batches {
 }
 
 impl Piece {
-    pub(super) fn array_range(&self) -> Range<u64> {
-        self.offset..self.offset + self.slice.take as u64
+    fn new(offset: u64, mut read: BlobRead) -> Self {
+        Self {
+            offset,
+            len: read.requested_len(),
+            slice: read.slices.remove(0),
+            rest: read.slices,
+            run: read.runs.pop(),
+        }
     }
 
-    pub(super) fn cell_range(&self) -> CellRange {
-        let start = self.slice.first_frame as usize * FRAME_LEN + self.slice.skip;
-        CellRange {
-            stripe: self.slice.stripe,
-            start,
-            len: self.slice.take,
+    pub(super) fn array_range(&self) -> Range<u64> {
+        self.offset..self.offset + self.len
+    }
+
+    /// Returns all stored bytes in order.
+    pub(super) fn slices(&self) -> impl Iterator<Item = &CellSlice> {
+        std::iter::once(&self.slice).chain(&self.rest)
+    }
+}
+
+impl BlobLocation {
+    /// Returns the most likely location of a data shard of the blob.
+    pub(super) fn address(&self, engine: &SharedEngine, shard: u8) -> ShardAddress {
+        ShardAddress {
+            disk: self.holders.best(engine, shard),
+            blob: self.blob,
+            shard,
         }
     }
 }
 
-impl BlobPieces {
-    /// Returns the most likely location of a data shard of the blob.
-    pub(super) fn address(&self, engine: &SharedEngine, shard: u8) -> ShardAddress {
-        ShardAddress {
-            disk: self.location.holders.best(engine, shard),
-            blob: self.location.blob,
-            shard,
-        }
+pub(super) fn cell_range(slice: &CellSlice) -> CellRange {
+    CellRange {
+        stripe: slice.stripe,
+        start: slice.first_frame as usize * FRAME_LEN + slice.skip,
+        len: slice.take,
     }
 }
 
@@ -121,20 +144,19 @@ impl Batches {
 
     /// Returns the next batch of the current section, which is `range` of a blob.
     fn next_of_blob(&mut self, location: &Arc<BlobLocation>, range: &Range<u64>) -> Option<Batch> {
-        let geometry = location.geometry;
-        let (mut pieces, mut len) = (Vec::<Piece>::new(), 0);
+        let len_max = self.shard_len_max * location.geometry.profile().k();
+        let (mut pieces, mut len, mut count) = (Vec::<Piece>::new(), 0, 0);
         while let Some(needed) = self.peek_in_section(range.end - range.start) {
-            let mut slices = geometry.slices(range.start + needed.start..range.start + needed.end);
-            let slice = slices.next().expect("a section lies within its blob");
-            let is_full =
-                len >= self.shard_len_max * geometry.profile().k() || pieces.len() >= PIECES_MAX;
-            if is_full && pieces.last().map(|last| last.slice.stripe) != Some(slice.stripe) {
+            let needed = range.start + needed.start..range.start + needed.end;
+            let piece = Piece::new(self.rest.start, location.first_read(needed, ReadSize::Cell));
+            let is_full = len >= len_max || count >= PIECES_MAX;
+            if is_full && pieces.last().map(|last| last.slice.stripe) != Some(piece.slice.stripe) {
                 break;
             }
-            let offset = self.rest.start;
-            pieces.push(Piece { offset, slice });
-            len += slice.frames_len;
-            self.rest.start += slice.take as u64;
+            len += piece.slices().map(|slice| slice.frames_len).sum::<usize>();
+            count += piece.slices().count();
+            self.rest.start += piece.len;
+            pieces.push(piece);
         }
         let location = Arc::clone(location);
         (!pieces.is_empty()).then_some(Batch::Blob(BlobPieces { location, pieces }))

@@ -7,14 +7,16 @@ use std::time::Duration;
 use cairn_client::shards::{CellRange, Decoding, ShardAddress};
 use cairn_client::{Decoder, ShardClient, ShardError};
 use cairn_compute::{DecodeError, Output};
+use cairn_kms::body::PackageRun;
 use cairn_types::id::{DiskId, NodeId};
+use futures::future::Either;
 use tokio::sync::mpsc;
 
-use super::batches::{Batch, Batches};
+use super::batches::{Batches, cell_range};
 use super::reads::{BufferUse, PendingRead, start_reads};
-use super::{ReduceCost, ReduceError, Run, output_len, payload_len};
+use super::{NodeAccess, ReduceCost, ReduceError, Run, output_len, payload_len};
 use crate::budget::Reservation;
-use crate::get::plan::ReadPlan;
+use crate::get::plan::{ReadPlan, Section};
 
 /// First guess of the decoded length of an array without a shape: `GUESS_FACTOR` times the stored length, and
 /// at least `GUESS_LEN_MIN` bytes. Each further guess is `GUESS_FACTOR` times the one before.
@@ -36,6 +38,8 @@ struct Assignment {
     /// A disk of the node that holds most of the stored bytes.
     disk: DiskId,
     pieces: Vec<(ShardAddress, CellRange)>,
+    /// Packages that the pieces consist of, if they are encrypted.
+    runs: Vec<PackageRun>,
 }
 
 /// Decodes and reduces the array that `plan` locates.
@@ -124,12 +128,19 @@ async fn decode_on_node(
     let Some(output_len) = output_len(&decoding.reduction) else {
         return Ok(None);
     };
-    let Some(Assignment { disk, pieces }) = assign(run, plan, decoding, output_len) else {
+    let Some(Assignment { disk, pieces, runs }) = assign(run, plan, output_len) else {
         return Ok(None);
+    };
+    let shards = &run.shared.shards;
+    let call = match &run.access {
+        NodeAccess::Plain => Either::Left(shards.decode_cells(disk, decoding, &pieces)),
+        NodeAccess::Key(key) => {
+            Either::Right(shards.decode_encrypted_cells(disk, decoding, &pieces, &runs, key))
+        }
+        NodeAccess::Withheld => return Ok(None),
     };
     // The output exists as a message and as a value.
     let memory = run.reductions().memory.reserve(2 * output_len).await?;
-    let call = run.shared.shards.decode_cells(disk, decoding, &pieces);
     let reply = tokio::time::timeout(CALL_TIMEOUT, call).await;
     let reply = match reply.unwrap_or_else(|_| Err(ShardError::late(disk))) {
         Ok(reply) => reply,
@@ -151,30 +162,31 @@ async fn decode_on_node(
 
 /// Chooses the node that holds most of the stored bytes. Returns `None` if some of them are not on a readable
 /// disk, or if the output is about as long as the bytes that would not have to be sent.
-fn assign(run: &Run, plan: &ReadPlan, decoding: &Decoding, output_len: u64) -> Option<Assignment> {
+fn assign(run: &Run, plan: &ReadPlan, output_len: u64) -> Option<Assignment> {
     let layout = run.shared.topology.current();
-    let mut pieces = Vec::new();
+    let (mut pieces, mut runs) = (Vec::new(), Vec::new());
     let mut held: BTreeMap<NodeId, (u64, DiskId)> = BTreeMap::new();
-    for batch in Batches::new(plan, once(0..decoding.stored_len)) {
-        let Batch::Blob(batch) = batch else {
+    for section in plan.progress().0.iter() {
+        let Section::Blob { location, range } = section else {
             return None;
         };
-        if pieces.len() + batch.pieces.len() > ShardClient::PIECES_MAX {
-            return None;
-        }
-        for piece in &batch.pieces {
-            let address = batch.address(&run.shared, piece.slice.cell);
-            if !run.shared.shards.is_readable(address.disk) {
+        let (stored, packages) = location.stored(range.clone());
+        runs.extend(packages);
+        for slice in location.geometry.slices(stored) {
+            let address = location.address(&run.shared, slice.cell);
+            if pieces.len() == ShardClient::PIECES_MAX
+                || !run.shared.shards.is_readable(address.disk)
+            {
                 return None;
             }
             let node = layout.disk(address.disk)?.node;
-            held.entry(node).or_insert((0, address.disk)).0 += piece.slice.take as u64;
-            pieces.push((address, piece.cell_range()));
+            held.entry(node).or_insert((0, address.disk)).0 += slice.take as u64;
+            pieces.push((address, cell_range(&slice)));
         }
     }
     let (held_len, disk) = held.into_values().max()?;
     let is_useful = output_len <= (held_len / 2).clamp(OUTPUT_LEN_SMALL, OUTPUT_LEN_MAX);
-    is_useful.then_some(Assignment { disk, pieces })
+    is_useful.then_some(Assignment { disk, pieces, runs })
 }
 
 async fn decode_here(

@@ -5,15 +5,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cairn_client::ShardClient;
-use cairn_client::shards::{ReducedCells, ShardAddress};
+use cairn_client::shards::{EncryptedPiece, ReducedCells, ShardAddress};
 use cairn_compute::{Partial, Reduction};
+use cairn_erasure::CellSlice;
 use cairn_runtime::timer_now;
 use cairn_types::id::DiskId;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-use super::batches::{Batch, BlobPieces, Piece};
-use super::{ReduceCost, Run};
+use super::batches::{Batch, BlobPieces, Piece, cell_range};
+use super::{NodeAccess, ReduceCost, Run};
+use crate::get::blob::BlobLocation;
 
 /// Maximum length of a partial result in bytes.
 pub(super) const PARTIAL_LEN_MAX: u64 = 1 << 20;
@@ -56,28 +58,37 @@ impl PushDown {
     /// Reduces pieces on their nodes where that is useful. Returns the partial results in the order of the
     /// shards, and exactly those pieces that are in none of them.
     pub(super) async fn offer(self: Arc<Self>, mut batch: BlobPieces) -> (Vec<Partial>, Batch) {
+        if matches!(self.run.access, NodeAccess::Withheld) {
+            return (Vec::new(), Batch::Blob(batch));
+        }
+        let (location, shared) = (&batch.location, &self.run.shared);
+        let is_reachable =
+            |slice: &CellSlice| self.is_usable(location.address(shared, slice.cell).disk);
         let mut by_shard: BTreeMap<u8, Vec<Piece>> = BTreeMap::new();
-        for piece in batch.pieces.drain(..) {
+        for piece in batch
+            .pieces
+            .extract_if(.., |piece| piece.rest.iter().all(is_reachable))
+        {
             by_shard.entry(piece.slice.cell).or_default().push(piece);
         }
         let mut calls = Vec::new();
         for (shard, pieces) in by_shard {
-            let address = batch.address(&self.run.shared, shard);
+            let address = location.address(shared, shard);
             if self.is_useful(&pieces) && self.is_usable(address.disk) {
                 calls.push((address, pieces));
             } else {
                 batch.pieces.extend(pieces);
             }
         }
-        let mut replies = self.call_all(&calls).await;
+        let mut replies = self.call_all(location, &calls).await;
         let mut partials = Vec::new();
         for (address, pieces) in calls {
             let unreduced = if let Some(reply) = replies.remove(&address.shard) {
                 let skipped = reply.skipped.iter().filter_map(|at| pieces.get(*at));
-                let skipped: Vec<Piece> = skipped.copied().collect();
+                let skipped: Vec<Piece> = skipped.cloned().collect();
                 self.run.cost.add_pushed_down(ReduceCost {
                     read_bytes: reply.read_bytes,
-                    moved_bytes: reply.partial.payload_len(),
+                    moved_bytes: reply.peer_bytes.saturating_add(reply.partial.payload_len()),
                     pushed_down_bytes: total_len(&pieces) - total_len(&skipped),
                 });
                 partials.push(reply.partial);
@@ -105,7 +116,7 @@ impl PushDown {
         let saved: u64 = frames.map(|len| len + READ_OVERHEAD_BYTES).sum();
         partial_len <= PARTIAL_LEN_MAX.min(saved / SAVING_MIN)
             && self.reduction.memory_len() <= REDUCER_LEN_FREE + saved * SAVING_MIN
-            && pieces.len() <= ShardClient::PIECES_MAX
+            && pieces.iter().flat_map(Piece::slices).count() <= ShardClient::PIECES_MAX
     }
 
     fn is_usable(&self, disk: DiskId) -> bool {
@@ -113,10 +124,14 @@ impl PushDown {
     }
 
     /// Makes all calls at once. Returns the replies that came in time, by shard; the other calls are cancelled.
-    async fn call_all(&self, calls: &[(ShardAddress, Vec<Piece>)]) -> BTreeMap<u8, ReducedCells> {
+    async fn call_all(
+        &self,
+        location: &BlobLocation,
+        calls: &[(ShardAddress, Vec<Piece>)],
+    ) -> BTreeMap<u8, ReducedCells> {
         let mut running = FuturesUnordered::new();
         for (address, pieces) in calls {
-            running.push(self.call(*address, pieces));
+            running.push(self.call(location, *address, pieces));
         }
         let start = timer_now();
         let mut deadline = start + CALL_TIMEOUT;
@@ -131,19 +146,54 @@ impl PushDown {
         replies
     }
 
-    async fn call(&self, address: ShardAddress, pieces: &[Piece]) -> Option<(u8, ReducedCells)> {
-        let ranges = pieces
-            .iter()
-            .map(|piece| (piece.offset, piece.cell_range()));
-        let ranges: Vec<_> = ranges.collect();
-        let shards = &self.run.shared.shards;
-        match shards.reduce_cells(address, &self.reduction, &ranges).await {
+    async fn call(
+        &self,
+        location: &BlobLocation,
+        address: ShardAddress,
+        pieces: &[Piece],
+    ) -> Option<(u8, ReducedCells)> {
+        let (shards, reduction) = (&self.run.shared.shards, &self.reduction);
+        let reply = match &self.run.access {
+            NodeAccess::Plain => {
+                let ranges = pieces
+                    .iter()
+                    .map(|piece| (piece.offset, cell_range(&piece.slice)));
+                let ranges: Vec<_> = ranges.collect();
+                shards.reduce_cells(address, reduction, &ranges).await
+            }
+            NodeAccess::Key(key) => {
+                let pieces = pieces
+                    .iter()
+                    .map(|piece| self.encrypted_piece(location, piece));
+                let pieces: Vec<_> = pieces.collect::<Option<_>>()?;
+                shards
+                    .reduce_encrypted_cells(address, reduction, &pieces, key)
+                    .await
+            }
+            NodeAccess::Withheld => return None,
+        };
+        match reply {
             Ok(reply) => Some((address.shard, reply)),
             Err(error) => {
                 tracing::debug!(%error, "failed to reduce cells on their node");
                 None
             }
         }
+    }
+
+    fn encrypted_piece(&self, location: &BlobLocation, piece: &Piece) -> Option<EncryptedPiece> {
+        let locate = |slice: &CellSlice| {
+            (
+                location.address(&self.run.shared, slice.cell),
+                cell_range(slice),
+            )
+        };
+        Some(EncryptedPiece {
+            offset: piece.offset,
+            run: piece.run.clone()?,
+            range: cell_range(&piece.slice),
+            rest: piece.rest.iter().map(locate).collect(),
+        })
     }
 
     fn failed_disks(&self) -> MutexGuard<'_, HashSet<DiskId>> {
@@ -153,5 +203,5 @@ impl PushDown {
 }
 
 fn total_len(pieces: &[Piece]) -> u64 {
-    pieces.iter().map(|piece| piece.slice.take as u64).sum()
+    pieces.iter().map(|piece| piece.len).sum()
 }

@@ -11,8 +11,7 @@ use super::batches::{Batch, BlobPieces, Piece};
 use super::{ReduceError, Run};
 use crate::budget::Reservation;
 use crate::error::ReadError;
-use crate::get::plan::StripeRead;
-use crate::get::stripe::read_stripe;
+use crate::get::blob::BlobRead;
 
 /// Time for which a read keeps its share of the buffers that all reductions use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,13 +55,16 @@ pub(super) async fn start_reads<T: From<PendingRead>>(
         }
     };
     for pieces in pieces.chunk_by(fit_one_read) {
-        let (Ok(slot), Some(first)) = (queue.reserve().await, pieces.first()) else {
+        let Ok(slot) = queue.reserve().await else {
             break;
         };
-        let read = StripeRead {
+        let read = BlobRead {
             location: Arc::clone(&location),
-            stripe: first.slice.stripe,
-            slices: pieces.iter().map(|piece| piece.slice).collect(),
+            slices: pieces.iter().flat_map(Piece::slices).copied().collect(),
+            runs: pieces
+                .iter()
+                .filter_map(|piece| piece.run.clone())
+                .collect(),
         };
         let offsets = pieces.iter().map(|piece| piece.offset).collect();
         let memory = run.reductions().memory.reserve_buffer(read.len()).await?;
@@ -73,22 +75,31 @@ pub(super) async fn start_reads<T: From<PendingRead>>(
     Ok(())
 }
 
-/// Returns whether two consecutive pieces can be in one `StripeRead`, which has one slice per cell at most.
+/// Returns whether two consecutive pieces can be in one `BlobRead`, which has one slice per cell at most.
 fn fit_one_read(first: &Piece, second: &Piece) -> bool {
-    first.slice.stripe == second.slice.stripe && first.slice.cell < second.slice.cell
+    first.rest.is_empty()
+        && first.slice.stripe == second.slice.stripe
+        && first.slice.cell < second.slice.cell
 }
 
 async fn fetch(
     run: Run,
-    read: StripeRead,
+    read: BlobRead,
     offsets: Vec<u64>,
     memory: Reservation,
     buffer_use: BufferUse,
 ) -> Result<Fetched, ReadError> {
-    let stripe = read_stripe(&run.shared, &read).await?;
-    run.cost.add_fetched(stripe.received_len);
+    let stored = read.fetch(&run.shared).await?;
+    run.cost.add_fetched(stored.received_len);
+    let mut buffers = stored.slices;
+    if let Some(decryptor) = read.decryptor() {
+        let (pool, len) = (&run.reductions().pool, read.len() as u64);
+        buffers = pool.run_sized(len, || decryptor.finish(buffers)).await?;
+    }
+    // A piece is in one cell or is one package, so it yields one buffer.
+    assert_eq!(buffers.len(), offsets.len(), "each piece has one buffer");
     Ok(Fetched {
-        pieces: offsets.into_iter().zip(stripe.slices).collect(),
+        pieces: offsets.into_iter().zip(buffers).collect(),
         _memory: (buffer_use == BufferUse::UntilDropped).then_some(memory),
     })
 }

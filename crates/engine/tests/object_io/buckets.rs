@@ -181,7 +181,9 @@ async fn staged_body_is_copied_to_the_group_of_a_recreated_bucket() {
     let upload = create_upload(&cluster, &newer, "parts").await;
     let target = cluster.target("parts");
     let bytes = pattern(200_000);
-    let staged = cluster.engine.stage(&target, 200_000, Pieces::of(&bytes));
+    let staged = cluster
+        .engine
+        .stage(&target, 200_000, Pieces::of(&bytes), &cluster.options);
     let mut staged = staged.await.unwrap();
     let part = cluster
         .engine

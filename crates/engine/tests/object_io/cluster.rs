@@ -9,8 +9,9 @@ use bytes::Bytes;
 use cairn_client::{Buckets, MetaClient, MutateError, Peers, ShardClient, TopologyCache};
 use cairn_engine::{
     BodyLength, Config, CopyFrom, DeclaredChecksums, Dependencies, Download, Engine,
-    ObjectMetadata, ReadError, Source, StageError, Target,
+    ObjectMetadata, ReadError, Source, StageError, StageOptions, Target, stored_bodies,
 };
+use cairn_kms::DataKey;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
@@ -20,12 +21,13 @@ use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, SystemClock, Tasks};
 use cairn_testkit::metadata_service::MetadataService;
 use cairn_types::cluster::{Disk, Location, Profile, StorageNode};
+use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::id::{BlobId, ClusterId, DiskId, Epoch, GroupId, NodeId, PoolId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{Committed, WriteCondition};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{Mutation, RootMutation};
-use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
 use cairn_types::outcome::Outcome;
 
 use super::compute_node::ComputeNode;
@@ -46,6 +48,8 @@ pub(crate) struct Setup {
     /// Time for which the disks report that they keep removed data. If it is set, the engine's shard client
     /// polls the disks' status.
     pub(crate) read_grace: Option<Duration>,
+    /// Encryption of all writes.
+    pub(crate) encryption: Option<EncryptionMode>,
 }
 
 impl Default for Setup {
@@ -60,6 +64,25 @@ impl Default for Setup {
             config,
             spare_disks: 0,
             read_grace: None,
+            encryption: None,
+        }
+    }
+}
+
+impl Setup {
+    pub(crate) fn encrypted() -> Self {
+        Self {
+            encryption: Some(EncryptionMode::S3),
+            ..Self::default()
+        }
+    }
+
+    fn options(&self) -> StageOptions {
+        let sealed_key = Bytes::from_static(b"sealed");
+        let with_key = |mode| (DataKey::generate(), Encryption { mode, sealed_key });
+        StageOptions {
+            encryption: self.encryption.clone().map(with_key),
+            ..StageOptions::default()
         }
     }
 }
@@ -75,6 +98,8 @@ pub(crate) struct Cluster {
     pub(crate) shards: ShardClient,
     /// The engine's topology. Nothing refreshes it in the background.
     pub(crate) topology: TopologyCache,
+    /// Options of all writes. Reads use the same key.
+    pub(crate) options: StageOptions,
 }
 
 impl Cluster {
@@ -135,6 +160,7 @@ impl Cluster {
             metrics: metrics.clone(),
         };
         Self {
+            options: setup.options(),
             engine: Engine::new(parts, setup.config),
             shards,
             metadata,
@@ -144,6 +170,20 @@ impl Cluster {
             bucket,
             meta,
             topology,
+        }
+    }
+
+    pub(crate) fn key(&self) -> Option<&DataKey> {
+        self.options.encryption.as_ref().map(|(key, _)| key)
+    }
+
+    /// Returns the headers that match `options`.
+    pub(crate) fn headers(&self) -> ObjectHeaders {
+        let encryption = self.options.encryption.clone();
+        ObjectHeaders {
+            storage_class: self.options.storage_class,
+            encryption: encryption.map(|(_, sealed)| Box::new(sealed)),
+            ..ObjectHeaders::default()
         }
     }
 
@@ -167,7 +207,7 @@ impl Cluster {
         len: impl Into<BodyLength>,
         source: S,
     ) -> Result<Committed, WriteError<S::Error>> {
-        let options = (&ObjectMetadata::default(), &WriteCondition::Always);
+        let options = (&self.headers().into(), &WriteCondition::Always);
         self.write_with(key, len, source, options).await
     }
 
@@ -180,7 +220,7 @@ impl Cluster {
         (metadata, condition): (&ObjectMetadata, &WriteCondition),
     ) -> Result<Committed, WriteError<S::Error>> {
         let target = self.target(key);
-        let staged = self.engine.stage(&target, len, source).await;
+        let staged = self.engine.stage(&target, len, source, &self.options).await;
         let mut staged = staged.map_err(WriteError::Stage)?;
         let commit = self
             .engine
@@ -216,7 +256,7 @@ impl Cluster {
         let record = self.record(key).await;
         let download = self
             .engine
-            .get(&self.bucket, &record, 0..record.len)
+            .get(&self.bucket, &record, 0..record.len, self.key())
             .await?;
         read(download).await
     }
@@ -228,9 +268,29 @@ impl Cluster {
         end: u64,
     ) -> Result<Vec<u8>, ReadError> {
         let record = self.record(key).await;
-        let download = self.engine.get(&self.bucket, &record, start..end).await?;
+        let download = self
+            .engine
+            .get(&self.bucket, &record, start..end, self.key())
+            .await?;
         assert_eq!(download.len(), end - start);
         read(download).await
+    }
+
+    pub(crate) async fn get_stored(&self, record: &ObjectVersion) -> Result<Vec<u8>, ReadError> {
+        let (group, bucket) = (
+            self.bucket.group_of(record.key.as_str()),
+            self.bucket.bucket,
+        );
+        let len = stored_bodies(record)
+            .iter()
+            .map(|body| body.stored_len)
+            .sum();
+        read(
+            self.engine
+                .get_stored(group, bucket, record, 0..len)
+                .await?,
+        )
+        .await
     }
 
     /// Returns the only blob of an object, and the shards that its record lists as missing.
@@ -293,6 +353,7 @@ async fn create_topology(meta: &MetaClient, setup: &Setup, profile: Profile, dis
                     id: *disk,
                     node: NODE,
                     capacity_bytes: 1 << 40,
+                    class: String::new(),
                 })
                 .collect(),
         },
@@ -302,6 +363,7 @@ async fn create_topology(meta: &MetaClient, setup: &Setup, profile: Profile, dis
             profile,
             cell_len: setup.cell_len,
             is_fallback: false,
+            disk_class: None,
         },
         RootMutation::SetWritePool { pool },
     ];

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_compute::{DecodingReducer, Reducer, Reduction};
+use cairn_kms::DataKey;
+use cairn_kms::body::{BodyKey, Decryptor, PackageId, PackageRun};
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::compute_server::Compute;
 use cairn_rpc::proto::storage::decoded_cells::Outcome;
@@ -86,10 +88,47 @@ impl ComputeNode {
     }
 }
 
+/// Joins stored bytes, and decrypts them if there is a key.
+fn array_bytes(
+    key: &[u8],
+    runs: &[proto::PackageRun],
+    stored: Vec<Bytes>,
+) -> Result<Vec<u8>, Status> {
+    let Ok(key) = key.try_into() else {
+        return Ok(stored.concat());
+    };
+    let runs = runs.iter().map(|run| PackageRun {
+        first: PackageId {
+            part: run.part.try_into().unwrap(),
+            index: run.first,
+        },
+        stored_len: run.stored_len,
+        wanted: run.start..run.end,
+    });
+    let plain = Decryptor::new(&BodyKey::new(&DataKey::from_bytes(key)), runs).finish(stored);
+    Ok(plain.map_err(|_| Status::data_loss("altered"))?.concat())
+}
+
 #[tonic::async_trait]
 impl Compute for ComputeNode {
     type ReduceCellsStream = Replies<proto::ReduceCellsResponse>;
     type DecodeCellsStream = Replies<proto::DecodeCellsResponse>;
+    type ReduceEncryptedCellsStream = Self::ReduceCellsStream;
+    type DecodeEncryptedCellsStream = Self::DecodeCellsStream;
+
+    async fn reduce_encrypted_cells(
+        &self,
+        request: Request<proto::ReduceCellsRequest>,
+    ) -> Result<Response<Self::ReduceCellsStream>, Status> {
+        self.reduce_cells(request).await
+    }
+
+    async fn decode_encrypted_cells(
+        &self,
+        request: Request<proto::DecodeCellsRequest>,
+    ) -> Result<Response<Self::DecodeCellsStream>, Status> {
+        self.decode_cells(request).await
+    }
 
     async fn reduce_cells(
         &self,
@@ -103,7 +142,14 @@ impl Compute for ComputeNode {
         let mut reducer = Reducer::new(&Reduction::try_from(request.reduction.unwrap())?);
         let mut result = proto::ReducedCells::default();
         for (index, piece) in (0..).zip(request.pieces) {
-            match self.read(&shard, piece.range.unwrap()) {
+            let mut stored = vec![self.read(&shard, piece.range.unwrap())];
+            for rest in piece.rest {
+                stored.push(self.read(&rest.shard.unwrap(), rest.range.unwrap()));
+            }
+            let stored: Result<_, _> = stored.into_iter().collect();
+            match stored
+                .and_then(|stored| array_bytes(&request.data_key, piece.run.as_slice(), stored))
+            {
                 Ok(bytes) => {
                     result.read_bytes += bytes.len() as u64;
                     reducer.push(piece.offset, &bytes).unwrap();
@@ -130,8 +176,9 @@ impl Compute for ComputeNode {
                 return Ok(Response::new(replies));
             }
             let bytes = self.read(&shard, piece.range.unwrap());
-            stored.extend_from_slice(&bytes.map_err(|status| Status::aborted(status.message()))?);
+            stored.push(bytes.map_err(|status| Status::aborted(status.message()))?);
         }
+        let stored = array_bytes(&request.data_key, &request.runs, stored)?;
         let reduction = request.reduction.unwrap().try_into()?;
         let encoding = request.encoding.unwrap().try_into()?;
         let len = stored.len() as u64;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_client::uploads::Completion;
-use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, Source, Target};
+use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, Source, StageOptions, Target};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::id::UploadId;
 use cairn_types::name::ObjectKey;
@@ -55,7 +55,11 @@ async fn write_part(
         bucket: Arc::clone(bucket),
         key: upload.key.clone(),
     };
-    let mut staged = engine.stage(&target, len, source).await.unwrap();
+    let options = StageOptions {
+        part: number,
+        ..cluster.options.clone()
+    };
+    let mut staged = engine.stage(&target, len, source, &options).await.unwrap();
     let committed = engine.commit_part(bucket, upload, number, &mut staged);
     CompletedPart {
         number,
@@ -73,7 +77,7 @@ pub(crate) async fn create_upload(
     let new = NewUpload {
         settings: cairn_types::settings::ObjectSettings::default(),
         initiator: None,
-        headers: ObjectHeaders::default(),
+        headers: cluster.headers(),
         checksum: None,
         ..NewUpload::default()
     };
@@ -91,6 +95,7 @@ fn from(cluster: &Cluster, version: cairn_types::object::ObjectVersion) -> CopyF
         bucket: Arc::clone(&cluster.bucket),
         version,
         range: None,
+        key: cluster.key().cloned(),
     }
 }
 
@@ -135,7 +140,7 @@ async fn read_of_a_multipart_object_that_was_replaced_is_superseded() {
         cluster.put("other", b"other").await.unwrap();
         let download = cluster
             .engine
-            .get(&cluster.bucket, &record, 0..record.len)
+            .get(&cluster.bucket, &record, 0..record.len, cluster.key())
             .await;
         matches!(download, Err(ReadError::Superseded))
     })
@@ -154,7 +159,9 @@ async fn parts_are_not_looked_up_after_the_deadline() {
     let late = cluster
         .engine
         .with_deadline(cluster.meta.clock().monotonic());
-    let download = late.get(&cluster.bucket, &record, 0..record.len).await;
+    let download = late
+        .get(&cluster.bucket, &record, 0..record.len, cluster.key())
+        .await;
     assert!(matches!(download, Err(ReadError::Metadata(_))));
 }
 
@@ -247,7 +254,9 @@ async fn parts_can_be_copied_from_ranges_of_an_object() {
     let completed = uploads.complete(&cluster.bucket, &upload, completion);
     completed.await.unwrap();
     let record = cluster.record("key").await;
-    let download = cluster.engine.get(&cluster.bucket, &record, 0..record.len);
+    let download = cluster
+        .engine
+        .get(&cluster.bucket, &record, 0..record.len, cluster.key());
     let got = read(download.await.unwrap()).await.unwrap();
     assert!(got[..6 * MIB] == bytes[6 * MIB..] && got[6 * MIB..] == bytes[..6 * MIB]);
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_erasure::frame::{ShardRoot, verify_frames};
+use cairn_erasure::frame::{ShardRoot, frame_hashes, verify_frames};
 use cairn_erasure::{FRAME_LEN, HASH_LEN};
 use cairn_rpc::proto::storage::storage_server::Storage;
 use cairn_rpc::proto::storage::{
@@ -137,6 +137,16 @@ impl Disks {
             let bit = bit % (data.len() * 8);
             data[bit / 8] ^= 1 << (bit % 8);
             cell.data = Bytes::from(data);
+        }
+    }
+
+    /// Makes the frame hashes of a shard match its cells again.
+    pub(crate) fn rehash(&self, disk: DiskId, blob: BlobId) {
+        let mut state = self.state();
+        let shard = state.shards.get_mut(&(disk, blob)).unwrap();
+        let number = u8::try_from(shard.number).unwrap();
+        for cell in shard.cells.values_mut() {
+            cell.frame_hashes = frame_hashes(blob, cell.stripe, number, &cell.data);
         }
     }
 

@@ -190,7 +190,9 @@ async fn failed_download_never_ends_as_if_it_were_complete() {
     cluster.put("key", &pattern(2_000_000)).await.unwrap();
     let (blob, _) = cluster.blob_of("key").await;
     let record = cluster.record("key").await;
-    let download = cluster.engine.get(&cluster.bucket, &record, 0..record.len);
+    let download = cluster
+        .engine
+        .get(&cluster.bucket, &record, 0..record.len, cluster.key());
     let mut download = download.await.unwrap();
     for shard in [0, 2, 5] {
         cluster.disks.damage(disk(shard), blob, 77);
@@ -273,7 +275,9 @@ async fn assert_download_survives_replacement(setup: Setup) {
     let bytes = pattern(2_000_000);
     cluster.put("key", &bytes).await.unwrap();
     let record = cluster.record("key").await;
-    let download = cluster.engine.get(&cluster.bucket, &record, 0..record.len);
+    let download = cluster
+        .engine
+        .get(&cluster.bucket, &record, 0..record.len, cluster.key());
     let download = download.await.unwrap();
     cluster.put("key", b"other").await.unwrap();
     until("the blob is pinned on all disks", async || {
@@ -289,7 +293,9 @@ async fn dropped_download_returns_its_memory() {
     let cluster = Cluster::start(Setup::default()).await;
     cluster.put("key", &pattern(3_000_000)).await.unwrap();
     let record = cluster.record("key").await;
-    let download = cluster.engine.get(&cluster.bucket, &record, 0..record.len);
+    let download = cluster
+        .engine
+        .get(&cluster.bucket, &record, 0..record.len, cluster.key());
     let mut download = download.await.unwrap();
     let first = download.next().await.unwrap().unwrap();
     let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);

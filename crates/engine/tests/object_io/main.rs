@@ -5,11 +5,13 @@
     reason = "helpers of tests panic as the tests themselves do"
 )]
 
+mod archives;
 mod buckets;
 mod cluster;
 mod compute_node;
 mod copies;
 mod disks;
+mod encryption;
 mod gets;
 mod memory;
 mod metadata_node;

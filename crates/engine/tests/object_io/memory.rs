@@ -39,7 +39,9 @@ async fn slow_readers_do_not_block_other_requests() {
     cluster.put("large", &large).await.unwrap();
     let record = cluster.record("large").await;
     let downloads = (0..60).map(|_| async {
-        let download = cluster.engine.get(&cluster.bucket, &record, 0..record.len);
+        let download = cluster
+            .engine
+            .get(&cluster.bucket, &record, 0..record.len, cluster.key());
         let mut download = download.await.unwrap();
         let first = download.next().await.unwrap().unwrap();
         (download, first)
@@ -165,6 +167,7 @@ async fn copy_reserves_memory_for_reading_and_writing() {
         bucket: Arc::clone(&cluster.bucket),
         version: cluster.record("original").await,
         range: None,
+        key: cluster.key().cloned(),
     };
     for shard in 0..6 {
         cluster

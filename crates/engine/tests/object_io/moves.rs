@@ -88,7 +88,9 @@ impl Moving {
 
     async fn download(&self) -> Download {
         let (cluster, record) = (&self.cluster, self.cluster.record("key").await);
-        let download = cluster.engine.get(&cluster.bucket, &record, 0..record.len);
+        let download = cluster
+            .engine
+            .get(&cluster.bucket, &record, 0..record.len, cluster.key());
         download.await.unwrap()
     }
 
@@ -211,6 +213,7 @@ async fn copies_and_reductions_follow_a_move() {
         bucket: cluster.bucket.clone(),
         version: cluster.record("key").await,
         range: None,
+        key: cluster.key().cloned(),
     };
     cluster.copy(&from, "copy").await.unwrap();
     assert!(cluster.get("copy").await.unwrap() == moving.bytes);

@@ -6,6 +6,8 @@ use cairn_types::id::PoolId;
 use cairn_types::namespace::RootMutation;
 use cairn_types::namespace::data::extents;
 use cairn_types::object::{Extent, ObjectVersion};
+use cairn_types::storage_class::ClassTarget;
+use cairn_types::storage_class::StorageClass::{self, Standard, StandardIa};
 
 use crate::cluster::{Cluster, Setup, disk, pattern, until};
 use crate::disks::DiskFault;
@@ -25,8 +27,8 @@ async fn with_object() -> (Cluster, Extent) {
     (cluster, extent)
 }
 
-/// Selects a new write pool with one placement group on the first disks.
-async fn select_pool(cluster: &Cluster, profile: &str) {
+/// Selects a new pool for `class`, with one placement group on the first disks.
+async fn select_pool(cluster: &Cluster, profile: &str, class: StorageClass) {
     let (pool, profile) = (PoolId::new(2), Profile::parse(profile).unwrap());
     let create = RootMutation::CreatePool {
         id: pool,
@@ -34,6 +36,7 @@ async fn select_pool(cluster: &Cluster, profile: &str) {
         profile,
         cell_len: 1 << 16,
         is_fallback: false,
+        disk_class: (class != Standard).then(String::new),
     };
     cluster.meta.mutate_root(create).await.unwrap();
     let topology_epoch = cluster.topology.refresh().await.unwrap().topology().epoch;
@@ -43,7 +46,12 @@ async fn select_pool(cluster: &Cluster, profile: &str) {
         topology_epoch,
         members,
     };
-    for mutation in [groups, RootMutation::SetWritePool { pool }] {
+    let target = Some(ClassTarget::Pool(pool));
+    let select = match class {
+        Standard => RootMutation::SetWritePool { pool },
+        _ => RootMutation::MapStorageClass { class, target },
+    };
+    for mutation in [groups, select] {
         cluster.meta.mutate_root(mutation).await.unwrap();
     }
     cluster.topology.refresh().await.unwrap();
@@ -61,9 +69,9 @@ async fn recoding_changes_only_the_location_and_needs_only_k_shards() {
     let (cluster, old) = with_object().await;
     let before = cluster.record("key").await;
     cluster.disks.lose(disk(0), old.blob);
-    select_pool(&cluster, "2+2").await;
+    select_pool(&cluster, "2+2", Standard).await;
     assert_eq!(
-        cluster.engine.recode(&old).await.unwrap(),
+        cluster.engine.recode(&old, Standard).await.unwrap(),
         Recoded::Replaced
     );
     let after = cluster.record("key").await;
@@ -81,7 +89,7 @@ async fn overwrite_wins_and_the_copy_is_removed() {
     cluster.put("key", b"newer").await.unwrap();
     let shards = cluster.disks.live_count();
     assert_eq!(
-        cluster.engine.recode(&old).await.unwrap(),
+        cluster.engine.recode(&old, Standard).await.unwrap(),
         Recoded::Superseded
     );
     assert_eq!(cluster.get("key").await.unwrap(), b"newer");
@@ -92,7 +100,7 @@ async fn overwrite_wins_and_the_copy_is_removed() {
 async fn copy_with_a_missing_shard_or_less_parity_is_not_committed() {
     for (profile, fails_after) in [("2+2", Some(1)), ("2+1", None)] {
         let (cluster, old) = with_object().await;
-        select_pool(&cluster, profile).await;
+        select_pool(&cluster, profile, Standard).await;
         cluster.disks.set_fault(
             disk(1),
             DiskFault {
@@ -100,12 +108,29 @@ async fn copy_with_a_missing_shard_or_less_parity_is_not_committed() {
                 ..DiskFault::default()
             },
         );
-        let result = cluster.engine.recode(&old).await;
+        let result = cluster.engine.recode(&old, Standard).await;
         assert!(
             matches!(result, Err(RecodeError::Unprotected)),
             "{result:?}"
         );
         assert_eq!(extents(&cluster.record("key").await.content), [old]);
         wait_for_shards(&cluster, 6).await;
+    }
+}
+
+#[tokio::test]
+async fn encrypted_blobs_are_written_and_moved_to_the_pool_of_their_class() {
+    let mut cluster = Cluster::start(Setup::encrypted()).await;
+    select_pool(&cluster, "2+1", StandardIa).await;
+    cluster.put("moved", &pattern(LEN)).await.unwrap();
+    let old = extents(&cluster.record("moved").await.content)[0].clone();
+    assert_eq!(old.profile.to_string(), "4+2");
+    cluster.engine.recode(&old, StandardIa).await.unwrap();
+    cluster.options.storage_class = StandardIa;
+    cluster.put("written", &pattern(LEN)).await.unwrap();
+    for key in ["moved", "written"] {
+        let content = cluster.record(key).await.content;
+        assert_eq!(extents(&content)[0].profile.to_string(), "2+1");
+        assert!(cluster.get(key).await.unwrap() == pattern(LEN));
     }
 }

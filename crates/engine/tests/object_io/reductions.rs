@@ -8,7 +8,8 @@ use cairn_compute::{
     ByteOrder, Compression, DataType, DecodeError, Encoding, Missing, Number, Operation, Order,
     Output, Reducer, Reduction, ReductionSpec, Slice,
 };
-use cairn_engine::{ReduceCost, ReduceError, ReduceRequest, Reduced};
+use cairn_engine::{ReadError, ReduceCost, ReduceError, ReduceRequest, Reduced};
+use cairn_types::encryption::EncryptionMode;
 use cairn_types::object::Content;
 
 use super::cluster::{Cluster, Setup, disk, pattern, until};
@@ -31,6 +32,7 @@ fn request(spec: ReductionSpec, range: Range<usize>) -> ReduceRequest {
         range: range.start as u64..range.end as u64,
         reduction: Reduction::new(spec).unwrap(),
         encoding: Encoding::default(),
+        key: None,
     }
 }
 
@@ -65,7 +67,8 @@ async fn start_with(setup: Setup, bytes: &[u8]) -> Cluster {
     cluster
 }
 
-async fn reduce(cluster: &Cluster, request: ReduceRequest) -> Result<Reduced, ReduceError> {
+async fn reduce(cluster: &Cluster, mut request: ReduceRequest) -> Result<Reduced, ReduceError> {
+    request.key = cluster.key().cloned();
     let record = cluster.record("key").await;
     cluster
         .engine
@@ -392,4 +395,78 @@ async fn unknown_decoded_length_may_use_all_memory_but_does_not_reserve_it() {
     let result = reduce_zeros(Operation::Sum, 21 * MIB).await.map(drop);
     let over_cap = DecodeError::TooLarge { limit: 20 << 20 };
     assert!(matches!(result, Err(ReduceError::Decode(error)) if error == over_cap));
+}
+
+#[tokio::test]
+async fn encrypted_array_is_pushed_down_whole_unless_nodes_are_old_or_cells_are_lost() {
+    let array = noise(700_000);
+    let stored = zlib(&array);
+    for cell_len in [4_160, 1 << 16, 100_032, 1 << 20] {
+        let cluster = start_with(
+            Setup {
+                cell_len,
+                ..Setup::encrypted()
+            },
+            &stored,
+        )
+        .await;
+        let decode = || {
+            check(
+                &cluster,
+                zlib_request(spec(Operation::Sum), &stored),
+                &array,
+            )
+        };
+        let cost = check_sum(&cluster, &stored).await;
+        assert_eq!(cost.pushed_down_bytes, (stored.len() as u64 - 3) / 8 * 8);
+        assert_eq!(decode().await.pushed_down_bytes, stored.len() as u64);
+
+        cluster.compute.set_fault(disk(0), ComputeFault::Old);
+        cluster.disks.lose(disk(2), cluster.blob_of("key").await.0);
+        assert!(check_sum(&cluster, &stored).await.pushed_down_bytes < cost.pushed_down_bytes);
+        assert_eq!(decode().await.pushed_down_bytes, 0);
+    }
+}
+
+#[tokio::test]
+async fn encrypted_parts_are_reduced_on_nodes_unless_the_key_is_the_customers() {
+    for (mode, pushed_down) in [
+        (EncryptionMode::S3, 10 * MIB as u64 + 3),
+        (EncryptionMode::Customer, 0),
+    ] {
+        let cluster = Cluster::start(Setup {
+            cell_len: 1 << 20,
+            encryption: Some(mode),
+            ..Setup::default()
+        })
+        .await;
+        let lens = [5 * MIB + 1, 5 * MIB + 5, 1005];
+        upload(&cluster, "key", &lens).await;
+        let cost = check_sum(&cluster, &pattern(lens.iter().sum())).await;
+        assert_eq!(cost.pushed_down_bytes, pushed_down);
+
+        let stored = zlib(&noise(80_000));
+        cluster.put("key", &stored).await.unwrap();
+        let cost = check(
+            &cluster,
+            zlib_request(spec(Operation::Sum), &stored),
+            &noise(80_000),
+        )
+        .await;
+        assert_eq!(cost.pushed_down_bytes > 0, pushed_down > 0);
+        assert_eq!(cluster.counter(FALLBACKS), 0);
+    }
+}
+
+#[tokio::test]
+async fn altered_package_fails_the_reduction() {
+    let cluster = start_with(Setup::encrypted(), &noise(LEN)).await;
+    let (blob, _) = cluster.blob_of("key").await;
+    cluster.disks.damage(disk(1), blob, 777);
+    cluster.disks.rehash(disk(1), blob);
+    let result = reduce(&cluster, request(spec(Operation::Sum), 0..LEN)).await;
+    assert!(
+        matches!(result, Err(ReduceError::Read(ReadError::Decrypt(_)))),
+        "{result:?}"
+    );
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_engine::{DeclaredChecksums, Source};
+use cairn_types::encryption::{EncryptionMode, PACKAGE_PLAIN_LEN};
 
 use super::cluster::{Cluster, Cut, Setup, pattern, until};
 use super::copies::upload;
@@ -69,14 +70,23 @@ async fn assert_paused_write_is_stored(
 
 #[tokio::test]
 async fn upload_holds_no_scarce_memory_wherever_it_pauses() {
-    const STRIPE: usize = 256 * 1024;
-    let cluster = cluster_for_one_stripe(|_| {}).await;
+    pause_uploads(None, 256 * 1024).await;
+}
+
+#[tokio::test]
+async fn encrypted_upload_holds_no_scarce_memory_wherever_it_pauses() {
+    pause_uploads(Some(EncryptionMode::S3), 4 * PACKAGE_PLAIN_LEN).await;
+}
+
+/// `stripe` is the number of object bytes in a stripe.
+async fn pause_uploads(encryption: Option<EncryptionMode>, stripe: usize) {
+    let cluster = cluster_for_one_stripe(|setup| setup.encryption = encryption).await;
     for (len, pause_at) in [
         (1_000, 10),
-        (STRIPE, 0),
-        (STRIPE - 1, 65_536),
-        (2 * STRIPE, STRIPE),
-        (2 * STRIPE + 77, STRIPE + 100_001),
+        (stripe, 0),
+        (stripe - 1, 65_536),
+        (2 * stripe, stripe),
+        (2 * stripe + 77, stripe + 100_001),
     ] {
         for is_declared in [true, false] {
             assert_paused_write_is_stored(&cluster, len, pause_at, is_declared).await;
@@ -95,7 +105,18 @@ async fn upload_continues_in_memory_when_the_spool_fails() {
 
 #[tokio::test]
 async fn download_holds_no_scarce_memory_when_it_pauses_and_speeds_up_again() {
+    pause_downloads(None, 256 * 1024).await;
+}
+
+#[tokio::test]
+async fn encrypted_download_holds_no_scarce_memory_when_it_pauses_and_speeds_up_again() {
+    pause_downloads(Some(EncryptionMode::S3), 4 * PACKAGE_PLAIN_LEN).await;
+}
+
+/// `cell` is the number of object bytes in a cell.
+async fn pause_downloads(encryption: Option<EncryptionMode>, cell: usize) {
     let mut setup = Setup {
+        encryption,
         cell_len: 256 * 1024,
         ..Setup::default()
     };
@@ -108,7 +129,7 @@ async fn download_holds_no_scarce_memory_when_it_pauses_and_speeds_up_again() {
     for pause_at in [0, 4 * MIB, 6 * MIB] {
         let download = cluster
             .engine
-            .get(&cluster.bucket, &record, 333..record.len);
+            .get(&cluster.bucket, &record, 333..record.len, cluster.key());
         let mut download = download.await.unwrap();
         let (mut got, mut longest) = (Vec::new(), 0);
         while got.len() < pause_at {
@@ -120,6 +141,6 @@ async fn download_holds_no_scarce_memory_when_it_pauses_and_speeds_up_again() {
             got.extend_from_slice(&piece);
         }
         assert!(got == bytes[333..], "{pause_at}");
-        assert_eq!(longest, 256 * 1024, "whole cells are read again");
+        assert_eq!(longest, cell, "whole cells are read again");
     }
 }

@@ -17,7 +17,7 @@ async fn get(cluster: &Cluster, version: Option<NamedVersion>) -> Result<Vec<u8>
     let record = objects.get(&cluster.bucket, &key(), version).await?.value;
     let download = cluster
         .engine
-        .get(&cluster.bucket, &record, 0..record.len)
+        .get(&cluster.bucket, &record, 0..record.len, cluster.key())
         .await;
     Ok(super::cluster::read(download.unwrap()).await.unwrap())
 }

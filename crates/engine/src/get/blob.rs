@@ -1,0 +1,202 @@
+//! Reads from one blob: maps object bytes to the cells that store them, and decrypts these.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_erasure::{CellSlice, FRAME_LEN, Geometry};
+use cairn_kms::body::{BodyKey, Decryptor, PackageId, PackageRun};
+use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
+use cairn_types::id::BlobId;
+
+use super::holders::Holders;
+use super::stripe::{StripeBytes, StripeRead, read_stripe};
+use crate::budget::Reservation;
+use crate::engine::SharedEngine;
+use crate::error::ReadError;
+
+const PACKAGE_BYTES: u64 = PACKAGE_LEN as u64;
+const PACKAGE_PLAIN_BYTES: u64 = PACKAGE_PLAIN_LEN as u64;
+
+/// Bytes after whose decryption a task lets other tasks have its thread.
+const DECRYPTION_STEP_LEN: usize = 1 << 20;
+
+/// Geometry of a blob and the disks that hold its shards.
+#[derive(Debug)]
+pub(crate) struct BlobLocation {
+    pub(crate) blob: BlobId,
+    pub(crate) geometry: Geometry,
+    pub(crate) holders: Holders,
+    /// Key and first package of a blob that is to be decrypted. Requested ranges then count clear text.
+    pub(crate) decryption: Option<(BodyKey, PackageId)>,
+}
+
+/// Maximum extent of a single read. A read that decrypts ends with the last package within that extent, but has
+/// at least one package.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReadSize {
+    /// The rest of the current stripe.
+    Stripe,
+    /// The rest of the current cell.
+    Cell,
+    /// The rest of the current frame.
+    Frame,
+}
+
+/// Single read from a blob.
+#[derive(Debug, Clone)]
+pub(crate) struct BlobRead {
+    pub(crate) location: Arc<BlobLocation>,
+    /// Stored bytes in order, with at most one slice per cell. They are in one stripe, unless a package
+    /// straddles stripes.
+    pub(crate) slices: Vec<CellSlice>,
+    /// Packages that the slices consist of; empty if nothing is decrypted.
+    pub(crate) runs: Vec<PackageRun>,
+}
+
+impl BlobLocation {
+    /// Returns the stored bytes that hold `range`, and their packages if they are to be decrypted.
+    pub(crate) fn stored(&self, range: Range<u64>) -> (Range<u64>, Option<PackageRun>) {
+        let Some((_, first)) = &self.decryption else {
+            return (range, None);
+        };
+        let start = range.start / PACKAGE_PLAIN_BYTES * PACKAGE_BYTES;
+        let end = range.end.div_ceil(PACKAGE_PLAIN_BYTES) * PACKAGE_BYTES;
+        let end = end.min(self.geometry.blob_len());
+        let skip = range.start % PACKAGE_PLAIN_BYTES;
+        let run = PackageRun {
+            first: first.at_offset(range.start),
+            stored_len: end - start,
+            wanted: skip..skip + range.end - range.start,
+        };
+        (start..end, Some(run))
+    }
+
+    /// Returns the read for the first bytes of `range`, which must be within the blob and not empty.
+    pub(crate) fn first_read(self: &Arc<Self>, range: Range<u64>, size: ReadSize) -> BlobRead {
+        let (stored, _) = self.stored(range.clone());
+        let first = self.geometry.slices(stored.clone()).next();
+        let first = first.expect("a section lies within its blob");
+        let limit = match size {
+            ReadSize::Stripe => self.geometry.stripe_range(first.stripe).end,
+            ReadSize::Cell => stored.start + first.take as u64,
+            ReadSize::Frame => stored.start + first.take.min(FRAME_LEN - first.skip) as u64,
+        };
+        let end = if self.decryption.is_some() && limit < stored.end {
+            limit.max(stored.start + PACKAGE_BYTES) / PACKAGE_BYTES * PACKAGE_PLAIN_BYTES
+        } else {
+            limit
+        };
+        let (stored, run) = self.stored(range.start..end.min(range.end));
+        BlobRead {
+            location: Arc::clone(self),
+            slices: self.geometry.slices(stored).collect(),
+            runs: run.into_iter().collect(),
+        }
+    }
+}
+
+impl BlobRead {
+    /// Returns the memory that the read needs in bytes: whole frames, and the copies of packages that
+    /// straddle cells.
+    pub(crate) fn len(&self) -> usize {
+        let (mut frames_len, mut stored_len, mut copies_len) = (0, 0, 0);
+        for slice in &self.slices {
+            if !self.runs.is_empty() && stored_len % PACKAGE_LEN != 0 {
+                copies_len += PACKAGE_LEN;
+            }
+            frames_len += slice.frames_len;
+            stored_len += slice.take;
+        }
+        frames_len + copies_len.min(stored_len)
+    }
+
+    /// Returns the number of bytes that the read yields.
+    pub(crate) fn requested_len(&self) -> u64 {
+        if self.runs.is_empty() {
+            return self.slices.iter().map(|slice| slice.take as u64).sum();
+        }
+        self.runs.iter().map(PackageRun::wanted_len).sum()
+    }
+
+    /// Returns the decryptor for the result of `fetch`, if that is encrypted.
+    pub(crate) fn decryptor(&self) -> Option<Decryptor> {
+        let (key, _) = self.location.decryption.as_ref()?;
+        Some(Decryptor::new(key, self.runs.iter().cloned()))
+    }
+
+    /// Reads the stored bytes, one stripe at a time.
+    pub(crate) async fn fetch(&self, shared: &SharedEngine) -> Result<StripeBytes, ReadError> {
+        let mut all = StripeBytes::default();
+        for slices in self.slices.chunk_by(share_a_stripe) {
+            let read = StripeRead {
+                location: &self.location,
+                stripe: slices.first().map_or(0, |slice| slice.stripe),
+                slices,
+            };
+            let stripe = read_stripe(shared, &read).await?;
+            all.slices.extend(stripe.slices);
+            all.received_len += stripe.received_len;
+        }
+        Ok(all)
+    }
+
+    /// Reads the requested bytes, and splits `memory` among the returned buffers. Each buffer releases its
+    /// share when it is dropped.
+    pub(super) async fn run(
+        &self,
+        shared: &SharedEngine,
+        memory: Option<Reservation>,
+    ) -> Result<Vec<Bytes>, ReadError> {
+        let stored = self.fetch(shared).await?.slices;
+        let Some(decryptor) = self.decryptor() else {
+            return Ok(attach(
+                memory,
+                stored,
+                self.slices.iter().map(|slice| slice.frames_len),
+            ));
+        };
+        let plain = decrypt(decryptor, stored).await?;
+        let packages_len = |bytes: &Bytes| {
+            bytes.len() + bytes.len().div_ceil(PACKAGE_PLAIN_LEN) * PACKAGE_OVERHEAD
+        };
+        let mut lens: Vec<usize> = plain.iter().map(packages_len).collect();
+        // The last buffer takes all that is left.
+        lens.pop();
+        Ok(attach(memory, plain, lens.into_iter().chain([self.len()])))
+    }
+}
+
+fn share_a_stripe(first: &CellSlice, second: &CellSlice) -> bool {
+    first.stripe == second.stripe
+}
+
+/// Decrypts on the thread that has just verified the frames, and so has them in its cache. That is the same work
+/// as TLS does on these threads. On the CPU pool, downloads would wait for the hashing of uploads.
+async fn decrypt(mut decryptor: Decryptor, stored: Vec<Bytes>) -> Result<Vec<Bytes>, ReadError> {
+    let (mut plain, mut step_len) = (Vec::new(), 0);
+    for buffer in stored {
+        if step_len >= DECRYPTION_STEP_LEN {
+            step_len = 0;
+            tokio::task::yield_now().await;
+        }
+        step_len += buffer.len();
+        decryptor.push(buffer, &mut plain)?;
+    }
+    decryptor.finish([])?;
+    Ok(plain)
+}
+
+fn attach(
+    memory: Option<Reservation>,
+    buffers: Vec<Bytes>,
+    lens: impl Iterator<Item = usize>,
+) -> Vec<Bytes> {
+    let Some(mut memory) = memory else {
+        return buffers;
+    };
+    let buffers = buffers.into_iter().zip(lens);
+    buffers
+        .map(|(buffer, len)| memory.split(len).attach_to(buffer))
+        .collect()
+}

@@ -1,0 +1,175 @@
+//! Writes one body: into the metadata record if it is short, otherwise as blobs.
+
+use cairn_erasure::BLOB_LEN_MAX;
+use cairn_kms::body::{BodyKey, PackageId};
+use cairn_types::encryption::{AES_256_GCM, decrypted_len, encrypted_len};
+use cairn_types::id::GroupId;
+use cairn_types::object::{Content, Extent};
+use cairn_types::storage_class::StorageClass;
+
+use super::blob;
+use super::digest::Md5Digest;
+use super::encrypt::{StripeEncryptor, encrypt_inline};
+use super::stripe::BlobLength;
+use crate::abandoned::UncommittedBlobs;
+use crate::engine::SharedEngine;
+use crate::error::StageError;
+use crate::source::{Body, BodyLength, Source};
+
+/// Relation between the bytes of a source and the stored bytes.
+#[derive(Debug, Clone)]
+pub(crate) enum BodyFormat {
+    /// Clear text that is stored as it is.
+    Plain,
+    /// Clear text that is encrypted, as the body with this part number.
+    Encrypt(BodyKey, u16),
+    /// Packages that are stored as they are. Their length must be known, and possible for packages.
+    Packages,
+}
+
+/// State of the write of one body.
+pub(crate) struct BodyWriter<'a, S> {
+    pub(super) shared: &'a SharedEngine,
+    pub(super) body: Body<S>,
+    pub(super) format: BodyFormat,
+    pub(super) class: StorageClass,
+    /// MD5 of the source's bytes.
+    pub(super) digest: Md5Digest,
+    pub(super) uncommitted: UncommittedBlobs,
+}
+
+impl BodyFormat {
+    /// Returns the format for copying stored bytes, which needs no key.
+    pub(crate) fn as_stored(is_encrypted: bool) -> Self {
+        if is_encrypted {
+            Self::Packages
+        } else {
+            Self::Plain
+        }
+    }
+
+    /// Returns the encryptor for a blob that starts at this position of the source, if it needs one.
+    pub(super) fn encryptor(&self, offset: u64) -> Option<StripeEncryptor> {
+        let Self::Encrypt(key, part) = self else {
+            return None;
+        };
+        Some(StripeEncryptor::new(
+            key,
+            PackageId::first_of(*part).at_offset(offset),
+        ))
+    }
+
+    /// Returns `Extent::cipher` and `Extent::plain_len` of a blob.
+    pub(super) fn describe_blob(&self, stored_len: u64) -> (u8, u64) {
+        match self {
+            Self::Plain => (0, stored_len),
+            Self::Encrypt(..) | Self::Packages => (
+                AES_256_GCM,
+                decrypted_len(stored_len).expect("a blob ends with a package"),
+            ),
+        }
+    }
+}
+
+impl<'a, S: Source> BodyWriter<'a, S> {
+    /// Prepares to store a body in the pool of `class`, for a commit in `group`.
+    pub(crate) fn new(
+        shared: &'a SharedEngine,
+        group: GroupId,
+        body: Body<S>,
+        format: BodyFormat,
+        class: StorageClass,
+    ) -> Self {
+        Self {
+            shared,
+            body,
+            format,
+            class,
+            digest: Md5Digest::default(),
+            // The drop guard must exist before the first side effect.
+            uncommitted: shared.abandoned.guard(group),
+        }
+    }
+
+    /// Stores the body: in the metadata record if it has at most `inline_len_max` bytes, otherwise on disks.
+    pub(crate) async fn write(
+        &mut self,
+        length: BodyLength,
+    ) -> Result<Content, StageError<S::Error>> {
+        let BodyLength::Known(len) = length else {
+            return self.write_unknown_len().await;
+        };
+        match usize::try_from(len) {
+            Ok(len) if len <= self.shared.config.inline_len_max => self.read_inline(len).await,
+            Ok(_) | Err(_) => self.write_blobs(len).await.map(Content::Extents),
+        }
+    }
+
+    /// Writes `len` bytes of the source to disks, in blobs of at most `BLOB_LEN_MAX` bytes.
+    pub(super) async fn write_blobs(
+        &mut self,
+        len: u64,
+    ) -> Result<Vec<Extent>, StageError<S::Error>> {
+        let mut extents = Vec::new();
+        let mut rest = match self.format {
+            BodyFormat::Encrypt(..) => encrypted_len(len),
+            BodyFormat::Plain | BodyFormat::Packages => len,
+        };
+        while rest > 0 {
+            let extent = blob::write(self, BlobLength::Exactly(rest.min(BLOB_LEN_MAX))).await?;
+            rest -= extent.stored_len;
+            extents.push(extent);
+        }
+        Ok(extents)
+    }
+
+    /// Checks that the source has ended, and returns the drop guard of the blobs.
+    pub(crate) async fn finish(self) -> Result<UncommittedBlobs, StageError<S::Error>> {
+        self.body.finish().await?;
+        Ok(self.uncommitted)
+    }
+
+    async fn write_unknown_len(&mut self) -> Result<Content, StageError<S::Error>> {
+        let too_long = self.shared.config.inline_len_max + 1;
+        let mut buffer = Vec::with_capacity(too_long);
+        if self.body.fill_some(&mut buffer, too_long).await? < too_long {
+            return self.keep_inline(buffer).await;
+        }
+        self.body.unread(buffer.into());
+        let mut extents = Vec::new();
+        while self.body.has_more().await? {
+            extents.push(blob::write(self, BlobLength::UpTo(BLOB_LEN_MAX)).await?);
+        }
+        Ok(Content::Extents(extents))
+    }
+
+    /// Reads a short body of `len` bytes into memory, to be stored in the metadata record.
+    async fn read_inline(&mut self, len: usize) -> Result<Content, StageError<S::Error>> {
+        self.body.prepare(self.shared.config.budget_timeout).await?;
+        let mut buffer = Vec::with_capacity(len);
+        self.body.fill(&mut buffer, len).await?;
+        // Wait for the end of the body before reserving memory: it may arrive much later than the last byte.
+        self.body.has_more().await?;
+        self.keep_inline(buffer).await
+    }
+
+    /// Reserves memory for a short body that has arrived completely. Reserving this late keeps a slow client from
+    /// holding budget memory. It is safe because the body is no larger than its connection's buffer.
+    async fn keep_inline(&mut self, buffer: Vec<u8>) -> Result<Content, StageError<S::Error>> {
+        let shared = self.shared;
+        let (budget, timeout) = (&shared.stripe_budget, shared.config.budget_timeout);
+        let memory = budget.take(buffer.capacity(), timeout, false).await?;
+        let (received, stored) = if let BodyFormat::Encrypt(key, part) = &self.format {
+            let stored = encrypt_inline(key, *part, &buffer);
+            (buffer.into(), memory.attach_to(stored))
+        } else {
+            let bytes = memory.attach_to(buffer);
+            (bytes.clone(), bytes)
+        };
+        self.digest
+            .push(&shared.hash_queue, &shared.cpu, vec![received])
+            .await;
+        self.digest.flush(&shared.cpu).await;
+        Ok(Content::Inline(stored))
+    }
+}

@@ -1,0 +1,107 @@
+//! Transfers of a version's bytes as they are stored, to a cold tier and back. They need no key.
+
+use std::error::Error;
+use std::ops::Range;
+
+use cairn_client::{MutateError, RestoreAttempt, Schedule};
+use cairn_types::encryption::encrypted_len;
+use cairn_types::id::{BucketId, GroupId};
+use cairn_types::object::{Content, ObjectVersion};
+
+use crate::engine::Engine;
+use crate::error::{ReadError, StageError, malformed};
+use crate::get::Download;
+use crate::get::parts::PartRows;
+use crate::get::plan::ReadForm;
+use crate::put::body::{BodyFormat, BodyWriter};
+use crate::source::{Body, BodyLength, Source};
+
+/// Part of a version, or a whole version without parts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoredBody {
+    /// Part number; 0 if the version has no parts.
+    pub part: u16,
+    /// Length in bytes, after encryption if the version is encrypted.
+    pub stored_len: u64,
+}
+
+/// Failure to restore a body. Bytes that were not committed are removed.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError<E: Error + Send + Sync + 'static> {
+    /// The bytes cannot be read or stored.
+    #[error("store the body")]
+    Stage(#[from] StageError<E>),
+    /// The metadata did not confirm the body.
+    #[error("commit the body")]
+    Commit(#[from] MutateError),
+}
+
+/// Returns the bodies of a version in order, also if it is archived.
+pub fn stored_bodies(version: &ObjectVersion) -> Vec<StoredBody> {
+    let is_encrypted = version.headers.encryption.is_some();
+    let body = |part, len| StoredBody {
+        part,
+        stored_len: if is_encrypted {
+            encrypted_len(len)
+        } else {
+            len
+        },
+    };
+    match &version.content {
+        Content::Parts { parts, .. } => parts
+            .iter()
+            .map(|span| body(span.number, span.len))
+            .collect(),
+        Content::Inline(_) | Content::Extents(_) | Content::Archived => vec![body(0, version.len)],
+    }
+}
+
+impl Engine {
+    /// Like `get`, but does not decrypt. `range` is within the concatenation of the [`stored_bodies`].
+    ///
+    /// # Errors
+    /// See `get`.
+    pub async fn get_stored(
+        &self,
+        group: GroupId,
+        bucket: BucketId,
+        version: &ObjectVersion,
+        range: Range<u64>,
+    ) -> Result<Download, ReadError> {
+        let is_encrypted = version.headers.encryption.is_some();
+        let rows = PartRows::ById(&self.shared.meta, group, bucket);
+        self.download(rows, version, range, ReadForm::Stored { is_encrypted })
+            .await
+    }
+
+    /// Stores one of the [`stored_bodies`] of an archived version again, and commits it for this attempt of the
+    /// restore. `source` has the bytes that `get_stored` returned; the caller verifies them before it finishes
+    /// the restore.
+    ///
+    /// # Errors
+    /// See `RestoreError`. Repeating the call is harmless.
+    pub async fn restore_body<S: Source>(
+        &self,
+        group: GroupId,
+        attempt: &RestoreAttempt,
+        version: &ObjectVersion,
+        body: StoredBody,
+        source: S,
+    ) -> Result<(), RestoreError<S::Error>> {
+        if !stored_bodies(version).contains(&body) {
+            return Err(malformed("the version has no such body").into());
+        }
+        let length = BodyLength::Known(body.stored_len);
+        let format = BodyFormat::as_stored(version.headers.encryption.is_some());
+        let (source, class) = (Body::new(source, length), version.headers.storage_class);
+        let mut writer = BodyWriter::new(&self.shared, group, source, format, class);
+        let content = Box::pin(writer.write(length)).await?;
+        let uncommitted = writer.finish().await?;
+        let schedule = Schedule::new(self.shared.meta.clone());
+        schedule
+            .restore_body(group, attempt, body.part, content)
+            .await?;
+        uncommitted.keep();
+        Ok(())
+    }
+}
