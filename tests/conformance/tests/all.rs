@@ -12,6 +12,7 @@
     reason = "a test panics if the server misbehaves, in its helpers too"
 )]
 
+mod encryption_requests;
 mod samples;
 mod upload_requests;
 
@@ -20,6 +21,7 @@ mod atomicity;
 mod bucket_acl;
 mod bucket_cors;
 mod bucket_defaults;
+mod bucket_lifecycle;
 mod bucket_ownership_controls;
 mod bucket_policy;
 mod bucket_policy_status;
@@ -70,9 +72,11 @@ mod website_redirect;
 mod raw_addressing;
 mod raw_authentication;
 mod raw_body;
+mod raw_bucket_encryption;
 mod raw_chunked;
 mod raw_copies;
 mod raw_dialect;
+mod raw_encryption;
 mod raw_expect;
 mod raw_forms;
 mod raw_header_case;

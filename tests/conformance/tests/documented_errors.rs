@@ -3,7 +3,9 @@
 //!
 //! Source: AWS, "Error responses" and the pages of the operations in the "Amazon S3 API Reference".
 
+mod aging;
 mod buckets;
+mod encryption;
 mod listings;
 mod objects;
 mod settings;
@@ -130,6 +132,8 @@ fn every_implemented_operation_has_error_cases() {
     let bucket = Bucket::create_blocking();
     let cases = buckets::cases(&bucket)
         .into_iter()
+        .chain(aging::cases(&bucket))
+        .chain(encryption::cases(&bucket))
         .chain(listings::cases(&bucket))
         .chain(objects::cases(&bucket))
         .chain(settings::cases(&bucket))
@@ -183,11 +187,25 @@ fn multipart_uploads_return_documented_errors() {
 }
 
 #[test]
+fn encryption_returns_documented_errors() {
+    let bucket = Bucket::create_blocking();
+    check(encryption::cases(&bucket));
+}
+
+#[test]
+fn lifecycle_and_restore_return_documented_errors() {
+    let bucket = Bucket::create_blocking();
+    check(aging::cases(&bucket));
+}
+
+#[test]
 fn unsigned_requests_are_rejected_for_each_operation() {
     let bucket = Bucket::create_blocking();
     let mut wrong = Vec::new();
     for case in buckets::cases(&bucket)
         .into_iter()
+        .chain(aging::cases(&bucket))
+        .chain(encryption::cases(&bucket))
         .chain(listings::cases(&bucket))
         .chain(objects::cases(&bucket))
         .chain(settings::cases(&bucket))

@@ -240,7 +240,7 @@ fn rejected_write_reports_no_effect() {
             404,
         ),
         (
-            endpoint.sign(key("PUT").header("x-amz-server-side-encryption", "AES256")),
+            endpoint.sign(key("PUT").header("x-amz-server-side-encryption", "aws:kms:dsse")),
             501,
         ),
         (

@@ -36,7 +36,8 @@ fn invalid_request_is_rejected_before_its_body() {
     let old = SigningTime::now().shifted(-3_600);
     let long = Request::key("PUT", bucket.name(), &"k".repeat(1_025)).body(content("key", LEN));
     let long = long.header("expect", "100-continue");
-    let encrypted = put_with_expect(bucket.name()).header("x-amz-server-side-encryption", "AES256");
+    let encrypted =
+        put_with_expect(bucket.name()).header("x-amz-server-side-encryption", "aws:kms:dsse");
     let anonymous = put_with_expect(bucket.name()).host(&endpoint.host);
     let anonymous = anonymous.header("content-length", LEN.to_string());
     let host = &endpoint.host;

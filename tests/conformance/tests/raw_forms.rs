@@ -9,6 +9,7 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::sign::SigningTime;
 use cairn_dev_tests::xml;
 
+use crate::encryption_requests::{CUSTOMER_KEY, Sse, customer_key};
 use crate::samples::{assert_bytes, content};
 
 const BOUNDARY: &str = "----boundary7MA4YWxkTrZu0gW";
@@ -301,13 +302,50 @@ fn unsupported_form_field_is_not_implemented() {
     let conditions = format!(r#"{ANY_KEY}, ["starts-with", "$x-amz-server-side-encryption", ""]"#);
     let form = Form::new("content")
         .field("key", "key")
-        .field("x-amz-server-side-encryption", "AES256");
+        .field("x-amz-server-side-encryption", "aws:kms:dsse");
     let response = form.signed(&bucket, &conditions).post(&bucket);
     assert_eq!(
         response.status_and_code(),
         (501, "NotImplemented".to_owned())
     );
     assert_absent(&bucket, "key");
+}
+
+#[test]
+fn encryption_fields_select_each_form() {
+    let bucket = Bucket::create_blocking();
+    for sse in Sse::ALL {
+        let mut form = Form::new("content").field("key", "key");
+        let mut conditions = vec![ANY_KEY.to_owned()];
+        for (name, value) in sse.headers() {
+            form = form.field(name, &value);
+            conditions.push(format!(r#"{{"{name}": "{value}"}}"#));
+        }
+        sse.assert_reported(&form.signed(&bucket, &conditions.join(",")).post(&bucket));
+        let get = sse.unlock(Request::key("GET", bucket.name(), "key"));
+        assert_eq!(sse.succeed(&bucket, get).body, b"content");
+    }
+}
+
+#[test]
+fn errors_repeat_no_customer_key_from_the_policy() {
+    let bucket = Bucket::create_blocking();
+    let key = customer_key(1);
+    let policy = policy(&format!(r#"{{"{CUSTOMER_KEY}": "{key}"}}"#), 600);
+    let signer = &endpoint().signer;
+    for (signed, code) in [
+        (policy.as_str(), "AccessDenied"),
+        ("", "SignatureDoesNotMatch"),
+    ] {
+        let form = Form::new("content")
+            .field("key", "key")
+            .field("AWSAccessKeyId", &signer.access_key)
+            .field("signature", &signer.sign_v2(signed))
+            .field("policy", &policy);
+        let text = form.post(&bucket).text();
+        assert!(text.contains(code), "{text}");
+        assert!(!text.contains(&key) && !text.contains(&policy), "{text}");
+    }
 }
 
 #[test]

@@ -64,12 +64,12 @@ fn message_for_another_region_names_the_region_of_the_server() {
 fn message_names_an_unsupported_header_but_no_secret() {
     let bucket = Bucket::create_blocking();
     let put = || Request::key("PUT", bucket.name(), "key");
-    let text = message(put().header("x-amz-server-side-encryption", "AES256"));
+    let text = message(put().header("x-amz-server-side-encryption", "aws:kms:dsse"));
     assert!(
-        text.ends_with("x-amz-server-side-encryption: AES256"),
+        text.ends_with("x-amz-server-side-encryption: aws:kms:dsse"),
         "{text}"
     );
-    let name = "x-amz-server-side-encryption-customer-key";
+    let name = "x-amz-mfa";
     let text = message(put().header(name, "secret"));
     assert!(text.ends_with(name), "{text}");
 }

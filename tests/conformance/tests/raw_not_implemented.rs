@@ -6,19 +6,16 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::xml;
 
 /// Headers that must not be ignored, because the client relies on their effect.
-const HEADERS: [(&str, &str); 4] = [
-    ("x-amz-server-side-encryption", "AES256"),
-    ("x-amz-server-side-encryption", "aws:kms"),
-    ("x-amz-server-side-encryption-aws-kms-key-id", "key"),
-    ("x-amz-server-side-encryption-customer-algorithm", "AES256"),
+const HEADERS: [(&str, &str); 3] = [
+    ("x-amz-server-side-encryption", "aws:kms:dsse"),
+    ("x-amz-server-side-encryption-unknown", "value"),
+    ("x-amz-write-offset-bytes", "4"),
 ];
 
-const BUCKET_RESOURCES: [&str; 9] = [
+const BUCKET_RESOURCES: [&str; 7] = [
     "analytics",
-    "encryption",
     "intelligent-tiering",
     "inventory",
-    "lifecycle",
     "metrics",
     "notification",
     "replication",
@@ -194,17 +191,11 @@ fn unsupported_object_subresources_are_rejected() {
             "PUT ?{resource}"
         );
     }
-    for (resource, parameter) in [("restore", None), ("select", Some(("select-type", "2")))] {
-        let mut post = Request::key("POST", bucket.name(), "key").query(resource, "");
-        if let Some((name, value)) = parameter {
-            post = post.query(name, value);
-        }
-        assert_eq!(
-            response_before_body(post),
-            not_implemented(),
-            "POST ?{resource}"
-        );
-    }
+    let select = Request::key("POST", bucket.name(), "key").query("select", "");
+    assert_eq!(
+        response_before_body(select.query("select-type", "2")),
+        not_implemented()
+    );
     assert_untouched(&bucket);
 }
 
@@ -230,26 +221,6 @@ fn operations_of_other_missing_features_are_rejected() {
         assert_eq!(response.status_and_code(), not_implemented(), "{name}");
     }
     assert_untouched(&bucket);
-}
-
-#[test]
-fn read_with_customer_encryption_key_is_rejected() {
-    let bucket = bucket_with_key();
-    for method in ["GET", "HEAD"] {
-        let get = Request::key(method, bucket.name(), "key")
-            .header("x-amz-server-side-encryption-customer-algorithm", "AES256")
-            .header("x-amz-server-side-encryption-customer-key", "A".repeat(44))
-            .header(
-                "x-amz-server-side-encryption-customer-key-md5",
-                "A".repeat(24),
-            );
-        let response = endpoint().exchange(get);
-        assert!(
-            matches!(response.status, 400 | 501),
-            "{method}: {}",
-            response.status
-        );
-    }
 }
 
 #[test]

@@ -179,8 +179,8 @@ fn url_can_be_used_repeatedly() {
 fn unsupported_query_parameter_is_rejected_in_any_case() {
     let bucket = Bucket::create_blocking();
     for (name, value) in [
-        ("X-Amz-Server-Side-Encryption", "AES256"),
-        ("x-amz-server-side-encryption", "AES256"),
+        ("X-Amz-Server-Side-Encryption", "aws:kms:dsse"),
+        ("x-amz-server-side-encryption", "aws:kms:dsse"),
     ] {
         let put = Request::key("PUT", bucket.name(), "key").query(name, value);
         let (status, code) = status_and_code(&presigned(put.body("body"), 0, "60"));

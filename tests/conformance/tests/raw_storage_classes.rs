@@ -1,4 +1,4 @@
-//! Storage classes, which are stored and reported as labels.
+//! Storage classes that no operator has mapped, which are stored and reported as labels.
 
 use cairn_conformance::Bucket;
 use cairn_dev_tests::request::Request;
@@ -93,5 +93,19 @@ fn classes_that_general_purpose_buckets_lack_are_rejected() {
             );
             assert_eq!(element(&error, "StorageClassRequested"), class);
         }
+    }
+}
+
+#[test]
+fn archive_class_without_a_cold_tier_counts_as_restored() {
+    let bucket = &Bucket::create_blocking();
+    let restored = Some("ongoing-request=\"false\"");
+    for (class, status, state) in [("GLACIER", 200, restored), ("GLACIER_IR", 403, None)] {
+        succeed(bucket, object("PUT", bucket).header(HEADER, class));
+        let restore = object("POST", bucket).query("restore", "");
+        let restore = restore.body("<RestoreRequest><Days>1</Days></RestoreRequest>");
+        assert_eq!(bucket.endpoint().exchange(restore).status, status);
+        let read = succeed(bucket, object("GET", bucket));
+        assert_eq!(read.header("x-amz-restore"), state);
     }
 }

@@ -5,19 +5,7 @@ use cairn_conformance::{Bucket, unique_name};
 use super::{ErrorCase, ErrorsOf, bucket_request};
 
 /// Operation, sub-resource, code and message of configurations without a default.
-const MISSING: [(&str, &str, &str, &str); 5] = [
-    (
-        "GetBucketEncryption",
-        "encryption",
-        "ServerSideEncryptionConfigurationNotFoundError",
-        "The server side encryption configuration was not found",
-    ),
-    (
-        "GetBucketLifecycleConfiguration",
-        "lifecycle",
-        "NoSuchLifecycleConfiguration",
-        "The lifecycle configuration does not exist",
-    ),
+const MISSING: [(&str, &str, &str, &str); 3] = [
     (
         "GetBucketMetadataConfiguration",
         "metadataConfiguration",
