@@ -1,0 +1,89 @@
+"""A Vault server with TLS, and a cluster with two gateways that uses it."""
+
+import contextlib
+import os
+import re
+import socket
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import boto3
+import tools
+from botocore.client import BaseClient
+from botocore.config import Config
+from local_cluster import LocalCluster
+from waiting import wait_until
+
+MANUAL = Path(__file__).resolve().parents[2] / "docs/encryption.md"
+
+
+@dataclass
+class Vault:
+    process: subprocess.Popen[bytes]
+    directory: Path
+    environment: dict[str, str]
+    unseal_key: str
+
+    def shell(self, script: str) -> None:
+        """Runs commands with the root token, in the directory of the token file."""
+        command = ["sh", "-ec", script]
+        subprocess.run(command, cwd=self.directory, env=self.environment, stdout=subprocess.DEVNULL, check=True)
+
+
+@contextlib.contextmanager
+def vault(directory: Path) -> Iterator[Vault]:
+    """Starts a server, and sets it up with the commands of the manual."""
+    program = tools.find("vault", "vault")
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        address = f"127.0.0.1:{probe.getsockname()[1]}"
+    environment = {
+        "HOME": str(directory),
+        "PATH": f"{program.parent}:{os.environ['PATH']}",
+        "VAULT_ADDR": f"https://{address}",
+        "VAULT_CACERT": str(directory / "vault-ca.pem"),
+    }
+    options = ["-dev-tls", f"-dev-tls-cert-dir={directory}", f"-dev-listen-address={address}"]
+    command = ["setpriv", "--pdeathsig", "KILL", "--", program, "server", *options]
+    log = directory / "vault.log"
+    with log.open("w") as file, subprocess.Popen(command, env=environment, stdout=file, stderr=file) as process:
+        try:
+            started = wait_until(
+                lambda: re.search(r"Unseal Key: (\S+)", log.read_text()), "Vault runs", timeout_seconds=60
+            )
+            server = Vault(process, directory, environment, started[1])
+            [setup] = [block for block in MANUAL.read_text().split("```") if "vault secrets enable" in block]
+            server.shell(setup)
+            yield server
+        finally:
+            process.kill()
+
+
+class Cluster(LocalCluster):
+    def clients(self) -> list[BaseClient]:
+        """Returns a client for each gateway. The clients do not retry."""
+        description = self.description()
+        session = boto3.Session(description["access_key"], description["secret_key"], region_name="us-east-1")
+        config = Config(retries={"total_max_attempts": 1})
+        return [session.client("s3", endpoint_url=url, config=config) for url in description["endpoints"]]
+
+    def admin(self, *arguments: str) -> None:
+        command = [os.environ["CAIRN_BIN"], "admin", "--cluster", self.directory / "cluster.json", *arguments]
+        subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+
+
+@contextlib.contextmanager
+def cluster(directory: Path, provider: Vault) -> Iterator[Cluster]:
+    settings = {
+        "address": provider.environment["VAULT_ADDR"],
+        "ca_file": provider.environment["VAULT_CACERT"],
+        "token_file": provider.directory / "vault.token",
+    }
+    started = Cluster(directory)
+    try:
+        options = [f"--set=vault.{name}={value}" for name, value in settings.items()]
+        started.run("up", "--meta=1", "--storage=1", "--gateways=2", *options)
+        yield started
+    finally:
+        started.run("down")
