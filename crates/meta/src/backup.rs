@@ -269,8 +269,8 @@ impl BackupProgress {
 
 /// Waits until this node has applied all acknowledged changes, and returns its state.
 ///
-/// The root group is read last. Because this node leads it, the cut then has every bucket and placement group
-/// that its data groups refer to.
+/// The root group is read last. Because this node leads it, the cut then has every bucket, placement group
+/// and version of a cluster key that its data groups refer to.
 async fn take_cut(node: &Node) -> Result<Cut, BackupError> {
     let time_ms = node.clock().now().as_millis();
     let groups = node.groups();

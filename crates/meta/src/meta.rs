@@ -551,4 +551,6 @@ fn is_same_region(recorded: &str, configured: &str) -> bool {
 }
 
 #[cfg(test)]
+mod activation_tests;
+#[cfg(test)]
 mod tests;

@@ -374,9 +374,20 @@ impl Node {
     }
 
     /// Returns the newest version of the apply rules that is active in the cluster, according to this node's
-    /// tables.
+    /// tables or to the leader of the root group.
     pub(crate) fn activated_version(&self) -> u32 {
         self.parts.activated.load(Ordering::SeqCst)
+    }
+
+    /// Records an activation that is committed, but may not be in this node's tables yet.
+    pub(crate) fn record_activation(&self, version: u32) {
+        self.parts.activated.fetch_max(version, Ordering::SeqCst);
+    }
+
+    /// Simulates a replica of the root group that has not applied any activation yet.
+    #[cfg(test)]
+    pub(crate) fn forget_activations(&self) {
+        self.parts.activated.store(1, Ordering::SeqCst);
     }
 
     /// Whether the node belonged to no cluster when it was opened.

@@ -168,7 +168,8 @@ impl Shipper {
                 unbroken_from: end.unbroken_from,
                 ..BackupSegment::default()
             };
-            // The root group comes first, so that no segment has data whose bucket is in a later one.
+            // The root group comes first, so that no segment has data whose bucket or cluster key is in
+            // a later one.
             for ((group, from), goal) in groups.iter().zip(&end.lens).zip(&cut.groups) {
                 match read_entries(group, *from, *goal, &mut room)? {
                     Some(entries) => segment.groups.push(entries),

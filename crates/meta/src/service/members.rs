@@ -10,7 +10,7 @@ use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_client::MetaClient;
 use cairn_rpc::status::{not_leader, refused, unknown};
 use cairn_types::id::{GroupId, NodeId};
-use cairn_types::namespace::{DataQuery, Query};
+use cairn_types::namespace::{DataQuery, Query, View};
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Status};
 
@@ -102,14 +102,37 @@ pub(crate) async fn request_read_index(
     connection: Connection,
     group: GroupId,
 ) -> Result<u64, Status> {
+    let query = Query::Data(DataQuery::Status);
+    Ok(send_query(connection, group, &query).await?.index)
+}
+
+/// Runs a query at the leader of a group. Returns `None` if the group refuses it.
+pub(super) async fn request_view(
+    connection: Connection,
+    group: GroupId,
+    query: &Query,
+) -> Result<Option<View>, Status> {
+    let result = send_query(connection, group, query).await?.result;
+    let Some(meta::query_response::Result::View(view)) = result else {
+        return Ok(None);
+    };
+    let view = View::try_from(view).map_err(|error| Status::internal(error.to_string()))?;
+    Ok(Some(view))
+}
+
+async fn send_query(
+    connection: Connection,
+    group: GroupId,
+    query: &Query,
+) -> Result<meta::QueryResponse, Status> {
     let request = meta::QueryRequest {
         group: u32::from(group.get()),
-        query: Some((&Query::Data(DataQuery::Status)).into()),
+        query: Some(query.into()),
         guard: None,
     };
     let mut request = Request::new(request);
     request.set_timeout(READ_TIMEOUT);
-    Ok(client(connection)?.query(request).await?.into_inner().index)
+    Ok(client(connection)?.query(request).await?.into_inner())
 }
 
 /// Converts the members in a request from protobuf.

@@ -65,6 +65,32 @@ impl MetadataService {
         })
     }
 
+    /// Reads the active apply version at the leader of the root group. This node's replica may lag behind an
+    /// activation that a client has already seen, and `UpgradeIncomplete` would then fail a valid write. An
+    /// error rejects only the current attempt, so the client retries.
+    async fn refresh_apply_version(&self) -> Result<(), Status> {
+        let root = self.group(GroupId::ROOT.get().into()).map_err(refused)?;
+        let query = Query::Root(RootQuery::Cluster);
+        let view = match root.leader() {
+            Some(leader) if leader != self.node.id() => {
+                let connection = self.node.peers().connection(root.id().get(), leader.get());
+                members::request_view(connection, root.id(), &query).await
+            }
+            _ => self
+                .read(&root, None, query)
+                .await
+                .map(|(_, view)| view.ok()),
+        };
+        let view = view.map_err(|status| {
+            let reason = format!("read the active metadata format: {}", status.message());
+            refused(Status::unavailable(reason))
+        })?;
+        if let Some(View::Root(RootView::Cluster(Some(info)))) = view {
+            self.node.record_activation(info.apply_version);
+        }
+        Ok(())
+    }
+
     /// Runs a linearizable query.
     async fn read(
         &self,
@@ -112,6 +138,9 @@ impl Meta for MetadataService {
         if let Some(holder) = holder {
             permissions::check_mutation(&holder, &request.mutation, || Box::pin(self.topology()))
                 .await?;
+        }
+        if request.mutation.min_apply_version() > self.node.apply_version() && group.is_leader() {
+            Box::pin(self.refresh_apply_version()).await?;
         }
         let Some(_admission) = space::admit(&self.node, &group, &request.mutation, len) else {
             return no_room(&group, message.is_unapplied).map(Response::new);
@@ -303,6 +332,7 @@ fn is_long(query: &Query) -> bool {
             RootQuery::Topology { .. }
             | RootQuery::Buckets { .. }
             | RootQuery::WorkRecords { .. }
+            | RootQuery::ClusterKeys { .. }
             | RootQuery::Identities { .. } => true,
             RootQuery::Bucket { .. } | RootQuery::BucketById { .. } | RootQuery::Cluster => false,
         },
@@ -318,6 +348,8 @@ fn is_long(query: &Query) -> bool {
             | DataQuery::BlobsById { .. }
             | DataQuery::DegradedBlobs { .. }
             | DataQuery::Settings { .. }
+            | DataQuery::DataKeys { .. }
+            | DataQuery::Lifecycle(_)
             | DataQuery::UnreferencedBlobs { .. } => true,
             DataQuery::Object { .. }
             | DataQuery::ObjectHead { .. }

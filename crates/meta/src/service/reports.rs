@@ -23,6 +23,9 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum length of an encoded report in bytes.
 const REPORT_LEN_MAX: usize = 960;
 
+/// Additional bytes in the report of a metadata node, for 16 names of tiers.
+const TIERS_LEN_MAX: usize = 16 * 65;
+
 /// Report service of a node. May run on any runtime.
 #[derive(Clone)]
 pub struct ReportService {
@@ -58,7 +61,8 @@ impl Reports for ReportService {
             holder.require(role, &request.get_ref().name)?;
         }
         let report = request.into_inner();
-        if prost::Message::encoded_len(&report) > REPORT_LEN_MAX {
+        let tiers_len_max = if role == Role::Meta { TIERS_LEN_MAX } else { 0 };
+        if prost::Message::encoded_len(&report) > REPORT_LEN_MAX + tiers_len_max {
             return Err(invalid("the report is too long"));
         }
         let now = self.node.clock().monotonic();

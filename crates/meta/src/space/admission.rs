@@ -5,6 +5,7 @@
 //! free space.
 
 use cairn_types::id::BucketId;
+use cairn_types::namespace::data::{KeyAction, LifecycleMutation};
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataView, Mutation, Query, RootMutation, View,
 };
@@ -77,7 +78,7 @@ fn growth(mutation: &Mutation) -> Growth {
     let mutation = match mutation {
         Mutation::Root(RootMutation::ReserveBucket { .. }) => return Growth::Data,
         // These must never be refused, because processes register nodes, pools and users when they start,
-        // and repair has to go on. The maintenance state and the work records are bounded.
+        // and repair has to go on. The maintenance state, the work records and the cluster keys are bounded.
         Mutation::Root(_) => return Growth::Essential,
         Mutation::Data(mutation) => mutation,
     };
@@ -85,7 +86,8 @@ fn growth(mutation: &Mutation) -> Growth {
         DataMutation::PutObject { .. }
         | DataMutation::CreateUpload { .. }
         | DataMutation::PutPart { .. }
-        | DataMutation::ReplaceBlob { .. } => Growth::Data,
+        | DataMutation::ReplaceBlob { .. }
+        | DataMutation::ResealDataKeys(_) => Growth::Data,
         DataMutation::CompleteUpload { .. }
         | DataMutation::SetObjectTags { .. }
         | DataMutation::SetObjectAcl { .. }
@@ -109,6 +111,29 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::ForgetBlobs { .. }
         | DataMutation::MarkRepaired { .. }
         | DataMutation::RunCleanup => Growth::Essential,
+        DataMutation::Lifecycle(mutation) => lifecycle_growth(mutation),
+    }
+}
+
+/// Classifies a change of the schedule. Expiration is a way out of a full disk, so none of its steps counts
+/// as new data.
+fn lifecycle_growth(mutation: &LifecycleMutation) -> Growth {
+    match mutation {
+        LifecycleMutation::RestoreBody { .. } => Growth::Data,
+        LifecycleMutation::StartScan { .. }
+        | LifecycleMutation::ContinueScan { .. }
+        | LifecycleMutation::RequestRestore { .. }
+        | LifecycleMutation::ReserveCopy(_) => Growth::Little,
+        LifecycleMutation::Decide { bucket, decisions } => {
+            let mut actions = decisions.iter().flat_map(|key| &key.actions).peekable();
+            let is_expiration = |action: &KeyAction| matches!(action, KeyAction::ExpireCurrent(_));
+            if actions.peek().is_some() && actions.all(is_expiration) {
+                Growth::Markers(*bucket)
+            } else {
+                Growth::Essential
+            }
+        }
+        LifecycleMutation::FreeCopies(_) | LifecycleMutation::ForgetCopies(_) => Growth::Essential,
     }
 }
 

@@ -154,7 +154,7 @@ impl StateMachine {
         let view = cairn_catalog::query(&self.tables.latest(), GroupId::ROOT, &query)
             .map_err(io::Error::other)?;
         if let Ok(View::Root(RootView::Cluster(Some(info)))) = view {
-            activated.store(info.apply_version, Ordering::SeqCst);
+            activated.fetch_max(info.apply_version, Ordering::SeqCst);
         }
         Ok(())
     }

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use bytes::Bytes;
 use cairn_catalog::{Cursor, Store, StoreError, Writes};
 use cairn_runtime::metrics::Counter;
-use rocksdb::{BoundColumnFamily, DBRawIteratorWithThreadMode, SnapshotWithThreadMode, WriteBatch};
+use rocksdb::{
+    BoundColumnFamily, DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode, WriteBatch,
+};
 
 use crate::consensus::{LogId, StoredMembership};
 use crate::database::{AccessError, Database, GroupRow, Rocks, batch_for, row_key};
@@ -256,6 +258,17 @@ impl<'a> TableView<'a> {
             reads: None,
         }
     }
+
+    fn cursor_with(&self, options: ReadOptions) -> TableCursor<'_> {
+        let rows = match &self.snapshot {
+            Some(snapshot) => snapshot.raw_iterator_cf_opt(&self.family, options),
+            None => self.rocks.raw_iterator_cf_opt(&self.family, options),
+        };
+        TableCursor {
+            rows,
+            reads: self.reads,
+        }
+    }
 }
 
 pub(crate) struct TableCursor<'a> {
@@ -281,14 +294,13 @@ impl Store for TableView<'_> {
     }
 
     fn cursor(&self) -> TableCursor<'_> {
-        let rows = match &self.snapshot {
-            Some(snapshot) => snapshot.raw_iterator_cf(&self.family),
-            None => self.rocks.raw_iterator_cf(&self.family),
-        };
-        TableCursor {
-            rows,
-            reads: self.reads,
-        }
+        self.cursor_with(ReadOptions::default())
+    }
+
+    fn cursor_before(&self, end: &[u8]) -> TableCursor<'_> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_upper_bound(end);
+        self.cursor_with(options)
     }
 }
 

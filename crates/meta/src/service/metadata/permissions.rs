@@ -5,7 +5,8 @@ use cairn_rpc::identity::Role;
 use cairn_rpc::tls::Holder;
 use cairn_types::cluster::Topology;
 use cairn_types::id::NodeId;
-use cairn_types::namespace::{Mutation, Query, RootMutation, RootQuery};
+use cairn_types::namespace::data::LifecycleMutation;
+use cairn_types::namespace::{DataMutation, Mutation, Query, RootMutation, RootQuery};
 use tonic::Status;
 
 /// Checks that a caller may run a query. Storage nodes may read only the cluster's constants, its topology
@@ -53,7 +54,15 @@ pub(super) async fn check_mutation<F: Future<Output = Result<Option<Topology>, S
             RootMutation::Genesis { .. }
             | RootMutation::ActivateApplyVersion { .. }
             | RootMutation::SetWritePool { .. },
-        ) => return check_role(holder, &[Role::Meta], "do the work of a metadata node"),
+        )
+        | Mutation::Data(DataMutation::Lifecycle(
+            LifecycleMutation::Decide { .. }
+            | LifecycleMutation::ContinueScan { .. }
+            | LifecycleMutation::RestoreBody { .. }
+            | LifecycleMutation::ReserveCopy(_)
+            | LifecycleMutation::FreeCopies(_)
+            | LifecycleMutation::ForgetCopies(_),
+        )) => return check_role(holder, &[Role::Meta], "do the work of a metadata node"),
         _ => return check_role(holder, SERVING_ROLES, "change the metadata"),
     };
     holder.require(role, name)?;
@@ -81,7 +90,7 @@ fn check_owner(holder: &Holder, topology: &Topology, node: NodeId) -> Result<(),
 #[cfg(test)]
 mod tests {
     use cairn_types::cluster::{Disk, Location, StorageNode};
-    use cairn_types::id::{ClusterId, DiskId, Epoch, PoolId};
+    use cairn_types::id::{BucketId, ClusterId, DiskId, Epoch, PoolId};
     use cairn_types::namespace::{Control, DataQuery, MaintenanceMutation};
 
     use super::*;
@@ -106,6 +115,7 @@ mod tests {
             id: DiskId::new(id.into()),
             node: NodeId::new(node),
             capacity_bytes: 1,
+            class: String::new(),
         }
     }
 
@@ -122,6 +132,7 @@ mod tests {
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(0),
             maintenance: cairn_types::cluster::Maintenance::default(),
+            storage_classes: std::collections::BTreeMap::new(),
         };
         let (mutation, topology) = (Mutation::Root(mutation), || async { Ok(Some(topology)) });
         check_mutation(holder, &mutation, topology).await.is_ok()
@@ -160,6 +171,10 @@ mod tests {
             after: None,
             limit: 1,
         });
+        let keys = Query::Root(RootQuery::ClusterKeys {
+            from: String::new(),
+            limit: 1,
+        });
         for (role, serves, is_meta) in [
             (Role::Storage, false, false),
             (Role::Gateway, true, false),
@@ -172,13 +187,22 @@ mod tests {
             let pause = MaintenanceMutation::SetControl(Control::RepairPaused(true));
             let pause = RootMutation::Maintenance(pause);
             assert_eq!(permits(&holder, pause).await, serves, "{holder}");
-            for query in [&users, &Query::Data(DataQuery::Status)] {
+            for query in [&users, &keys, &Query::Data(DataQuery::Status)] {
                 assert_eq!(check_query(&holder, query).is_ok(), serves, "{holder}");
             }
             let retire = RootMutation::RetireMeta { node };
             assert_eq!(permits(&holder, retire).await, serves, "{holder}");
             let activate = RootMutation::ActivateApplyVersion { version: 1 };
             assert_eq!(permits(&holder, activate).await, is_meta, "{holder}");
+            let (bucket, decisions) = (BucketId::new(1), Vec::new());
+            for (change, is_permitted) in [
+                (LifecycleMutation::StartScan { bucket }, serves),
+                (LifecycleMutation::Decide { bucket, decisions }, is_meta),
+            ] {
+                let change = Mutation::Data(DataMutation::Lifecycle(change));
+                let checked = check_mutation(&holder, &change, || async { Ok(None) }).await;
+                assert_eq!(checked.is_ok(), is_permitted, "{holder}: {change:?}");
+            }
         }
     }
 }
