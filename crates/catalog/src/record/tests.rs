@@ -4,6 +4,10 @@
 //! in hexadecimal. A new apply version adds a file; released files never change. A row without a line fails
 //! the test, which prints the line to add.
 
+mod version_6;
+
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use cairn_testkit::arbitrary;
 use cairn_types::account::{
@@ -38,7 +42,7 @@ use proptest::strategy::Strategy;
 
 use super::account::{AccountIdRow, AccountRow, IdentitiesRow};
 use super::blob::{BlobReferrer, BlobRow, CollectionRow, DegradedRow};
-use super::bucket::{BucketHorizonRow, BucketRow, RangeRow};
+use super::bucket::{BucketHorizonRow, BucketRow, RangeRow, Scheduling};
 use super::cluster::{ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow};
 use super::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
 use super::group::{GroupRow, RequestRow, StateHashRow};
@@ -54,6 +58,7 @@ const GOLDEN_FILE: &str = concat!(
     include_str!("../../tests/golden/rows-v1.txt"),
     include_str!("../../tests/golden/rows-v3.txt"),
     include_str!("../../tests/golden/rows-v5.txt"),
+    include_str!("../../tests/golden/rows-v6.txt"),
 );
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);
@@ -112,6 +117,7 @@ fn golden_rows_are_encoded_and_decoded_unchanged() {
     directory_rows(&mut golden);
     account_rows(&mut golden);
     maintenance_rows(&mut golden);
+    version_6::rows(&mut golden);
     assert!(
         golden.to_add.is_empty(),
         "missing from the golden file:\n{}",
@@ -132,6 +138,7 @@ fn group_rows(golden: &mut Golden) {
         next_request_expiry: Timestamp::from_millis(6),
         pending_upload_cleanups: 7,
         has_condemned_to_forget: true,
+        last_stamp: 0,
     };
     golden.row("group", &key::group(), &group);
     let hash = StateHashRow {
@@ -174,6 +181,7 @@ fn bucket_rows(golden: &mut Golden) {
         settings_epoch: Epoch::new(7),
         lock: None,
         quota: Quota::default(),
+        scheduling: Scheduling::Unused,
     };
     golden.row("bucket", &key::data::bucket(BUCKET), &bucket);
     let purging = BucketRow {
@@ -264,6 +272,8 @@ fn object_rows(golden: &mut Golden) {
             headers: headers(),
             settings: settings(),
             content,
+            archive: None,
+            restore_attempt: 0,
         })
     };
     let at = key::data::version(BUCKET, &key, ORDER);
@@ -376,6 +386,8 @@ fn cluster_rows(golden: &mut Golden) {
         last_placement_group: PlacementGroupId::new(5),
         last_bucket: BUCKET,
         write_pool: PoolId::new(9),
+        storage_classes: BTreeMap::new(),
+        cluster_key_count: 0,
     };
     golden.row("cluster", &key::root::cluster(), &cluster);
     let node = NodeRow(StorageNode {
@@ -407,6 +419,7 @@ fn cluster_rows(golden: &mut Golden) {
         id: DiskId::new(0xd1),
         node: NodeId::new(2),
         capacity_bytes: 1 << 40,
+        class: String::new(),
     });
     golden.row("disk", &key::root::disk(disk.0.id), &disk);
     let pool = PoolRow(Pool {
@@ -415,6 +428,7 @@ fn cluster_rows(golden: &mut Golden) {
         profile: profile(),
         cell_len: 1 << 20,
         is_fallback: true,
+        disk_class: None,
     });
     golden.row("pool", &key::root::pool(pool.0.id), &pool);
     let group = PlacementGroupRow(PlacementGroup {
@@ -663,6 +677,8 @@ proptest! {
             headers: version.headers,
             settings: version.settings,
             content: version.content,
+            archive: version.archive,
+            restore_attempt: random,
         }));
         assert_round_trip(&PartRow {
             len: part.len,

@@ -8,7 +8,7 @@ use cairn_types::etag::ETag;
 use cairn_types::id::{BlobId, Epoch, UploadId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::{
-    CompletedPart, DeleteTarget, ETagCondition, UploadKey, WriteCondition,
+    CompletedPart, DeleteTarget, ETagCondition, LifecycleMutation, UploadKey, WriteCondition,
 };
 use cairn_types::namespace::{
     AccountMutation, Control, DataMutation, MaintenanceMutation, Mutation, Refusal, RootMutation,
@@ -17,7 +17,11 @@ use cairn_types::object::{Content, NewObject, NewPart, NewUpload};
 use cairn_types::settings::{Document, InitialSettings, Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
 
+use crate::cluster_keys::cluster_key;
+use crate::encryption::encrypted_headers;
 use crate::group::{BUCKET, inline, object_key};
+use crate::lifecycle_steps::rules;
+use crate::storage_classes::{class_pool, map, register_with_class};
 
 const ETAG: ETag = ETag::from_md5([8; 16]);
 
@@ -210,5 +214,29 @@ fn maintenance_and_repair_are_refused_before_version_5() {
     ] {
         assert_eq!(adapted(&mutation, 4), Err(Refusal::UpgradeIncomplete));
         assert_eq!(adapted(&mutation, 5), Ok(mutation));
+    }
+}
+
+#[test]
+fn encryption_lifecycle_and_class_targets_are_refused_before_version_6() {
+    let (bucket, epoch, change) = (BUCKET, Epoch::new(1), rules(true));
+    let scan = LifecycleMutation::StartScan { bucket };
+    for mutation in [
+        put(|object| object.headers = encrypted_headers(b"key")),
+        create(|upload| upload.headers = encrypted_headers(b"key")),
+        Mutation::Data(DataMutation::ResealDataKeys(Vec::new())),
+        Mutation::Data(DataMutation::Lifecycle(scan)),
+        Mutation::Data(DataMutation::ChangeSettings {
+            bucket,
+            epoch,
+            change,
+        }),
+        Mutation::Root(RootMutation::PutClusterKey(cluster_key("a", 1, 1))),
+        Mutation::Root(register_with_class("hdd")),
+        Mutation::Root(class_pool("", false)),
+        Mutation::Root(map(None)),
+    ] {
+        assert_eq!(adapted(&mutation, 5), Err(Refusal::UpgradeIncomplete));
+        assert_eq!(adapted(&mutation, 6), Ok(mutation));
     }
 }

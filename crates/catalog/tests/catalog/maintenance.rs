@@ -15,9 +15,9 @@ use crate::root::{create_groups, create_pool, register, root, topology};
 
 const GROUP: PlacementGroupId = PlacementGroupId::new(1);
 
-const CHANGED: Result<bool, Refusal> = Ok(true);
+pub(crate) const CHANGED: Result<bool, Refusal> = Ok(true);
 
-const UNCHANGED: Result<bool, Refusal> = Ok(false);
+pub(crate) const UNCHANGED: Result<bool, Refusal> = Ok(false);
 
 /// Returns a cluster with the disks 1 to 6 on nodes of the same numbers, and a 2+1 group on the first three.
 fn cluster() -> Group {
@@ -32,7 +32,7 @@ fn cluster() -> Group {
 }
 
 /// Applies a mutation one millisecond after the last, and returns whether it has changed the topology.
-fn mutate(group: &mut Group, mutation: RootMutation) -> Result<bool, Refusal> {
+pub(crate) fn mutate(group: &mut Group, mutation: RootMutation) -> Result<bool, Refusal> {
     group.now = group.now.plus_millis(1);
     let before = topology(group);
     let result = group.mutate_root(mutation);

@@ -34,6 +34,7 @@ proptest! {
         rows in btree_map(vec(0_u8..3, 0..3), any::<u8>(), 0..12),
         writes in vec((vec(0_u8..3, 0..3), any::<Option<u8>>()), 0..12),
         from in vec(0_u8..3, 0..3),
+        end in vec(0_u8..3, 0..3),
     ) {
         let store: BTreeStore = rows
             .into_iter()
@@ -52,5 +53,8 @@ proptest! {
         }
         assert_eq!(rows_from(overlay.cursor(), &from), rows_from(changed.cursor(), &from));
         assert_eq!(overlay.get(&from).unwrap(), changed.get(&from).unwrap());
+        let mut before_end = rows_from(changed.cursor(), &from);
+        before_end.retain(|(key, _)| *key < end);
+        assert_eq!(rows_from(overlay.cursor_before(&end), &from), before_end);
     }
 }

@@ -9,17 +9,17 @@ use cairn_types::version::Versioning;
 
 use crate::group::{BUCKET, Group, MutationResult, extent, inline, object};
 
-fn purge(group: &mut Group, epoch: u64) -> MutationResult {
+pub(crate) fn purge(group: &mut Group, epoch: u64) -> MutationResult {
     let (bucket, epoch) = (BUCKET, Epoch::new(epoch));
     group.mutate(DataMutation::PurgeBucket { bucket, epoch })
 }
 
-fn fence(group: &mut Group, epoch: u64) -> MutationResult {
+pub(crate) fn fence(group: &mut Group, epoch: u64) -> MutationResult {
     let (bucket, epoch) = (BUCKET, Epoch::new(epoch));
     group.mutate(DataMutation::FenceBucket { bucket, epoch })
 }
 
-fn drain(group: &mut Group, epoch: u64) -> MutationResult {
+pub(crate) fn drain(group: &mut Group, epoch: u64) -> MutationResult {
     group.mutate(DataMutation::DrainBucket {
         bucket: BUCKET,
         epoch: Epoch::new(epoch),

@@ -31,7 +31,7 @@ fn put_blobs(group: &mut Group, key: &str, count: u64) -> Vec<BlobId> {
     blobs
 }
 
-fn replace(group: &mut Group, old: BlobId, new: &[Extent]) -> MutationResult {
+pub(crate) fn replace(group: &mut Group, old: BlobId, new: &[Extent]) -> MutationResult {
     let new = new.to_vec();
     let result = group.mutate(DataMutation::ReplaceBlob { old, new });
     group.audit();

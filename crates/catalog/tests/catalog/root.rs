@@ -56,6 +56,7 @@ pub(crate) fn disk(id: u128, node: u64) -> Disk {
         id: DiskId::new(id),
         node: NodeId::new(node),
         capacity_bytes: 1 << 40,
+        class: String::new(),
     }
 }
 
@@ -73,6 +74,7 @@ pub(crate) fn create_pool(id: u32, name: &str, profile: &str) -> RootMutation {
         profile: Profile::parse(profile).unwrap(),
         cell_len: 1 << 20,
         is_fallback: false,
+        disk_class: None,
     }
 }
 
@@ -255,6 +257,7 @@ fn invalid_registrations_and_pools_are_refused() {
             profile: Profile::parse("1+0").unwrap(),
             cell_len,
             is_fallback: false,
+            disk_class: None,
         });
         assert_eq!(refused, Err(malformed()));
     }

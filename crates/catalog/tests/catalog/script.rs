@@ -403,7 +403,9 @@ impl Script {
         let len = match &content {
             Content::Inline(bytes) => bytes.len() as u64,
             Content::Extents(extents) => extents.iter().map(|extent| extent.plain_len).sum(),
-            Content::Parts { .. } => unreachable!("only completed uploads have parts"),
+            Content::Parts { .. } | Content::Archived => {
+                unreachable!("new objects have inline bytes or blobs")
+            }
         };
         let body = Body { byte: 0, len };
         NewObject {

@@ -13,13 +13,17 @@ const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
 pub(crate) fn create(group: &mut Group, key: &str) -> UploadKey {
+    create_with(group, key, ObjectHeaders::default())
+}
+
+pub(crate) fn create_with(group: &mut Group, key: &str, headers: ObjectHeaders) -> UploadKey {
     let created = group.mutate(DataMutation::CreateUpload {
         bucket: BUCKET,
         key: object_key(key),
         upload: NewUpload {
             settings: cairn_types::settings::ObjectSettings::default(),
             initiator: None,
-            headers: ObjectHeaders::default(),
+            headers,
             checksum: None,
             ..NewUpload::default()
         },
@@ -34,7 +38,7 @@ pub(crate) fn create(group: &mut Group, key: &str) -> UploadKey {
     }
 }
 
-fn etag() -> ETag {
+pub(crate) fn etag() -> ETag {
     ETag::from_md5([8; 16])
 }
 
@@ -64,7 +68,7 @@ pub(crate) fn put_part(
     })
 }
 
-fn complete(
+pub(crate) fn complete(
     group: &mut Group,
     upload: &UploadKey,
     numbers: impl Iterator<Item = u16>,

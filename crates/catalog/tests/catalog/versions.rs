@@ -22,7 +22,7 @@ fn set(group: &mut Group, versioning: Versioning) -> MutationResult {
     })
 }
 
-fn with_versions() -> Group {
+pub(crate) fn with_versions() -> Group {
     let mut group = Group::with_bucket();
     assert!(set(&mut group, Versioning::Enabled).is_ok());
     group
@@ -35,7 +35,7 @@ fn put(group: &mut Group, key: &str, bytes: &'static [u8]) -> Committed {
     }
 }
 
-fn delete(group: &mut Group, key: &str, version: Option<NamedVersion>) -> Deleted {
+pub(crate) fn delete(group: &mut Group, key: &str, version: Option<NamedVersion>) -> Deleted {
     let key = object_key(key);
     let deleted = group.mutate(DataMutation::DeleteObjects {
         bucket: BUCKET,
@@ -50,7 +50,7 @@ fn delete(group: &mut Group, key: &str, version: Option<NamedVersion>) -> Delete
     }
 }
 
-fn add_delete_marker(group: &mut Group, key: &str) -> (VersionId, bool) {
+pub(crate) fn add_delete_marker(group: &mut Group, key: &str) -> (VersionId, bool) {
     match delete(group, key, None) {
         Deleted::Marked { version, is_null } => (version, is_null),
         other => panic!("{other:?}"),

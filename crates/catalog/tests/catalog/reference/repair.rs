@@ -19,7 +19,8 @@ impl Model {
                     let Some(object) = &one.object else { continue };
                     let (version, is_null) = (one.version, one.is_null);
                     let holder = BlobHolder::Version { version, is_null };
-                    holders.push((key, holder, &object.new.content));
+                    let class = object.new.headers.storage_class;
+                    holders.push((key, holder, &object.new.content, class));
                     if let Content::Parts { upload, .. } = object.new.content {
                         holders.extend(object.parts.iter().map(|(&number, part)| {
                             let holder = BlobHolder::Part {
@@ -27,7 +28,7 @@ impl Model {
                                 number,
                                 is_completed: true,
                             };
-                            (key, holder, &part.content)
+                            (key, holder, &part.content, class)
                         }));
                     }
                 }
@@ -39,10 +40,10 @@ impl Model {
                         number,
                         is_completed: false,
                     };
-                    (key, holder, &part.content)
+                    (key, holder, &part.content, open.new.headers.storage_class)
                 }));
             }
-            for (key, holder, content) in holders {
+            for (key, holder, content, storage_class) in holders {
                 let is_version = matches!(holder, BlobHolder::Version { .. });
                 entries.extend(extents(content).iter().map(|extent| BlobEntry {
                     extent: self.as_repaired(extent),
@@ -50,6 +51,7 @@ impl Model {
                     key: key.clone(),
                     holder,
                     is_only_blob: is_version && extents(content).len() == 1,
+                    storage_class,
                 }));
             }
         }
