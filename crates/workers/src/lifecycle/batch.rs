@@ -1,0 +1,147 @@
+//! Processing of one page of due keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use cairn_client::QueryError;
+use cairn_client::topology::Layout;
+use cairn_types::id::BucketId;
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::data::{KeyDecision, KeyHistory};
+
+use super::BATCH_LEN;
+use super::backlog::{Backlog, DueRange, Position};
+use super::group::{GroupWorker, StepError, lock};
+use super::lanes::{BucketKey, Lane};
+
+/// Work that remains after the first page of a range.
+#[derive(Default)]
+pub(super) struct PageOutcome {
+    /// Unread part of the range.
+    pub(super) rest: Backlog,
+    /// Keys for which the reading lane has to run a job.
+    pub(super) jobs: Vec<BucketKey>,
+}
+
+/// Page with at least one due key.
+struct DuePage {
+    /// Part of the schedule that the page covers.
+    range: DueRange,
+    keys: BTreeMap<BucketId, Vec<(ObjectKey, KeyHistory)>>,
+    layout: Arc<Layout>,
+}
+
+/// Decides about the keys in the first page of a range, or passes them to their lanes. `reader` is the lane
+/// that calls, if any. A failure in one bucket does not affect the others.
+pub(super) async fn process_page(
+    worker: &GroupWorker<'_>,
+    range: DueRange,
+    reader: Option<Lane>,
+) -> PageOutcome {
+    let mut outcome = PageOutcome::default();
+    let page = match Box::pin(read_page(worker, &range)).await {
+        Ok(Some(page)) => page,
+        Ok(None) => return outcome,
+        Err(error) => {
+            worker.recover(error.into()).await;
+            outcome.rest.push(range);
+            return outcome;
+        }
+    };
+    outcome.rest.push_rest(range, page.range.last.clone());
+    let (mut left, mut failure) = (Vec::new(), None);
+    for (bucket, keys) in page.keys {
+        match Box::pin(decide_bucket(worker, &page.layout, bucket, keys)).await {
+            Ok(keys) => left.extend(keys),
+            Err(error) if error.is_bucket_gone() => {}
+            Err(error) => failure = Some(error),
+        }
+    }
+    let (mut other_lanes, mut has_claimed) = (BTreeSet::new(), false);
+    for (lane, key) in left {
+        if worker.lanes.is_claimed(&key) {
+            has_claimed = true;
+        } else if Some(lane) == reader {
+            outcome.jobs.push(key);
+        } else if other_lanes.insert(lane) {
+            worker.lanes.add(lane, page.range.clone());
+        }
+    }
+    if has_claimed || !outcome.jobs.is_empty() {
+        worker.lanes.add_started(page.range.clone());
+    }
+    if let Some(error) = failure {
+        worker.forget_rules();
+        lock(&worker.failed).push(page.range);
+        worker.recover(error).await;
+    }
+    outcome
+}
+
+async fn read_page(
+    worker: &GroupWorker<'_>,
+    range: &DueRange,
+) -> Result<Option<DuePage>, QueryError> {
+    let (after, until) = (Some(range.after.to_entry()), range.last.due);
+    let request = worker.schedule.due(worker.group, after, until, BATCH_LEN);
+    let mut entries = worker.limits.pacer.admit(request).await?;
+    entries.retain(|(entry, _)| Position::of(entry) <= range.last);
+    let Some((last, _)) = entries.last() else {
+        return Ok(None);
+    };
+    let mut page = DuePage {
+        range: DueRange {
+            after: range.after.clone(),
+            last: Position::of(last),
+        },
+        keys: BTreeMap::new(),
+        layout: worker.process.topology.refresh().await?,
+    };
+    for (entry, history) in entries {
+        let keys = page.keys.entry(entry.bucket).or_default();
+        keys.push((entry.key, history));
+    }
+    Ok(Some(page))
+}
+
+/// Sends the decisions that need neither a transfer nor further pages. Returns the other keys with their lanes.
+async fn decide_bucket(
+    worker: &GroupWorker<'_>,
+    layout: &Layout,
+    bucket: BucketId,
+    keys: Vec<(ObjectKey, KeyHistory)>,
+) -> Result<Vec<(Lane, BucketKey)>, StepError> {
+    let rules = worker.rules(bucket).await?;
+    let (mut left, mut decisions, mut action_count) = (Vec::new(), Vec::new(), 0);
+    for (key, history) in keys {
+        let mut evaluation = worker.evaluate(&rules, layout, &key);
+        let work = evaluation.page(&history);
+        let is_long = history.has_more_versions || work.actions.len() > BATCH_LEN as usize;
+        let next = match work.transfers.iter().map(Lane::of).min() {
+            None if !is_long => evaluation.next_due(),
+            // The actions do not wait for the transfer, which the next evaluation finds again.
+            Some(_) if !is_long && !work.actions.is_empty() => Some(worker.now()),
+            lane => {
+                left.push((lane.unwrap_or(Lane::LongHistory), (bucket, key)));
+                continue;
+            }
+        };
+        action_count += work.actions.len();
+        if action_count > BATCH_LEN as usize {
+            worker
+                .decide(&rules, std::mem::take(&mut decisions))
+                .await?;
+            action_count = work.actions.len();
+        }
+        decisions.push(KeyDecision {
+            key,
+            stamp: history.stamp,
+            actions: work.actions,
+            next,
+        });
+    }
+    if !decisions.is_empty() {
+        worker.decide(&rules, decisions).await?;
+    }
+    Ok(left)
+}

@@ -1,0 +1,254 @@
+//! Access to one data group: its time, the rules of its buckets, and decisions.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use cairn_client::topology::Layout;
+use cairn_client::{MutateError, QueryError, Schedule};
+use cairn_lifecycle::{Conditions, Configuration, Evaluation, Work};
+use cairn_runtime::millis;
+use cairn_types::id::{BucketId, GroupId};
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::data::{KeyAction, KeyDecision, KeyHistory};
+use cairn_types::namespace::{Refusal, SettingsGuard};
+use cairn_types::settings::DocumentKind;
+use cairn_types::time::Timestamp;
+use cairn_types::version::Versioning;
+
+use super::backlog::Backlog;
+use super::lanes::Lanes;
+use super::{Lifecycle, ProcessLimits, RETRY_INTERVAL};
+
+/// Maximum number of buckets whose rules are cached for a group.
+const CACHED_BUCKETS_MAX: usize = 64;
+
+/// State that the tasks for one data group share.
+pub(super) struct GroupWorker<'a> {
+    pub(super) process: &'a Lifecycle,
+    pub(super) limits: &'a ProcessLimits,
+    pub(super) group: GroupId,
+    pub(super) schedule: Schedule,
+    pub(super) lanes: Lanes,
+    /// Ranges with keys whose decisions failed. The next poll adds them to the backlog again.
+    pub(super) failed: Mutex<Backlog>,
+    /// Latest known value of the group's clock.
+    clock_ms: AtomicU64,
+    /// Possibly outdated rules. Their guards keep decisions by old rules from being applied.
+    rules: Mutex<HashMap<BucketId, Arc<BucketRules>>>,
+}
+
+/// Settings of a bucket that evaluations depend on.
+pub(super) struct BucketRules {
+    pub(super) guard: SettingsGuard,
+    versioning: Option<Versioning>,
+    /// Empty if the bucket has no lifecycle document, or an unreadable one.
+    configuration: Configuration,
+    is_unreadable: bool,
+}
+
+/// Evaluation that postpones the work which is unsafe or impossible at present.
+pub(super) struct KeyEvaluation<'a> {
+    evaluation: Evaluation<'a>,
+    /// Whether the collector is off, as it is after a restore of the metadata. Such metadata may lack a later
+    /// lock, a later change of the rules, or the completion of an upload.
+    keeps_data: bool,
+    is_postponed: bool,
+    review_at: Timestamp,
+}
+
+/// Failure of a request to a data group.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StepError {
+    #[error("read metadata: {0}")]
+    Query(#[from] QueryError),
+    #[error("change metadata: {0}")]
+    Mutate(#[from] MutateError),
+}
+
+impl<'a> GroupWorker<'a> {
+    pub(super) fn new(process: &'a Lifecycle, limits: &'a ProcessLimits, group: GroupId) -> Self {
+        Self {
+            process,
+            limits,
+            group,
+            schedule: Schedule::new(process.meta.clone()),
+            lanes: Lanes::new(),
+            failed: Mutex::default(),
+            clock_ms: AtomicU64::new(0),
+            rules: Mutex::default(),
+        }
+    }
+
+    /// Returns the time that the group's clock would have after a command of this process.
+    pub(super) fn now(&self) -> Timestamp {
+        let group = Timestamp::from_millis(self.clock_ms.load(Ordering::Relaxed));
+        group.max(self.process.meta.clock().now())
+    }
+
+    pub(super) fn observe_clock(&self, clock: Timestamp) {
+        self.clock_ms.store(clock.as_millis(), Ordering::Relaxed);
+    }
+
+    /// Returns the cached rules of a bucket, or reads them.
+    pub(super) async fn rules(&self, bucket: BucketId) -> Result<Arc<BucketRules>, QueryError> {
+        if let Some(rules) = lock(&self.rules).get(&bucket) {
+            return Ok(Arc::clone(rules));
+        }
+        let settings = self.schedule.settings(self.group, bucket).await?;
+        let document = settings.documents.get(&DocumentKind::Lifecycle);
+        let configuration = document.map(Configuration::from_document).transpose();
+        if let Err(error) = &configuration {
+            tracing::error!(%error, %bucket, "skipped the lifecycle rules of a bucket");
+            self.count_failure("rules");
+        }
+        let rules = Arc::new(BucketRules {
+            guard: SettingsGuard {
+                bucket,
+                settings: settings.epoch,
+            },
+            versioning: settings.versioning,
+            is_unreadable: configuration.is_err(),
+            configuration: configuration.ok().flatten().unwrap_or_default(),
+        });
+        let mut cache = lock(&self.rules);
+        if cache.len() >= CACHED_BUCKETS_MAX {
+            cache.clear();
+        }
+        cache.insert(bucket, Arc::clone(&rules));
+        Ok(rules)
+    }
+
+    /// Removes all rules from the cache.
+    pub(super) fn forget_rules(&self) {
+        lock(&self.rules).clear();
+    }
+
+    /// Starts the evaluation of a key. `layout` must be refreshed after the key's history was read: a new
+    /// target of a storage class makes each key due only once.
+    pub(super) fn evaluate<'r>(
+        &self,
+        rules: &'r BucketRules,
+        layout: &'r Layout,
+        key: &ObjectKey,
+    ) -> KeyEvaluation<'r> {
+        let now = self.now();
+        let conditions = Conditions {
+            configuration: &rules.configuration,
+            versioning: rules.versioning,
+            targets: &layout.topology().storage_classes,
+            day: self.process.day,
+            now,
+        };
+        self.count("cairn_lifecycle_evaluated_keys_total", &[]);
+        KeyEvaluation {
+            evaluation: Evaluation::new(conditions, key.as_str()),
+            keeps_data: layout.controls().is_collector_off,
+            is_postponed: rules.is_unreadable,
+            review_at: now.plus_millis(millis(self.process.review_interval())),
+        }
+    }
+
+    /// Sends decisions in one command, and returns whether all actions were applied. In either case, the keys
+    /// have left their positions in the schedule, and none is due before the group's clock.
+    pub(super) async fn decide(
+        &self,
+        rules: &BucketRules,
+        decisions: Vec<KeyDecision>,
+    ) -> Result<bool, MutateError> {
+        let actions = decisions.iter().flat_map(|decision| &decision.actions);
+        let labels: Vec<_> = actions.map(action_label).collect();
+        let request = self.schedule.decide(self.group, rules.guard, decisions);
+        let applied = self.command(Box::pin(request)).await?;
+        for (label, _) in labels.iter().zip(&applied).filter(|(_, done)| **done) {
+            self.count("cairn_lifecycle_actions_total", &[("action", label)]);
+        }
+        Ok(!applied.contains(&false))
+    }
+
+    /// Paces and counts a change of the metadata.
+    pub(super) async fn command<T>(&self, request: impl Future<Output = T>) -> T {
+        self.count("cairn_lifecycle_commands_total", &[]);
+        self.limits.pacer.admit(request).await
+    }
+
+    /// Prepares the retry of a failed step: drops outdated rules, or reports the failure and pauses.
+    pub(super) async fn recover(&self, error: StepError) {
+        if matches!(error.refusal(), Some(Refusal::SettingsChanged)) {
+            self.forget_rules();
+            return;
+        }
+        tracing::debug!(%error, group = %self.group, "failed to process due keys");
+        self.count_failure("metadata");
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+
+    pub(super) fn count_failure(&self, step: &str) {
+        self.count("cairn_lifecycle_failures_total", &[("step", step)]);
+    }
+
+    fn count(&self, name: &str, labels: &[(&str, &str)]) {
+        self.process.metrics.counter(name, labels).inc();
+    }
+}
+
+impl KeyEvaluation<'_> {
+    /// Returns the work for the next page of the history.
+    pub(super) fn page(&mut self, page: &KeyHistory) -> Work {
+        let mut work = self.evaluation.page(page);
+        if self.keeps_data && work.actions.iter().any(is_deletion) {
+            work.actions.retain(|action| !is_deletion(action));
+            self.is_postponed = true;
+        }
+        work
+    }
+
+    /// Returns the time of the next evaluation, once all pages are evaluated.
+    pub(super) fn next_due(&self) -> Option<Timestamp> {
+        let review = self.is_postponed.then_some(self.review_at);
+        review.or(self.evaluation.next_due())
+    }
+}
+
+impl StepError {
+    /// Whether the bucket was deleted, so that its keys need no decision.
+    pub(super) const fn is_bucket_gone(&self) -> bool {
+        matches!(self.refusal(), Some(Refusal::NoSuchBucket))
+    }
+
+    const fn refusal(&self) -> Option<&Refusal> {
+        match self {
+            Self::Query(QueryError::Refused(refusal))
+            | Self::Mutate(MutateError::Refused(refusal)) => Some(refusal),
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+const fn is_deletion(action: &KeyAction) -> bool {
+    matches!(
+        action,
+        KeyAction::ExpireCurrent(_)
+            | KeyAction::RemoveNoncurrent(_)
+            | KeyAction::RemoveExpiredMarker(_)
+            | KeyAction::AbortUpload(_)
+    )
+}
+
+const fn action_label(action: &KeyAction) -> &'static str {
+    match action {
+        KeyAction::ExpireCurrent(_) => "expire",
+        KeyAction::RemoveNoncurrent(_) => "remove_noncurrent",
+        KeyAction::RemoveExpiredMarker(_) => "remove_marker",
+        KeyAction::AbortUpload(_) => "abort_upload",
+        KeyAction::SetClass { .. } => "transition",
+        KeyAction::Archive { .. } => "archive",
+        KeyAction::BeginRestore { .. } => "begin_restore",
+        KeyAction::FinishRestore { .. } => "finish_restore",
+        KeyAction::EndRestore(_) => "end_restore",
+    }
+}

@@ -1,0 +1,242 @@
+//! Queues for keys whose work takes long. Each has limits of its own, so that a slow or unreachable cold tier
+//! delays only the keys that need it.
+//!
+//! A waiting key costs neither a write nor memory: it stays due, and its lane keeps only a range of the
+//! schedule that contains it.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use cairn_lifecycle::{Transfer, TransferKind};
+use cairn_types::id::BucketId;
+use cairn_types::name::ObjectKey;
+use cairn_types::storage_class::StorageClass;
+use futures::{StreamExt, stream};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+
+use super::backlog::{Backlog, DueRange};
+use super::group::{GroupWorker, lock};
+use super::{batch, job};
+
+/// Maximum number of jobs per lane in a group, and of transfers per lane in the process.
+const CONCURRENCY: usize = 4;
+
+/// First and longest backoff of a key whose transfer has failed.
+const KEY_BACKOFFS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(10));
+
+/// First and longest pause before a transfer if the previous ones of its lane have failed.
+const LANE_BACKOFFS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(3));
+
+/// Maximum number of keys whose failures are counted. Beyond it, all counts start again.
+const FAILING_KEYS_MAX: usize = 4096;
+
+pub(super) type BucketKey = (BucketId, ObjectKey);
+
+/// Kind of slow work. A key with several kinds waits in the first lane.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Lane {
+    /// Restores of versions of this class.
+    Restore(StorageClass),
+    /// Transitions to this class.
+    Transition(StorageClass),
+    /// Keys with more versions or actions than one request takes.
+    LongHistory,
+}
+
+/// Lanes of one data group.
+pub(super) struct Lanes {
+    queues: BTreeMap<Lane, LaneQueue>,
+    /// Ranges with keys whose jobs are running or about to run.
+    started: Mutex<Backlog>,
+    /// Keys with a running job.
+    claimed: Mutex<HashSet<BucketKey>>,
+    /// Number of consecutive jobs with a failed transfer, by key.
+    failures: Mutex<HashMap<BucketKey, u32>>,
+}
+
+#[derive(Default)]
+struct LaneQueue {
+    backlog: Mutex<Backlog>,
+    added: Notify,
+}
+
+/// Exclusive right to run a job for a key, until it is dropped.
+pub(super) struct Claim<'a> {
+    lanes: &'a Lanes,
+    key: BucketKey,
+}
+
+/// Limit on the transfers of one lane in the process.
+pub(super) struct TransferSlots {
+    permits: Semaphore,
+    consecutive_failures: AtomicU32,
+}
+
+/// Runs the jobs of a lane, forever. Cancel safe.
+pub(super) async fn run(worker: &GroupWorker<'_>, lane: Lane) {
+    let pages = stream::repeat(lane).then(|lane| Box::pin(next_jobs(worker, lane)));
+    let keys = pages.flat_map(stream::iter).boxed();
+    keys.for_each_concurrent(CONCURRENCY, |key| job::run(worker, key))
+        .await;
+}
+
+/// Returns the keys of a lane in its next page. If there is no page, waits for one and returns no keys.
+async fn next_jobs(worker: &GroupWorker<'_>, lane: Lane) -> Vec<BucketKey> {
+    let queue = worker.lanes.queue(lane);
+    let Some(range) = lock(&queue.backlog).pop() else {
+        queue.added.notified().await;
+        return Vec::new();
+    };
+    let mut outcome = batch::process_page(worker, range, Some(lane)).await;
+    lock(&queue.backlog).append(&mut outcome.rest);
+    outcome.jobs
+}
+
+impl Lane {
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        let restores = StorageClass::ALL.map(Self::Restore).into_iter();
+        let transitions = StorageClass::ALL.map(Self::Transition);
+        restores.chain(transitions).chain([Self::LongHistory])
+    }
+
+    pub(super) const fn of(transfer: &Transfer) -> Self {
+        match transfer.kind {
+            TransferKind::Transition => Self::Transition(transfer.class),
+            TransferKind::Restore { .. } => Self::Restore(transfer.class),
+        }
+    }
+}
+
+impl Lanes {
+    pub(super) fn new() -> Self {
+        Self {
+            queues: Lane::all()
+                .map(|lane| (lane, LaneQueue::default()))
+                .collect(),
+            started: Mutex::default(),
+            claimed: Mutex::default(),
+            failures: Mutex::default(),
+        }
+    }
+
+    /// Adds a range that contains keys of a lane.
+    pub(super) fn add(&self, lane: Lane, range: DueRange) {
+        let queue = self.queue(lane);
+        lock(&queue.backlog).push(range);
+        queue.added.notify_one();
+    }
+
+    /// Adds a range that contains keys with a job, so that they can expire even if the job stalls.
+    pub(super) fn add_started(&self, range: DueRange) {
+        lock(&self.started).push(range);
+    }
+
+    /// Empties the lanes, and returns one range with all keys that may be unfinished.
+    pub(super) fn take_unfinished(&self) -> Option<DueRange> {
+        let mut all = std::mem::take(&mut *lock(&self.started));
+        for queue in self.queues.values() {
+            all.append(&mut lock(&queue.backlog));
+        }
+        all.into_span()
+    }
+
+    /// Claims a key; `None` if it has a running job.
+    pub(super) fn claim(&self, key: BucketKey) -> Option<Claim<'_>> {
+        let is_new = lock(&self.claimed).insert(key.clone());
+        is_new.then(|| Claim { lanes: self, key })
+    }
+
+    pub(super) fn is_claimed(&self, key: &BucketKey) -> bool {
+        lock(&self.claimed).contains(key)
+    }
+
+    /// Records a failed transfer of a key, and returns the time until its next attempt.
+    pub(super) fn record_failure(&self, key: &BucketKey) -> Duration {
+        let mut failures = lock(&self.failures);
+        if failures.len() >= FAILING_KEYS_MAX {
+            failures.clear();
+        }
+        let count = failures.entry(key.clone()).or_default();
+        *count = count.saturating_add(1);
+        backoff(*count, KEY_BACKOFFS)
+    }
+
+    pub(super) fn forget_failures(&self, key: &BucketKey) {
+        lock(&self.failures).remove(key);
+    }
+
+    fn queue(&self, lane: Lane) -> &LaneQueue {
+        self.queues.get(&lane).expect("every lane has a queue")
+    }
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        lock(&self.lanes.claimed).remove(&self.key);
+    }
+}
+
+impl TransferSlots {
+    pub(super) fn new() -> Self {
+        Self {
+            permits: Semaphore::new(CONCURRENCY),
+            consecutive_failures: AtomicU32::new(0),
+        }
+    }
+
+    /// Waits for a free slot, and after failures also for the backoff. Cancel safe.
+    pub(super) async fn acquire(&self) -> SemaphorePermit<'_> {
+        let permit = self.permits.acquire().await.expect("never closed");
+        let failures = self.consecutive_failures.load(Ordering::Relaxed);
+        if failures > 0 {
+            tokio::time::sleep(backoff(failures, LANE_BACKOFFS)).await;
+        }
+        permit
+    }
+
+    pub(super) fn record_success(&self) {
+        self.consecutive_failures.store(0, Ordering::Relaxed);
+    }
+
+    pub(super) fn record_failure(&self) {
+        self.consecutive_failures.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Returns a pause that doubles with each failure after the first.
+fn backoff(failures: u32, (first, longest): (Duration, Duration)) -> Duration {
+    let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
+    first.saturating_mul(factor).min(longest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(name: &str) -> BucketKey {
+        (BucketId::new(1), ObjectKey::parse(name).unwrap())
+    }
+
+    #[test]
+    fn key_has_one_job_at_a_time() {
+        let lanes = Lanes::new();
+        let claim = lanes.claim(key("a")).unwrap();
+        assert!(lanes.claim(key("a")).is_none());
+        assert!(lanes.is_claimed(&key("a")));
+        drop(claim);
+        assert!(lanes.claim(key("a")).is_some());
+    }
+
+    #[test]
+    fn backoff_of_a_key_grows_to_its_limit_and_does_not_affect_other_keys() {
+        let lanes = Lanes::new();
+        let fail = |name| lanes.record_failure(&key(name)).as_secs();
+        let pauses: Vec<_> = (0..100).map(|_| fail("a")).collect();
+        assert_eq!((&pauses[..3], pauses[99]), (&[1, 2, 4][..], 600));
+        assert_eq!(fail("b"), 1);
+        lanes.forget_failures(&key("a"));
+        assert_eq!(fail("a"), 1);
+    }
+}

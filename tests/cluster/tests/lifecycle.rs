@@ -1,0 +1,55 @@
+//! Lifecycle work continues on another metadata node when a leader is killed.
+
+use cairn_cluster_tests::cluster::Cluster;
+use cairn_cluster_tests::description::Role;
+use cairn_dev_tests::lifecycle::{expire_after, prefix_rule, put_rules};
+use cairn_dev_tests::wait;
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use crate::fixture::{STANDARD_CLUSTER, TIMEOUT, create_buckets, first_client, runtime};
+
+#[test]
+fn expiry_is_finished_by_the_successor_of_a_killed_leader() {
+    let runtime = runtime();
+    let arguments = [&STANDARD_CLUSTER[..], &["--set", "lifecycle.day=1s"]].concat();
+    let cluster = Cluster::start("lifecycle", &arguments);
+    let client = first_client(&cluster);
+    let bucket = &create_buckets(&runtime, &cluster, "expiry", 1).remove(0);
+    let put = |key: String| {
+        let (client, bucket) = (client.clone(), bucket.clone());
+        async move {
+            let response = client.put(&bucket, &key, "body".into()).await.unwrap();
+            assert_eq!(response.status, 200, "{}", response.text());
+        }
+    };
+    runtime.block_on(async {
+        for batch in 0..30 {
+            let puts = (0..32).map(|number| put(format!("soon/{batch}/{number}")));
+            puts.collect::<JoinSet<_>>().join_all().await;
+        }
+        put("stays".to_owned()).await;
+        // The first leader schedules this key, and is dead when it becomes due.
+        put("later".to_owned()).await;
+        let rules = [("soon/", 1), ("later", 8)];
+        let rules = rules.map(|(prefix, days)| prefix_rule(prefix, &expire_after(days)));
+        let response = client.send(put_rules(bucket, &rules)).await.unwrap();
+        assert_eq!(response.status, 200, "{}", response.text());
+    });
+
+    let leader = wait::poll(TIMEOUT, || {
+        let mut nodes = cluster.scrapes(Role::Meta).into_iter();
+        nodes.find(|(_, scrape)| scrape.count("cairn_lifecycle_actions_total", &[]) > 0)
+    });
+    cluster.kill(&[leader.unwrap().0]);
+
+    let keys = || runtime.block_on(client.list_keys(bucket));
+    let is_done = wait::until(TIMEOUT, || keys().is_some_and(|keys| keys == ["stays"]));
+    assert!(is_done, "{:?}", keys());
+    let list = cluster.admin_stdout(&["bucket", "list", "--json"]);
+    let list: Vec<Value> = serde_json::from_str(&list).unwrap();
+    let counters = list.iter().find(|entry| entry["name"] == **bucket).unwrap();
+    assert_eq!(counters["objects"], 1);
+    assert_eq!(counters["stored_bytes"], 4);
+    cluster.finish(&[]);
+}
