@@ -1,0 +1,344 @@
+//! Archiving to a cold tier, restores, and failures of either side.
+
+use std::fs;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use cairn_dev_tests::body::Pattern;
+use cairn_dev_tests::request::Request;
+use cairn_dev_tests::scratch::Scratch;
+use cairn_dev_tests::server::{ACCESS_KEY, Options, SECRET_KEY, Server};
+use cairn_dev_tests::xml;
+
+use super::relay::Relay;
+use super::{
+    CLASS, admin, all_have_class, bucket, eventually, md5, object, put_parts, send,
+    start_with_bucket, succeed, transition_all, with_short_days,
+};
+use crate::fixture::{BUCKET, KIB, MIB};
+
+/// Days of a restore that outlasts each test.
+const LONG: u32 = 10_000;
+
+const MAP_GLACIER: &str = "storage-class set GLACIER --tier cold";
+
+/// Server whose class `GLACIER` is mapped to another server, which it reaches through a relay.
+struct Pair {
+    server: Server,
+    tier: Server,
+    relay: Relay,
+    _scratches: [Scratch; 2],
+}
+
+impl Pair {
+    fn start(label: &str) -> Self {
+        let (own, remote) = (
+            Scratch::new(label),
+            Scratch::new(&format!("{label}-remote")),
+        );
+        let tier = start_with_bucket(&Options::new(&remote, remote.disks(1)));
+        let relay = Relay::start(tier.options().s3);
+        let secret = own.path().join("secret");
+        fs::write(&secret, SECRET_KEY).unwrap();
+        let options = with_short_days(Options::new(&own, own.disks(3)))
+            .env("CAIRN_TIERS_COLD_URL", &format!("s3://{BUCKET}/copies"))
+            .env(
+                "CAIRN_TIERS_COLD_ENDPOINT",
+                &format!("http://{}", relay.address),
+            )
+            .env("CAIRN_TIERS_COLD_ACCESS_KEY", ACCESS_KEY)
+            .env("CAIRN_TIERS_COLD_SECRET_KEY_FILE", secret.to_str().unwrap());
+        let server = start_with_bucket(&options);
+        admin(&server, MAP_GLACIER);
+        Self {
+            server,
+            tier,
+            relay,
+            _scratches: [own, remote],
+        }
+    }
+
+    fn copies(&self) -> Vec<String> {
+        xml::texts(&succeed(&self.tier, bucket("GET")).body, "Key")
+    }
+
+    fn open_uploads(&self) -> usize {
+        let listed = succeed(&self.tier, bucket("GET").query("uploads", ""));
+        xml::texts(&listed.body, "UploadId").len()
+    }
+}
+
+#[test]
+fn objects_of_all_kinds_are_archived_restored_and_deleted() {
+    let pair = Pair::start("tier-round");
+    let server = &pair.server;
+    let lens = [
+        ("empty", 0),
+        ("inline", 16 * KIB),
+        ("large", 9 * MIB + 1),
+        ("sse-c", 100 * KIB),
+        ("parts", 5 * MIB + 100),
+    ];
+    let objects = lens.map(|(key, len)| (key, Pattern::of(key, 0, len)));
+    for (key, pattern) in &objects[..4] {
+        succeed(server, keyed("PUT", key).body(pattern.bytes()));
+    }
+    put_parts(server, "parts", "STANDARD", objects[4].1.parts(5 * MIB));
+    let heads = || {
+        objects.map(|(key, _)| {
+            let head = succeed(server, keyed("HEAD", key));
+            ["etag", "last-modified", "content-length"]
+                .map(|name| head.header(name).unwrap().to_owned())
+        })
+    };
+    let has_no_shards = || server.scrape().count("cairn_disk_live_bytes", &[]) == 0;
+    let before = heads();
+
+    transition_all(server, "GLACIER");
+    eventually(server, || {
+        all_have_class(server, "GLACIER") && has_no_shards()
+    });
+    assert_eq!(heads(), before);
+    assert_eq!(pair.copies().len(), objects.len());
+    for copy in pair.copies() {
+        let stored = succeed(&pair.tier, object("GET", &copy)).body;
+        for (key, pattern) in &objects[1..] {
+            let clear = pattern.range(0..16);
+            assert!(
+                stored.windows(16).take(1000).all(|window| window != clear),
+                "{key}"
+            );
+        }
+    }
+    let copy = || object("PUT", "copy").header("x-amz-copy-source", format!("{BUCKET}/inline"));
+    assert_eq!(send(server, copy()).code().unwrap(), "InvalidObjectState");
+
+    for (key, pattern) in &objects {
+        assert!(is_archived(server, key), "{key}");
+        assert_eq!(restore(server, key, LONG), 202);
+        await_restore(server, key, &pattern.bytes());
+    }
+    assert_eq!(heads(), before);
+    succeed(server, copy());
+    succeed(server, object("DELETE", "copy"));
+
+    for (key, _) in objects {
+        assert_eq!(restore(server, key, 1), 200);
+        eventually(server, || is_archived(server, key));
+        assert_eq!(restore_header(server, key), "");
+    }
+    eventually(server, has_no_shards);
+    assert_eq!(restore(server, "parts", LONG), 202);
+    await_restore(server, "parts", &objects[4].1.bytes());
+
+    for (key, _) in objects {
+        succeed(server, object("DELETE", key));
+    }
+    succeed(server, bucket("DELETE"));
+    eventually(server, || pair.copies().is_empty() && has_no_shards());
+    assert_eq!(server.error_lines(), Vec::<String>::new());
+}
+
+/// Without encryption, only the digest can reveal the damage.
+#[test]
+fn damaged_or_missing_copy_is_not_restored_until_it_is_put_back() {
+    let mut pair = Pair::start("tier-damage");
+    let options = pair.server.options().clone();
+    pair.server.kill();
+    pair.server = Server::start(&options.env("CAIRN_ENCRYPTION_ENABLED", "false"));
+    let (server, tier) = (&pair.server, &pair.tier);
+    let content = put_cold(server, "key", 100 * KIB);
+    eventually(server, || is_archived(server, "key"));
+    let copy = pair.copies().remove(0);
+    let mut flipped = content.to_vec();
+    flipped[70_000] ^= 1;
+    for (damage, reason) in [
+        (object("PUT", &copy).body(flipped), "the copy is damaged"),
+        (
+            object("PUT", &copy).body(content.slice(1..)),
+            "bytes instead of",
+        ),
+        (object("DELETE", &copy), "NoSuchKey"),
+    ] {
+        succeed(tier, damage);
+        assert_eq!(restore(server, "key", LONG), 202);
+        eventually(server, || server.log().contains(reason));
+        assert!(is_archived(server, "key"));
+        assert_eq!(restore_header(server, "key"), "ongoing-request=\"true\"");
+        assert_eq!(restore(server, "key", LONG), 409);
+
+        succeed(tier, object("PUT", &copy).body(content.clone()));
+        await_restore(server, "key", &content);
+        assert_eq!(restore(server, "key", 1), 200);
+        eventually(server, || is_archived(server, "key"));
+    }
+    assert!(failures(server, "restore") >= 3);
+}
+
+#[test]
+fn tier_that_is_away_or_unknown_only_delays_the_work() {
+    let mut pair = Pair::start("tier-away");
+    let server = &pair.server;
+    let [old, _] = ["old", "deleted"].map(|key| put_cold(server, key, 100 * KIB));
+    eventually(server, || {
+        is_archived(server, "old") && is_archived(server, "deleted")
+    });
+    let (options, tier_options) = (server.options().clone(), pair.tier.options().clone());
+    let all_fail = |server: &Server| {
+        ["archive", "restore", "delete"]
+            .iter()
+            .all(|operation| failures(server, operation) > 0)
+    };
+
+    pair.tier.kill();
+    let new = put_cold(server, "new", 100 * KIB);
+    assert_eq!(restore(server, "old", LONG), 202);
+    succeed(server, object("DELETE", "deleted"));
+    eventually(server, || all_fail(server));
+
+    pair.server.kill();
+    pair.tier = Server::start(&tier_options);
+    let mut without_tier = options.clone();
+    without_tier
+        .environment
+        .retain(|(name, _)| !name.starts_with("CAIRN_TIERS"));
+    let server = Server::start(&without_tier);
+    eventually(&server, || {
+        all_fail(&server) && server.log().contains("add [tiers.cold]")
+    });
+    assert!(succeed(&server, object("GET", "new")).body == new);
+
+    server.kill();
+    pair.server = Server::start(&options);
+    let server = &pair.server;
+    await_restore(server, "old", &old);
+    eventually(server, || {
+        is_archived(server, "new") && pair.copies().len() == 2
+    });
+}
+
+#[test]
+fn kill_during_an_upload_or_a_restore_loses_nothing_and_leaves_nothing() {
+    let mut pair = Pair::start("tier-kill");
+    let (options, content) = (
+        pair.server.options().clone(),
+        Pattern::of("key", 0, 11 * MIB),
+    );
+    pair.relay.allow(9 * MIB);
+    put_parts(&pair.server, "key", "GLACIER", content.parts(5 * MIB));
+    eventually(&pair.server, || pair.relay.is_stalled());
+    assert_eq!(pair.open_uploads(), 1);
+    assert!(succeed(&pair.server, object("GET", "key")).body == content.bytes());
+    pair.server.kill();
+    pair.relay.allow(u64::MAX);
+    pair.server = Server::start(&options);
+    eventually(&pair.server, || {
+        is_archived(&pair.server, "key") && pair.open_uploads() == 0
+    });
+    assert_eq!(pair.copies().len(), 1);
+
+    pair.relay.allow(9 * MIB);
+    assert_eq!(restore(&pair.server, "key", LONG), 202);
+    eventually(&pair.server, || pair.relay.is_stalled());
+    assert!(is_archived(&pair.server, "key"));
+    pair.server.kill();
+    pair.relay.allow(u64::MAX);
+    await_restore(&Server::start(&options), "key", &content.bytes());
+}
+
+#[test]
+fn overwrite_during_the_upload_wins_and_the_copy_is_deleted() {
+    let pair = Pair::start("tier-overwrite");
+    let server = &pair.server;
+    pair.relay.allow(50 * KIB);
+    put_cold(server, "key", 100 * KIB);
+    eventually(server, || pair.relay.is_stalled());
+    succeed(server, object("PUT", "key").body("new"));
+    pair.relay.allow(u64::MAX);
+    eventually(server, || {
+        server
+            .scrape()
+            .count("cairn_tier_deleted_copies_total", &[])
+            == 1
+    });
+    assert_eq!(pair.copies(), Vec::<String>::new());
+    assert_eq!(succeed(server, object("GET", "key")).text(), "new");
+}
+
+#[test]
+fn mapping_archives_existing_versions_and_they_stay_restorable_without_it() {
+    let pair = Pair::start("tier-existing");
+    let server = &pair.server;
+    admin(server, "storage-class unset GLACIER");
+    let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+    succeed(
+        server,
+        bucket("PUT").query("versioning", "").body(versioning),
+    );
+    put_cold(server, "key", KIB);
+    let content = put_cold(server, "key", 100 * KIB);
+    assert!(!is_archived(server, "key"));
+
+    admin(server, MAP_GLACIER);
+    eventually(server, || {
+        is_archived(server, "key") && pair.copies().len() == 2
+    });
+    admin(server, "storage-class unset GLACIER");
+    assert_eq!(restore(server, "key", LONG), 202);
+    await_restore(server, "key", &content);
+}
+
+/// Creates a request for an object, with the customer's key if the object is `sse-c`.
+fn keyed(method: &'static str, key: &str) -> Request {
+    const SECRET: [u8; 32] = [7; 32];
+    if key != "sse-c" {
+        return object(method, key);
+    }
+    let name = |suffix| format!("x-amz-server-side-encryption-customer-{suffix}");
+    object(method, key)
+        .header(&name("algorithm"), "AES256")
+        .header(&name("key"), BASE64_STANDARD.encode(SECRET))
+        .header(&name("key-md5"), md5(&SECRET))
+}
+
+/// Stores an object of the class `GLACIER`, and returns its bytes.
+fn put_cold(server: &Server, key: &str, len: u64) -> Bytes {
+    let content = Pattern::of(key, 0, len).bytes();
+    succeed(
+        server,
+        object("PUT", key)
+            .header(CLASS, "GLACIER")
+            .body(content.clone()),
+    );
+    content
+}
+
+fn is_archived(server: &Server, key: &str) -> bool {
+    let response = send(server, keyed("GET", key).header("range", "bytes=0-0"));
+    response.status == 403 && response.code().unwrap() == "InvalidObjectState"
+}
+
+/// Requests a restore, and returns the status of the response.
+fn restore(server: &Server, key: &str, days: u32) -> u16 {
+    let body = format!("<RestoreRequest><Days>{days}</Days></RestoreRequest>");
+    send(server, object("POST", key).query("restore", "").body(body)).status
+}
+
+fn restore_header(server: &Server, key: &str) -> String {
+    let head = succeed(server, keyed("HEAD", key));
+    head.header("x-amz-restore").unwrap_or_default().to_owned()
+}
+
+#[track_caller]
+fn await_restore(server: &Server, key: &str, content: &[u8]) {
+    eventually(server, || {
+        restore_header(server, key).starts_with("ongoing-request=\"false\", expiry-date=")
+    });
+    assert!(succeed(server, keyed("GET", key)).body == content, "{key}");
+}
+
+fn failures(server: &Server, operation: &str) -> u64 {
+    let labels = [("tier", "cold"), ("operation", operation)];
+    server.scrape().count("cairn_tier_failures_total", &labels)
+}
