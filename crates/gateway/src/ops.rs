@@ -370,6 +370,20 @@ impl<'a> OperationContext<'a> {
         )?)
     }
 
+    /// Parses the input of an operation that creates an object or an upload. A policy can deny the very
+    /// value that is malformed, such as an unknown encryption. That denial comes first, also if the request
+    /// was authorized with cached rules that lack the policy.
+    pub(crate) async fn parse_write<T>(
+        &self,
+        parse: fn(&Request<'_>) -> Result<T, S3Error>,
+    ) -> Result<T, ApiError> {
+        let input = parse(&self.request());
+        if input.is_err() {
+            self.bucket_access()?.fresh_rules().await?;
+        }
+        Ok(input?)
+    }
+
     /// Looks up an open multipart upload.
     pub(crate) async fn upload_info(&self, input: &UploadInput) -> Result<UploadInfo, ApiError> {
         let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {

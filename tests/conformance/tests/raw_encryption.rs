@@ -82,6 +82,25 @@ fn copy_never_inherits_the_form_of_its_source() {
     }
 }
 
+/// Sets a policy that denies all writes without this value of a header.
+fn require_header(bucket: &Bucket, header: &str, value: &str) {
+    let policy = format!(
+        r#"{{"Statement": [{{"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject",
+            "Resource": "arn:aws:s3:::{}/*", "Condition": {{"StringNotEquals": {{"s3:{header}": "{value}"}}}}}}]}}"#,
+        bucket.name(),
+    );
+    let put_policy = Request::new("PUT", format!("/{}", bucket.name())).query("policy", "");
+    succeed(bucket, put_policy.body(policy));
+}
+
+#[test]
+fn new_policy_denies_an_unknown_algorithm_before_it_is_parsed() {
+    let bucket = &Bucket::create_blocking();
+    require_header(bucket, SSE, "AES256");
+    let put = object("PUT", bucket).header(SSE, "AES192");
+    fail(bucket, put, 403, "AccessDenied");
+}
+
 #[test]
 fn parts_and_repeated_completions_satisfy_a_policy_by_the_form_of_their_upload() {
     for (sse, header) in [
@@ -93,14 +112,7 @@ fn parts_and_repeated_completions_satisfy_a_policy_by_the_form_of_their_upload()
         let other_form = if sse == Sse::S3 { Sse::Kms } else { Sse::S3 };
         let (upload, other) = (sse.create_upload(bucket), other_form.create_upload(bucket));
         let create = sse.select(creation(bucket));
-        let policy = format!(
-            r#"{{"Statement": [{{"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject",
-            "Resource": "arn:aws:s3:::{}/*", "Condition": {{"StringNotEquals": {{"s3:{header}": "{}"}}}}}}]}}"#,
-            bucket.name(),
-            create.value(header).unwrap()
-        );
-        let put_policy = Request::new("PUT", format!("/{}", bucket.name())).query("policy", "");
-        succeed(bucket, put_policy.body(policy));
+        require_header(bucket, header, create.value(header).unwrap());
 
         let part = sse.succeed(bucket, sse.unlock(upload.part(1, b"body", None)));
         assert_eq!(etag(&part) == md5_hex(b"body"), sse == Sse::S3);

@@ -93,7 +93,7 @@ pub(super) async fn open_source(
 /// Copies an object and computes a full-object checksum for the copy. The algorithm is the requested one. If
 /// none is requested, it is the source's algorithm, or CRC-64/NVME if the source has no checksum.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
-    let input = CopyObjectInput::parse(&context.request())?;
+    let input = context.parse_write(CopyObjectInput::parse).await?;
     let access = Arc::clone(context.bucket_access()?);
     // The response can begin before the commit, so its encryption must not depend on outdated rules.
     input.check_against(&access.fresh_rules().await?.encryption)?;

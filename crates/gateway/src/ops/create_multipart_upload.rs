@@ -13,7 +13,7 @@ use crate::encryption::ChosenEncryption;
 
 /// Creates a multipart upload, with the data key for all its parts.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
-    let input = CreateUploadInput::parse(&context.request())?;
+    let input = context.parse_write(CreateUploadInput::parse).await?;
     let access = context.bucket_access()?;
     let settings = &context.resolve_settings(input.settings).await?;
     let (key, requested) = (&input.key, &input.upload);

@@ -80,7 +80,7 @@ pub(crate) async fn open(
 /// Stores the file of a form like the body of a `PutObject`. The form's fields determine whether the response
 /// is a plain success status or a redirect.
 pub(crate) async fn serve(context: OperationContext<'_>, form: Form) -> OperationResult {
-    let input = PutObjectInput::of_form(&context.request())?;
+    let input = context.parse_write(PutObjectInput::of_form).await?;
     let (bucket, key) = (input.bucket.clone(), input.key.clone());
     let (stored, put_response) = put_object::store(context, input, form.file).await?;
     let (url, etag) = (request_url(context.parts), &stored.value.etag);

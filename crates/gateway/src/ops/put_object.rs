@@ -16,7 +16,7 @@ use crate::encryption::ChosenEncryption;
 use crate::request_body::RequestBody;
 
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let input = PutObjectInput::parse(&context.request())?;
+    let input = context.parse_write(PutObjectInput::parse).await?;
     let (stored, response) = store(context, input, body).await?;
     Ok(with_index(stored.index, response))
 }

@@ -385,7 +385,7 @@ fn copy_of_an_object_to_itself_may_change_the_website_redirect() {
     let copy = |headers: &[(&str, &str)]| {
         let mut all = vec![("x-amz-copy-source", "bucket/key")];
         all.extend_from_slice(headers);
-        parse("PUT", "/bucket/key", &all, CopyObjectInput::parse)
+        parse("PUT", "/bucket/key", &all, checked_copy)
     };
     assert_eq!(copy(&[]).unwrap_err(), Code::InvalidRequest);
     let moved = copy(&[("x-amz-website-redirect-location", "/x")]).unwrap();
