@@ -94,6 +94,15 @@ pub(crate) fn cursor_at<'a, S: Store>(
     Ok(cursor)
 }
 
+/// Like [`cursor_at`], for a caller that stops at the end of the table to which `from` belongs.
+pub(crate) fn table_cursor_at<'a, S: Store>(
+    store: &'a S,
+    from: &[u8],
+) -> Result<S::Cursor<'a>, StoreError> {
+    let table = from.get(..1).expect("a key starts with its table's tag");
+    cursor_at(store, table, from)
+}
+
 /// Returns all rows whose keys start with `prefix`.
 pub(crate) fn all<S: Store, R: Record>(store: &S, prefix: &[u8]) -> Result<Vec<R>, StoreError> {
     let rows = scan(store, prefix, prefix, usize::MAX)?;

@@ -12,9 +12,9 @@ use cairn_types::time::Timestamp;
 use super::context::{CommandContext, subtract};
 use super::limits;
 use crate::error::Error;
-use crate::key;
 use crate::record::blob::{BlobReferrer, BlobRow, DegradedRow};
 use crate::store::{Cursor, Store, StoreError};
+use crate::{key, record};
 
 /// Checks that new blobs may be committed: they belong to this group and nothing refers to them yet.
 ///
@@ -209,8 +209,7 @@ fn condemned_before_horizon<S: Store>(
     limit: usize,
 ) -> Result<Vec<BlobId>, StoreError> {
     let mut blobs = Vec::new();
-    let mut cursor = context.rows().cursor();
-    cursor.seek(&key::data::condemned_blobs())?;
+    let mut cursor = record::table_cursor_at(context.rows(), &key::data::condemned_blobs())?;
     while let Some((row_key, _)) = cursor.current() {
         match key::data::parse_condemned(row_key)? {
             Some((created, blob)) if created < horizon && blobs.len() < limit => {

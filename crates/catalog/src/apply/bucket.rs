@@ -19,10 +19,10 @@ use super::lifecycle::scan;
 use super::lifecycle::schedule::{self, KeyChange};
 use super::{bucket_settings, key_versions, limits, upload};
 use crate::error::Error;
-use crate::key;
 use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow, Scheduling};
 use crate::record::upload::UploadRow;
 use crate::store::{Cursor, Store, StoreError};
+use crate::{key, record};
 
 /// Maximum number of rows that one command deletes from the index of drained buckets.
 const MAX_DRAINED_REMOVALS: usize = 1_000;
@@ -236,8 +236,7 @@ fn record_drained<S: Store>(
     }
     context.put(key::data::bucket_horizon(), &BucketHorizonRow { horizon });
     let mut covered = Vec::new();
-    let mut cursor = context.rows().cursor();
-    cursor.seek(&key::data::drained_buckets())?;
+    let mut cursor = record::table_cursor_at(context.rows(), &key::data::drained_buckets())?;
     while let Some((row_key, _)) = cursor.current()
         && covered.len() < MAX_DRAINED_REMOVALS
     {
@@ -262,8 +261,7 @@ fn first_uploads<S: Store>(
 ) -> Result<Vec<(UploadKey, UploadInfo)>, StoreError> {
     let prefix = key::data::upload_entry_prefix(bucket, "");
     let mut uploads = Vec::new();
-    let mut cursor = context.rows().cursor();
-    cursor.seek(&prefix)?;
+    let mut cursor = record::cursor_at(context.rows(), &prefix, &prefix)?;
     while uploads.len() < limit {
         let Some((row_key, _)) = cursor.current().filter(|(key, _)| key.starts_with(&prefix))
         else {

@@ -375,8 +375,7 @@ fn versions_to_purge<S: Store>(
     let mut versions = Vec::new();
     // The table lists the newest version of each key first. It is held back here until the next key begins.
     let mut held: Option<(ObjectKey, Order)> = None;
-    let mut cursor = context.rows().cursor();
-    cursor.seek(&prefix)?;
+    let mut cursor = record::cursor_at(context.rows(), &prefix, &prefix)?;
     while versions.len() < limit {
         let row = cursor.current().filter(|(key, _)| key.starts_with(&prefix));
         let next = row.map(|(key, _)| key::data::parse_version(key));

@@ -37,8 +37,7 @@ pub(super) fn of_placement_group<S: Store>(
     limit: u32,
 ) -> Result<DataView, Error> {
     let mut page = EntryPage::new(store, limit)?;
-    let mut cursor = store.cursor();
-    cursor.seek(key::data::blob(from).as_bytes())?;
+    let mut cursor = record::table_cursor_at(store, key::data::blob(from).as_bytes())?;
     while let Some((row_key, value)) = cursor.current()
         && let Some(blob) = key::data::parse_blob(row_key)?
         && blob.placement_group() == from.placement_group()
@@ -73,8 +72,10 @@ pub(super) fn degraded<S: Store>(
     limit: u32,
 ) -> Result<DataView, Error> {
     let mut page = EntryPage::new(store, limit)?;
-    let mut cursor = store.cursor();
-    cursor.seek(key::data::degraded(after.unwrap_or(BlobId::from_bits(0))).as_bytes())?;
+    let mut cursor = record::table_cursor_at(
+        store,
+        key::data::degraded(after.unwrap_or(BlobId::from_bits(0))).as_bytes(),
+    )?;
     while let Some((row_key, _)) = cursor.current()
         && let Some(blob) = key::data::parse_degraded(row_key)?
     {

@@ -22,7 +22,7 @@ pub(super) fn freed<S: Store>(
 ) -> Result<DataView, Error> {
     let limit = check_limit(limit, 1, 1_000)?;
     let mut blobs = Vec::new();
-    let mut cursor = store.cursor();
+    let mut cursor = store.cursor_before(&key::after_prefix(key::data::freed_blobs()));
     match after {
         None => cursor.seek(&key::data::freed_blobs())?,
         Some(after) => {
@@ -70,8 +70,7 @@ pub(super) fn unreferenced<S: Store>(store: &S, blobs: &[BlobId]) -> Result<Data
 /// The rows of a placement group's blobs are adjacent, because a blob id begins with the placement group id.
 pub(super) fn count<S: Store>(store: &S, from: BlobId) -> Result<DataView, Error> {
     let (mut visited, mut referenced, mut next) = (0, 0, None);
-    let mut cursor = store.cursor();
-    cursor.seek(key::data::blob(from).as_bytes())?;
+    let mut cursor = record::table_cursor_at(store, key::data::blob(from).as_bytes())?;
     while let Some((row_key, value)) = cursor.current()
         && let Some(blob) = key::data::parse_blob(row_key)?
         && blob.placement_group() == from.placement_group()

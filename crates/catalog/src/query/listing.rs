@@ -58,7 +58,7 @@ pub(super) fn objects<S: Store>(store: &S, query: &ListObjects) -> Result<DataVi
         }
     };
     let mut page = PageBuilder::new(limit);
-    let mut cursor = store.cursor();
+    let mut cursor = store.cursor_before(&key::after_prefix(table.clone()));
     if limit > 0 {
         cursor.seek(start.as_slice().max(&table))?;
     }
@@ -100,7 +100,7 @@ pub(super) fn uploads<S: Store>(store: &S, query: &ListUploads) -> Result<DataVi
     };
     let mut page = PageBuilder::new(limit);
     let mut last_upload = None;
-    let mut cursor = store.cursor();
+    let mut cursor = store.cursor_before(&key::after_prefix(table.clone()));
     if limit > 0 {
         cursor.seek(start.as_slice().max(&table))?;
     }

@@ -28,7 +28,7 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
     let mut next_version = None;
     let table = key::data::version_prefix(query.bucket, &query.prefix);
     let mut newest = NewestVersion::default();
-    let mut cursor = store.cursor();
+    let mut cursor = store.cursor_before(&key::after_prefix(table.clone()));
     if limit > 0 {
         let start = match filter.common_prefix(&query.after_key) {
             Some(common) => key::after_prefix(key::data::version_prefix(query.bucket, common)),
