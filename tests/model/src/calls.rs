@@ -7,6 +7,7 @@ pub(crate) mod copy_object;
 mod copy_source;
 pub(crate) mod delete_object;
 pub(crate) mod delete_objects;
+mod encryption;
 pub(crate) mod list_objects;
 pub(crate) mod list_parts;
 pub(crate) mod list_uploads;

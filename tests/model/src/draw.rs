@@ -3,7 +3,7 @@
 use cairn_dev_tests::checksum::Algorithm;
 use cairn_dev_tests::rng::Rng;
 
-use crate::model::{Body, Bucket, Model, NULL, Pattern, Settings};
+use crate::model::{Body, Bucket, Encryption, Model, NULL, Pattern, Settings};
 use crate::{model, text};
 
 /// Number of bucket names in a run.
@@ -131,14 +131,16 @@ impl Draw<'_> {
         }
     }
 
-    /// Body: mostly small, sometimes near the maximum length of inline objects, rarely large.
+    /// Body: mostly small, sometimes near the maximum length of inline objects or of one encrypted package,
+    /// rarely large.
     pub(crate) fn body(&mut self) -> Body {
         let len = match self.rng.below(200) {
             0..16 => 0,
             16..140 => 1 + self.rng.below(200),
             140..168 => self.rng.below(5_000),
             168..184 => 16_380 + self.rng.below(9),
-            184..197 => self.rng.below(200_000),
+            184..188 => 65_502 + self.rng.below(5),
+            188..197 => self.rng.below(200_000),
             197..199 => 1_048_570 + self.rng.below(12),
             _ => self.rng.below(3_000_000),
         };
@@ -170,6 +172,7 @@ impl Draw<'_> {
         if self.chance(if has_lock { 15 } else { 1 }) {
             settings.retained_until = Some((*self.rng.choose(&DATES)).to_owned());
         }
+        settings.encryption = Encryption::draw(self);
         settings
     }
 

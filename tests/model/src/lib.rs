@@ -7,7 +7,8 @@
 //! response.
 //!
 //! If AWS does not document which of several errors comes first, any of them is accepted. Values that only
-//! the server can choose (ids, times) are taken from its first response and must not change later.
+//! the server can choose (ids, times, the ETags of SSE-KMS and SSE-C) are taken from its first response and
+//! must not change later.
 
 #![expect(
     clippy::disallowed_methods,

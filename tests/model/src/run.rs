@@ -290,7 +290,7 @@ impl Run {
             }
             count += versions.len();
             for (key, version) in versions {
-                let read = ReadObject::of(&bucket, &key, Some(&version), false);
+                let read = ReadObject::of(&self.model, &bucket, &key, Some(&version), false);
                 self.perform(vec![Box::new(read)])?;
             }
         }

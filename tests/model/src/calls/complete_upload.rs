@@ -95,7 +95,7 @@ impl CompleteUpload {
         refusals.add_if(!ascends, INVALID_PART_ORDER);
         let is_there = |(number, etag): &(u16, String)| {
             let part = upload.parts.get(number);
-            part.is_some_and(|part| part.etag() == *etag)
+            part.is_some_and(|part| part.etag == *etag)
         };
         refusals.add_if(!self.parts.iter().all(is_there), INVALID_PART);
         let lens = numbers.iter().rev().skip(1).filter_map(|number| {
@@ -174,6 +174,7 @@ impl Call for CompleteUpload {
             model.newest_sequence(&target.bucket, &target.key) != upload.newest_at_creation;
         refusals.add_if(condition_holds && has_changed, CONFLICT);
         self.add_refusals(&mut refusals, upload);
+        target.add_key_refusals(&mut refusals, model, false);
         if refusals.check(response, 200, ErrorForm::MayFollow200)? {
             return Ok(FollowUp::None);
         }
@@ -196,7 +197,7 @@ fn draw_parts(draw: &mut Draw<'_>, upload: &Upload) -> Vec<(u16, String)> {
     let mut all: Vec<(u16, String)> = Vec::new();
     let mut good: Vec<(u16, String)> = Vec::new();
     for (number, part) in &upload.parts {
-        let listed = (*number, part.etag());
+        let listed = (*number, part.etag.clone());
         // Only the last part may be smaller than the minimum.
         if part.body.len() >= usize::try_from(MIN_PART_BYTES).unwrap_or(usize::MAX) {
             good.push(listed.clone());

@@ -8,11 +8,10 @@ use super::copy_source::CopySource;
 use super::rows::observe_time;
 use super::settings;
 use crate::call::{
-    Access, Call, CheckResult, ErrorForm, FollowUp, INVALID_REQUEST, Refusals, child, expect_equal,
-    new_version, quoted, root,
+    Access, Call, CheckResult, ErrorForm, FollowUp, INVALID_REQUEST, Refusals, new_version, root,
 };
 use crate::draw::Draw;
-use crate::model::{Model, Object, Settings};
+use crate::model::{Encryption, Model, Object, Settings};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CopyObject {
@@ -56,14 +55,15 @@ impl CopyObject {
         let is_same = (&self.bucket, &self.key) == (&self.source.bucket, &self.source.key);
         let changes = self.replaces_headers
             || self.settings.storage_class.is_some()
+            || self.settings.encryption != Encryption::Unspecified
             || self.source.version.is_some();
         refusals.add_if(is_same && !changes, INVALID_REQUEST);
         refusals
     }
 
     /// Returns the object that the copy is expected to create. It has no parts, even if the source does. Its
-    /// locks and storage class come from the request.
-    fn copied(&self, original: &Object) -> Object {
+    /// locks, storage class and encryption come from the request.
+    fn copied(&self, original: &Object, etag: String) -> Object {
         let mut settings = self.settings.clone();
         if !self.replaces_headers {
             settings.headers.clone_from(&original.settings.headers);
@@ -72,7 +72,7 @@ impl CopyObject {
             settings.tags.clone_from(&original.settings.tags);
         }
         let algorithm = original.checksum.as_ref().map(|kept| kept.algorithm);
-        Object::whole(original.body.clone(), settings, algorithm)
+        Object::whole(original.body.clone(), etag, settings, algorithm)
     }
 }
 
@@ -110,16 +110,14 @@ impl Call for CopyObject {
             return Ok(FollowUp::None);
         }
         self.source.check(model, response)?;
-        let copied = self.source.find(model).map(|(_, found)| self.copied(found));
-        let Some(copied) = copied else {
+        let Some((_, original)) = self.source.find(model) else {
             return Ok(FollowUp::None);
         };
         let root = root(response, "CopyObjectResult")?;
-        expect_equal(
-            "ETag",
-            &quoted(&copied.etag).as_str(),
-            &child(&root, "ETag")?,
-        )?;
+        let encryption = self.settings.encryption;
+        encryption.check(response)?;
+        let etag = encryption.new_etag(&original.body, root.child("ETag"))?;
+        let copied = self.copied(original, etag);
         let returned = response.header("x-amz-version-id");
         let id = new_version(model, &self.bucket, returned)?;
         model.commit(&self.bucket, &self.key, &id, Some(copied));

@@ -5,9 +5,10 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::sign::encode;
 
 use super::conditions::{ReadConditions, Verdict};
+use super::encryption::CustomerKey;
 use crate::call::{
-    Difference, INVALID_ARGUMENT, INVALID_REQUEST, NO_SUCH_BUCKET, NO_SUCH_KEY, NO_SUCH_VERSION,
-    PRECONDITION_FAILED, Refusals, expect_version,
+    ACCESS_DENIED, Difference, INVALID_ARGUMENT, INVALID_REQUEST, NO_SUCH_BUCKET, NO_SUCH_KEY,
+    NO_SUCH_VERSION, PRECONDITION_FAILED, Refusals, expect_version,
 };
 use crate::draw::{Draw, INVALID_ID};
 use crate::model::{Lookup, Model, Object, Version};
@@ -19,6 +20,7 @@ pub(crate) struct CopySource {
     pub(crate) key: String,
     pub(crate) version: Option<String>,
     conditions: ReadConditions,
+    customer_key: CustomerKey,
 }
 
 impl CopySource {
@@ -27,6 +29,8 @@ impl CopySource {
         let key = draw.known_key(&bucket);
         let version = draw.version(&bucket, &key);
         Self {
+            customer_key: CustomerKey::of(draw.model.find(&bucket, &key, version.as_deref()))
+                .or_mistake(draw),
             conditions: ReadConditions::draw(draw, &bucket, &key, version.as_deref()),
             bucket,
             key,
@@ -41,6 +45,7 @@ impl CopySource {
             source = format!("{source}?versionId={version}");
         }
         let request = request.header("x-amz-copy-source", source);
+        let request = self.customer_key.apply_to("x-amz-copy-source-", request);
         self.conditions.apply_to("x-amz-copy-source-", request)
     }
 
@@ -65,6 +70,9 @@ impl CopySource {
             Lookup::Marker(_) if self.version.is_some() => refusals.add(INVALID_REQUEST),
             Lookup::Marker(_) | Lookup::NoKey => refusals.add(NO_SUCH_KEY),
             Lookup::Object(version, object) => {
+                let stored = object.settings.encryption;
+                self.customer_key
+                    .add_refusals(refusals, stored, ACCESS_DENIED);
                 let verdict = self.conditions.evaluate(&object.etag, &version.modified);
                 refusals.add_if(verdict != Verdict::Proceed, PRECONDITION_FAILED);
             }

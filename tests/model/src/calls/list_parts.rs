@@ -41,7 +41,7 @@ impl ListParts {
             let checksum = upload
                 .checksum
                 .map(|(algorithm, _)| algorithm.value(&part.body.0));
-            let etag = format!("\"{}\"", part.etag());
+            let etag = format!("\"{}\"", part.etag);
             let len = part.body.len().to_string();
             (*number, (number.to_string(), etag, len, checksum))
         };
@@ -87,7 +87,8 @@ impl Call for ListParts {
     }
 
     fn check(&self, model: &mut Model, response: &Response) -> CheckResult {
-        let refusals = self.target.refusals(model);
+        let mut refusals = self.target.refusals(model);
+        self.target.add_key_refusals(&mut refusals, model, false);
         if refusals.check(response, 200, ErrorForm::Document)? {
             return Ok(FollowUp::None);
         }

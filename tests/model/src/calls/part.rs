@@ -9,11 +9,11 @@ use super::copy_source::CopySource;
 use super::rows::observe_time;
 use super::upload::Target;
 use crate::call::{
-    Access, Call, CheckResult, ErrorForm, FollowUp, INVALID_ARGUMENT, Refusals, child,
-    expect_equal, expect_header, quoted, root,
+    Access, Call, CheckResult, Difference, ErrorForm, FollowUp, INVALID_ARGUMENT, Refusals,
+    expect_header, root,
 };
 use crate::draw::Draw;
-use crate::model::{Body, Model, Part};
+use crate::model::{Body, Model, Part, Upload};
 
 /// Minimum length of every part except the last.
 pub(crate) const MIN_PART_BYTES: u64 = 5 * 1024 * 1024;
@@ -47,6 +47,7 @@ fn draw_number(draw: &mut Draw<'_>) -> u16 {
 
 fn refusals(target: &Target, number: u16, model: &Model) -> Refusals {
     let mut refusals = target.refusals(model);
+    target.add_key_refusals(&mut refusals, model, true);
     refusals.add_if(!(1..=10_000).contains(&number), INVALID_ARGUMENT);
     refusals
 }
@@ -55,6 +56,19 @@ fn put_part_request(target: &Target, number: u16) -> Request {
     target
         .request("PUT")
         .query("partNumber", number.to_string())
+}
+
+/// Checks the encryption and the ETag in the response for a part, and returns the part.
+fn new_part(
+    upload: &Upload,
+    body: Body,
+    response: &Response,
+    etag: Option<&str>,
+) -> Result<Part, Difference> {
+    let encryption = upload.settings.encryption;
+    encryption.check(response)?;
+    let etag = encryption.new_etag(&body, etag)?;
+    Ok(Part::new(body, etag))
 }
 
 impl UploadPart {
@@ -94,12 +108,11 @@ impl Call for UploadPart {
         if refusals.check(response, 200, ErrorForm::Document)? {
             return Ok(FollowUp::None);
         }
-        let part = Part::new(self.body.clone());
-        expect_header(response, "etag", Some(&quoted(&part.etag())))?;
         if let Some((name, value)) = &self.checksum {
             expect_header(response, name, Some(value))?;
         }
         if let Some(upload) = self.target.find_mut(model) {
+            let part = new_part(upload, self.body.clone(), response, response.header("etag"))?;
             upload.parts.insert(self.number, part);
         }
         Ok(FollowUp::None)
@@ -159,14 +172,14 @@ impl Call for UploadPartCopy {
         }
         self.source.check(model, response)?;
         let root = root(response, "CopyPartResult")?;
-        let mut part = Part::new(Body(body.slice(range)));
-        expect_equal(
-            "ETag",
-            &quoted(&part.etag()).as_str(),
-            &child(&root, "ETag")?,
-        )?;
-        observe_time(&mut part.modified, &root, "LastModified")?;
         if let Some(upload) = self.target.find_mut(model) {
+            let mut part = new_part(
+                upload,
+                Body(body.slice(range)),
+                response,
+                root.child("ETag"),
+            )?;
+            observe_time(&mut part.modified, &root, "LastModified")?;
             upload.parts.insert(self.number, part);
         }
         Ok(FollowUp::None)

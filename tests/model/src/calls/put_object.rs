@@ -7,7 +7,7 @@ use cairn_dev_tests::request::Request;
 use super::conditions::WriteCondition;
 use super::settings;
 use crate::call::{
-    Access, Call, CheckResult, ErrorForm, FollowUp, Refusals, expect_header, new_version, quoted,
+    Access, Call, CheckResult, ErrorForm, FollowUp, Refusals, expect_header, new_version,
 };
 use crate::draw::Draw;
 use crate::model::{Body, Model, Object, Settings};
@@ -61,8 +61,15 @@ impl Call for PutObject {
         if refusals.check(response, 200, ErrorForm::Document)? {
             return Ok(FollowUp::None);
         }
-        let object = Object::whole(self.body.clone(), self.settings.clone(), self.algorithm);
-        expect_header(response, "etag", Some(&quoted(&object.etag)))?;
+        let encryption = self.settings.encryption;
+        encryption.check(response)?;
+        let etag = encryption.new_etag(&self.body, response.header("etag"))?;
+        let object = Object::whole(
+            self.body.clone(),
+            etag,
+            self.settings.clone(),
+            self.algorithm,
+        );
         if let Some(algorithm) = self.algorithm {
             let value = algorithm.value(&self.body.0);
             expect_header(response, algorithm.header(), Some(&value))?;

@@ -6,10 +6,11 @@ use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::request::Request;
 
 use super::conditions::{ReadConditions, Verdict};
+use super::encryption::CustomerKey;
 use crate::call::{
-    Access, Call, CheckResult, Difference, ErrorForm, FollowUp, INVALID_ARGUMENT, INVALID_REQUEST,
-    METHOD_NOT_ALLOWED, NO_SUCH_KEY, NO_SUCH_VERSION, PRECONDITION_FAILED, Refusals, expect_equal,
-    expect_header, expect_version, quoted,
+    ACCESS_DENIED, Access, Call, CheckResult, Difference, ErrorForm, FollowUp, INVALID_ARGUMENT,
+    INVALID_REQUEST, METHOD_NOT_ALLOWED, NO_SUCH_KEY, NO_SUCH_VERSION, PRECONDITION_FAILED,
+    Refusals, expect_equal, expect_header, expect_version, quoted,
 };
 use crate::draw::{Draw, INVALID_ID};
 use crate::model::{Lookup, Model, Object, Version};
@@ -27,6 +28,7 @@ pub(crate) struct ReadObject {
     part: Option<u16>,
     conditions: ReadConditions,
     requests_checksum: bool,
+    customer_key: CustomerKey,
 }
 
 /// Bytes of an object that a request selects.
@@ -51,6 +53,8 @@ impl ReadObject {
         };
         Self {
             is_head: draw.chance(30),
+            customer_key: CustomerKey::of(draw.model.find(&bucket, &key, version.as_deref()))
+                .or_mistake(draw),
             conditions: ReadConditions::draw(draw, &bucket, &key, version.as_deref()),
             requests_checksum: draw.chance(30),
             range,
@@ -62,7 +66,13 @@ impl ReadObject {
     }
 
     /// Creates a call that reads a version without conditions and ranges.
-    pub(crate) fn of(bucket: &str, key: &str, version: Option<&str>, is_head: bool) -> Self {
+    pub(crate) fn of(
+        model: &Model,
+        bucket: &str,
+        key: &str,
+        version: Option<&str>,
+        is_head: bool,
+    ) -> Self {
         Self {
             bucket: bucket.to_owned(),
             key: key.to_owned(),
@@ -72,6 +82,7 @@ impl ReadObject {
             part: None,
             conditions: ReadConditions::default(),
             requests_checksum: true,
+            customer_key: CustomerKey::of(model.find(bucket, key, version)),
         }
     }
 
@@ -90,6 +101,9 @@ impl ReadObject {
             Lookup::Marker(_) if self.version.is_some() => refusals.add(METHOD_NOT_ALLOWED),
             Lookup::Marker(_) | Lookup::NoKey => refusals.add(NO_SUCH_KEY),
             Lookup::Object(version, object) => {
+                let stored = object.settings.encryption;
+                self.customer_key
+                    .add_refusals(&mut refusals, stored, ACCESS_DENIED);
                 let verdict = self.conditions.evaluate(&object.etag, &version.modified);
                 // RFC 9110, 13.2.2: a range is evaluated only after all conditions passed.
                 match (verdict, self.selection(object)) {
@@ -214,6 +228,7 @@ impl Call for ReadObject {
         if self.requests_checksum {
             request = request.header("x-amz-checksum-mode", "ENABLED");
         }
+        let request = self.customer_key.apply_to("x-amz-", request);
         self.conditions.apply_to("", request)
     }
 

@@ -24,7 +24,7 @@ pub(crate) fn apply(settings: &Settings, mut request: Request) -> Request {
     if !settings.tags.is_empty() {
         request = request.header("x-amz-tagging", tag_header(&settings.tags));
     }
-    apply_locks(settings, request)
+    apply_locks(settings, settings.encryption.apply_to(request))
 }
 
 pub(crate) fn apply_locks(settings: &Settings, mut request: Request) -> Request {
@@ -102,6 +102,7 @@ impl Settings {
         expect_equal("headers of the object", &expected, &actual)?;
         let tags = (!self.tags.is_empty()).then(|| self.tags.len().to_string());
         expect_header(response, "x-amz-tagging-count", tags.as_deref())?;
+        self.encryption.check(response)?;
         expect_header(response, CLASS, self.storage_class)?;
         expect_header(response, HOLD, self.hold.map(hold_status))?;
         let mode = self.retained_until.as_ref().map(|_| "GOVERNANCE");

@@ -6,11 +6,12 @@ use cairn_dev_tests::checksum::Algorithm;
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::request::Request;
 
+use super::encryption::CustomerKey;
 use super::rows::expect_text;
 use super::settings;
 use crate::call::{
-    Access, Call, CheckResult, Difference, ErrorForm, FollowUp, NO_SUCH_UPLOAD, Refusals, child,
-    root,
+    Access, Call, CheckResult, Difference, ErrorForm, FollowUp, INVALID_REQUEST, NO_SUCH_UPLOAD,
+    Refusals, child, root,
 };
 use crate::draw::Draw;
 use crate::model::{ChecksumForm, Model, Settings, Upload};
@@ -33,6 +34,7 @@ pub(crate) struct Target {
     pub(crate) bucket: String,
     pub(crate) key: String,
     pub(crate) id: String,
+    customer_key: CustomerKey,
 }
 
 #[derive(Clone, Debug)]
@@ -52,7 +54,17 @@ impl Target {
     pub(crate) fn draw(draw: &mut Draw<'_>) -> Self {
         let bucket = draw.bucket();
         let (key, id) = draw.upload(&bucket);
-        Self { bucket, key, id }
+        let needed = draw
+            .model
+            .upload(&bucket, &key, &id)
+            .map(|upload| upload.settings.encryption.customer_key());
+        let customer_key = needed.map(|key| key.or_mistake(draw)).unwrap_or_default();
+        Self {
+            bucket,
+            key,
+            id,
+            customer_key,
+        }
     }
 
     pub(crate) fn access(&self) -> Access {
@@ -60,7 +72,9 @@ impl Target {
     }
 
     pub(crate) fn request(&self, method: &'static str) -> Request {
-        Request::key(method, &self.bucket, &self.key).query("uploadId", self.id.clone())
+        let request =
+            Request::key(method, &self.bucket, &self.key).query("uploadId", self.id.clone());
+        self.customer_key.apply_to("x-amz-", request)
     }
 
     pub(crate) fn find<'a>(&self, model: &'a Model) -> Option<&'a Upload> {
@@ -78,6 +92,23 @@ impl Target {
             NO_SUCH_UPLOAD,
         );
         refusals
+    }
+
+    /// Adds the error for the request's SSE-C key. A request that writes no part may omit the key, unless the
+    /// upload has a checksum algorithm.
+    pub(crate) fn add_key_refusals(
+        &self,
+        refusals: &mut Refusals,
+        model: &Model,
+        writes_part: bool,
+    ) {
+        if let Some(upload) = self.find(model)
+            && (writes_part || upload.checksum.is_some() || self.customer_key.is_sent())
+        {
+            let stored = upload.settings.encryption;
+            self.customer_key
+                .add_refusals(refusals, stored, INVALID_REQUEST);
+        }
     }
 }
 
@@ -115,6 +146,7 @@ impl Call for CreateUpload {
         if refusals.check(response, 200, ErrorForm::Document)? {
             return Ok(FollowUp::None);
         }
+        self.settings.encryption.check(response)?;
         let root = root(response, "InitiateMultipartUploadResult")?;
         expect_text(&root, "Bucket", Some(&self.bucket))?;
         expect_text(&root, "Key", Some(&self.key))?;
@@ -143,7 +175,10 @@ impl Call for CreateUpload {
 impl AbortUpload {
     pub(crate) fn draw(draw: &mut Draw<'_>) -> Self {
         Self {
-            target: Target::draw(draw),
+            target: Target {
+                customer_key: CustomerKey::default(),
+                ..Target::draw(draw)
+            },
         }
     }
 }

@@ -6,13 +6,13 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use cairn_dev_tests::body::Pattern;
-use cairn_dev_tests::checksum::{Algorithm, md5_hex};
+use cairn_dev_tests::checksum::Algorithm;
 
 /// Bytes of an object or a part.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Body(pub(crate) Bytes);
 
-/// Headers, tags and locks of an object.
+/// Headers, tags, locks and encryption of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settings {
     /// Headers that a read returns, including `x-amz-meta-*`; names in lowercase.
@@ -24,6 +24,20 @@ pub(crate) struct Settings {
     pub(crate) retained_until: Option<String>,
     /// Storage class that the writer named; never `STANDARD`.
     pub(crate) storage_class: Option<&'static str>,
+    pub(crate) encryption: Encryption,
+}
+
+/// Server-side encryption that the writer requested.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Encryption {
+    /// No header, which has the effect of SSE-S3.
+    #[default]
+    Unspecified,
+    S3,
+    /// SSE-KMS with the default key.
+    Kms,
+    /// SSE-C with the key that consists of this byte.
+    Customer(u8),
 }
 
 /// Type of a checksum: over the whole object, or over the checksums of its parts.
@@ -92,9 +106,14 @@ impl Settings {
 
 impl Object {
     /// Creates an object that is not uploaded in parts. The default checksum is CRC64NVME.
-    pub(crate) fn whole(body: Body, settings: Settings, algorithm: Option<Algorithm>) -> Self {
+    pub(crate) fn whole(
+        body: Body,
+        etag: String,
+        settings: Settings,
+        algorithm: Option<Algorithm>,
+    ) -> Self {
         Self {
-            etag: md5_hex(&body.0),
+            etag,
             checksum: Some(Checksum::whole(
                 algorithm.unwrap_or(Algorithm::Crc64Nvme),
                 &body.0,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cairn_dev_tests::checksum::{Algorithm, md5_hex, multipart_etag};
+use cairn_dev_tests::checksum::{Algorithm, md5_hex};
 
 use super::object::{Body, Checksum, ChecksumForm, Object, PartSpan, Settings};
 use crate::observed_time::ObservedTime;
@@ -22,20 +22,18 @@ pub(crate) struct Upload {
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     pub(crate) body: Body,
+    /// ETag without quotes.
+    pub(crate) etag: String,
     pub(crate) modified: ObservedTime,
 }
 
 impl Part {
-    pub(crate) fn new(body: Body) -> Self {
+    pub(crate) fn new(body: Body, etag: String) -> Self {
         Self {
             body,
+            etag,
             modified: ObservedTime::default(),
         }
-    }
-
-    /// Returns the ETag without quotes.
-    pub(crate) fn etag(&self) -> String {
-        md5_hex(&self.body.0)
     }
 }
 
@@ -46,7 +44,10 @@ impl Upload {
             .iter()
             .map(|number| self.parts.get(number))
             .collect();
-        let bodies: Vec<&[u8]> = parts?.iter().map(|part| part.body.0.as_ref()).collect();
+        let parts = parts?;
+        let etags: String = parts.iter().map(|part| part.etag.as_str()).collect();
+        let etags = hex::decode(etags).expect("the ETags of new parts are checked");
+        let bodies: Vec<&[u8]> = parts.iter().map(|part| part.body.0.as_ref()).collect();
         let mut spans = Vec::new();
         let mut start = 0;
         for (number, body) in numbers.iter().zip(&bodies) {
@@ -69,7 +70,7 @@ impl Upload {
             },
         });
         Some(Object {
-            etag: multipart_etag(&bodies),
+            etag: format!("{}-{}", md5_hex(&etags), parts.len()),
             parts: spans,
             settings: self.settings.clone(),
             checksum,
