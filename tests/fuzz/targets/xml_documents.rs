@@ -5,6 +5,8 @@
 
 use std::fmt::Debug;
 
+use cairn_lifecycle::Configuration;
+use cairn_s3::dialect::Dialect;
 use cairn_s3::error::S3Error;
 use cairn_s3::xml::access_control::parse_access_control;
 use cairn_s3::xml::bucket_logging::parse_no_logging;
@@ -12,11 +14,14 @@ use cairn_s3::xml::complete_upload::parse_complete;
 use cairn_s3::xml::cors::{parse_cors, write_cors};
 use cairn_s3::xml::create_bucket::parse_create_bucket;
 use cairn_s3::xml::delete_objects::parse_delete;
+use cairn_s3::xml::encryption::{parse_encryption, write_encryption};
+use cairn_s3::xml::lifecycle::{parse_lifecycle, write_lifecycle};
 use cairn_s3::xml::lock::{
     parse_legal_hold, parse_object_lock, parse_retention, write_legal_hold, write_retention,
 };
 use cairn_s3::xml::ownership_controls::{parse_ownership_controls, write_ownership_controls};
 use cairn_s3::xml::public_access_block::{parse_public_access_block, write_public_access_block};
+use cairn_s3::xml::restore::parse_restore;
 use cairn_s3::xml::switches::{
     parse_accelerate, parse_request_payment, write_accelerate, write_request_payment,
 };
@@ -29,7 +34,7 @@ fuzz_target!(|input: &[u8]| {
     let Some((kind, document)) = input.split_first() else {
         return;
     };
-    match kind % 14 {
+    match kind % 17 {
         0 => drop(parse_access_control(document)),
         1 => drop(parse_no_logging(document)),
         2 => drop(parse_complete(document)),
@@ -62,9 +67,24 @@ fuzz_target!(|input: &[u8]| {
             };
             check_round_trip(document, read, write_tagging);
         }
-        _ => drop(parse_versioning(document)),
+        13 => drop(parse_versioning(document)),
+        14 => check_round_trip(document, parse_encryption, write_encryption),
+        15 => drop(parse_restore(document)),
+        _ => check_lifecycle(document),
     }
 });
+
+/// Checks in both dialects that lifecycle rules stay the same as XML and in their stored form.
+fn check_lifecycle(document: &[u8]) {
+    for dialect in [Dialect::Aws, Dialect::Ceph] {
+        let read = |document: &[u8]| parse_lifecycle(document, None, dialect, 1);
+        check_round_trip(document, read, write_lifecycle);
+        if let Ok(rules) = read(document) {
+            let stored = rules.to_document().expect("the parser checks the length");
+            assert_eq!(Configuration::from_document(&stored).ok(), Some(rules));
+        }
+    }
+}
 
 /// Parses a document; if it is valid, writes it, parses the result and compares both.
 fn check_round_trip<Parsed: Debug + PartialEq>(
