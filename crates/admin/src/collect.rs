@@ -6,6 +6,7 @@ mod keys;
 pub(crate) mod metadata;
 mod processes;
 mod redundancy;
+pub(crate) mod settings;
 mod space;
 mod storage;
 mod upgrade_without;
@@ -16,14 +17,16 @@ use std::time::Duration;
 use cairn_census::conversion::Conversions;
 use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
 use cairn_census::{Census, RepairReport, Surveyor};
-use cairn_client::reports::ProcessList;
+use cairn_client::reports::{ProcessList, ProcessReport, Role};
 use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
 };
+use cairn_kms::KeyId;
 use cairn_types::cluster::{ChosenVoters, StorageNode};
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::data;
+use cairn_types::storage_class::StorageClass;
 use futures::future::{join_all, try_join_all};
 use tokio::time::timeout;
 
@@ -54,17 +57,20 @@ pub struct Collector {
     counter: BlobCounter,
     pub(crate) surveyor: Surveyor,
     keys: KeyChecks,
+    /// Name and settings of this process, which sends no reports if it runs all roles.
+    own: ProcessReport,
     /// Time at which this collector was created, on the monotonic clock.
     created_at: Duration,
 }
 
 impl Collector {
-    /// Creates a collector that uses these clients.
+    /// Creates a collector that uses these clients. `own` has the name and the settings of this process.
     pub fn new(
         meta: MetaClient,
         topology: TopologyCache,
         shards: ShardClient,
         keys: KeyChecks,
+        own: ProcessReport,
     ) -> Self {
         Self {
             blobs: Blobs::new(meta.clone()),
@@ -76,6 +82,7 @@ impl Collector {
             topology,
             shards,
             keys,
+            own,
         }
     }
 
@@ -171,7 +178,7 @@ impl Collector {
         storage
             .disks
             .sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
-        ClusterStatus {
+        let mut status = ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: topology.cluster.to_string(),
             topology_epoch: topology.epoch.get(),
@@ -180,6 +187,7 @@ impl Collector {
             gateways: processes::gateways(list.as_ref()),
             format,
             master_keys,
+            encryption: None,
             blobs_on_unavailable_disks: counts.values().copied().sum(),
             unreadable_blobs: storage.unreadable_blobs(),
             disks: storage.disks,
@@ -191,6 +199,45 @@ impl Collector {
             repair: None,
             conversions: Vec::new(),
             hints: Vec::new(),
+        };
+        self.add_settings(&mut status, layout, list.as_ref());
+        status
+    }
+
+    /// Adds the state of encryption, and the findings about settings that processes must have in common.
+    fn add_settings(
+        &self,
+        status: &mut ClusterStatus,
+        layout: &Layout,
+        list: Option<&ProcessList>,
+    ) {
+        let gateways = self.reports_of(list, Role::Gateway);
+        if let Some(format) = &status.format
+            && let Some((encryption, finding)) = settings::encryption(format.active, &gateways)
+        {
+            status.encryption = Some(encryption);
+            status.findings.extend(finding);
+        }
+        let meta_nodes = self.reports_of(list, Role::Meta);
+        status
+            .findings
+            .extend(settings::check_tiers(layout, &meta_nodes));
+    }
+
+    /// Returns the reports of the running metadata nodes; none if no node responds.
+    pub(crate) async fn meta_reports(&self) -> Vec<ProcessReport> {
+        let list = self.list_processes(&self.topology.current()).await;
+        self.reports_of(list.as_ref(), Role::Meta)
+    }
+
+    /// Returns the reports of the processes with a role. `list` is `None` if this process runs all roles.
+    fn reports_of(&self, list: Option<&ProcessList>, role: Role) -> Vec<ProcessReport> {
+        match list {
+            Some(list) => settings::reports_of(list, role),
+            None => vec![ProcessReport {
+                master_keys: self.keys.own_ids().into_iter().map(KeyId::to_u64).collect(),
+                ..self.own.clone()
+            }],
         }
     }
 
@@ -272,7 +319,8 @@ impl Collector {
     }
 
     fn accepts_shards(&self, layout: &Layout) -> bool {
-        writes::predict(layout, |disk| self.shards.is_writable(disk)) != Writes::Stopped
+        let is_live = |disk| self.shards.is_writable(disk);
+        writes::predict(layout, StorageClass::Standard, is_live) != Writes::Stopped
     }
 
     /// Returns the leader of a group: the node that claims to be the leader, or else the node that last

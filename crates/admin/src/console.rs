@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_keys::Keys;
 use cairn_runtime::{Metrics, Tasks};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
@@ -29,6 +30,7 @@ pub use stop::{StopControl, StopState, StopStatus};
 
 use crate::buckets::BucketAdmin;
 use crate::manage::ClusterManager;
+use crate::master_key::MasterKeys;
 use crate::monitor::Monitor;
 use crate::users::Users;
 use stop::StopApi;
@@ -112,6 +114,10 @@ pub struct Admin {
     pub users: Users,
     /// Manages buckets and their quotas.
     pub buckets: BucketAdmin,
+    /// Manages the cluster keys, and reseals data keys.
+    pub keys: Keys,
+    /// Master keys of this process, if it has any.
+    pub master_keys: Option<MasterKeys>,
 }
 
 impl Console {

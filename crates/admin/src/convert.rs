@@ -1,4 +1,5 @@
-//! `cairn admin convert`: requests, cancels and shows the re-encoding of buckets to the write pool.
+//! `cairn admin convert`: requests, cancels and shows the re-encoding of buckets to the pools of their
+//! objects' storage classes.
 
 use std::time::Duration;
 
@@ -54,6 +55,9 @@ pub enum ConvertAction {
 pub struct ConvertReport {
     /// Profile of the write pool, such as `4+2`; empty if there is no write pool yet.
     pub profile: String,
+    /// Whether storage classes are mapped to pools, which take the place of the write pool for their objects.
+    #[serde(default)]
+    pub has_class_pools: bool,
     /// Finished conversions, oldest first, and then the others in the order in which they run.
     pub conversions: Vec<Conversion>,
 }
@@ -173,6 +177,7 @@ async fn report(
         profile: pool
             .map(|pool| pool.profile.to_string())
             .unwrap_or_default(),
+        has_class_pools: layout.written_pools().len() > 1,
         conversions,
     })
 }

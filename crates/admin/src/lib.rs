@@ -15,6 +15,7 @@ pub mod console;
 pub mod convert;
 pub mod disks;
 pub mod drain;
+pub mod keys;
 pub mod manage;
 pub mod master_key;
 pub mod meta_scrub;
@@ -26,6 +27,7 @@ pub mod removal;
 pub mod repair;
 pub mod scrub;
 pub mod status;
+pub mod storage_classes;
 pub mod users;
 
 pub use console::{Admin, Console, MAX_CONNECTIONS, Readiness};

@@ -16,7 +16,7 @@ use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{GroupId, NodeId};
-use cairn_types::namespace::{MaintenanceMutation, Refusal, RootMutation};
+use cairn_types::namespace::{MAINTENANCE_VERSION, MaintenanceMutation, Refusal, RootMutation};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
@@ -269,13 +269,17 @@ impl ClusterManager {
 
     /// Fails unless the metadata format for repair and membership is active.
     pub(crate) async fn require_maintenance(&self) -> Result<(), ChangeError> {
-        match timeout(ROOT_TIMEOUT, self.meta.has_maintenance()).await {
-            Ok(Ok(true)) => Ok(()),
-            Ok(Ok(false)) => Err(ChangeError::Refused(
-                "this command needs metadata format 5, which becomes active when all processes run this release: \
+        self.require_format(MAINTENANCE_VERSION).await
+    }
+
+    /// Fails unless this metadata format or a newer one is active.
+    pub(crate) async fn require_format(&self, format: u32) -> Result<(), ChangeError> {
+        match timeout(ROOT_TIMEOUT, self.meta.apply_version()).await {
+            Ok(Ok(active)) if active >= format => Ok(()),
+            Ok(Ok(_)) => Err(ChangeError::Refused(format!(
+                "this command needs metadata format {format}, which becomes active when all processes run this release: \
                  finish the upgrade, and see `cairn admin status`"
-                    .to_owned(),
-            )),
+            ))),
             Ok(Err(error)) => Err(error.into()),
             Err(_) => Err(ChangeError::Unavailable(
                 "the root group has no reachable leader".to_owned(),

@@ -1,5 +1,7 @@
 //! Use and rotation of the master keys.
 //!
+//! A *secret* is the secret of an access key, or a version of a cluster key.
+//!
 //! No state of a rotation is stored. Each decision follows from the key ids in the stored secrets and in the
 //! reports of the running processes:
 //!
@@ -8,6 +10,7 @@
 //!   nothing is sealed again.
 //! - A key is unused once it seals no secret, and no process has had it first for a while.
 
+mod cluster_keys;
 mod holders;
 mod reseal;
 mod unreadable;
@@ -15,10 +18,18 @@ mod unreadable;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_client::{Identities, Reports};
+use cairn_client::reports::Role;
+use cairn_client::{Accounts, Identities, MetaClient, Reports};
 use cairn_kms::package::sealed_under;
 use cairn_kms::{KeyId, KeyRing, MasterKey};
+use cairn_types::encryption::ClusterKey;
+use futures::future::BoxFuture;
 
+use crate::collect::settings::{reports_of, share_one_of};
+use crate::manage::ChangeError;
+
+pub(crate) use cluster_keys::master_keys_of;
+pub use cluster_keys::{ClusterKeyList, is_opened_by};
 pub(crate) use holders::KeyHolders;
 pub use unreadable::UnreadableKeys;
 
@@ -37,26 +48,55 @@ pub type SecretCounts = BTreeMap<KeyId, u64>;
 pub struct MasterKeys {
     /// Keys of this process.
     pub ring: KeyRing,
+    /// Source of the stored secrets.
+    pub meta: MetaClient,
     /// Source of the other processes' key ids; `None` if this process runs all roles.
     pub reports: Option<Reports>,
+    /// Whether secrets may be sealed even if these keys open none of the stored ones.
+    pub replaces_lost_key: bool,
 }
 
 impl MasterKeys {
-    /// Returns the key for a new secret; `None` if the running processes cannot be listed in time. With only
-    /// one key, this needs no request.
-    pub(crate) async fn sealing_key(&self, identities: &Identities) -> Option<MasterKey> {
-        if let [only] = self.ring.keys().as_slice() {
-            return Some(only.clone());
+    /// Fails if there are secrets and these keys open none of them, because processes with the real master key
+    /// could then not open new secrets. Always passes if `replaces_lost_key` is set.
+    pub(crate) fn check(
+        &self,
+        identities: &Identities,
+        cluster_keys: &[ClusterKey],
+    ) -> Result<(), ChangeError> {
+        match UnreadableKeys::of_wrong_key(Some(&self.ring), identities, cluster_keys) {
+            Some(unreadable) if !self.replaces_lost_key => Err(ChangeError::Refused(format!(
+                "the server {unreadable}: restart it with that master key, or with cluster.replace_lost_master_key if the \
+                 key is lost"
+            ))),
+            _ => Ok(()),
         }
-        let counts = secret_counts(identities);
+    }
+
+    /// Returns the key for a new secret. Fails as `check` does, or if the running processes cannot be listed in
+    /// time. With only one key, they are not listed.
+    pub(crate) async fn choose(&self, identities: &Identities) -> Result<MasterKey, ChangeError> {
+        // The usual case needs no request, which matters when thousands of users are provisioned.
+        if let [only] = self.ring.keys().as_slice()
+            && access_keys(identities).any(|(_, id)| id == only.id())
+        {
+            return Ok(only.clone());
+        }
+        let cluster_keys = ClusterKeyList::new(self.meta.clone()).refresh().await?;
+        self.check(identities, &cluster_keys)?;
+        if let [only] = self.ring.keys().as_slice() {
+            return Ok(only.clone());
+        }
+        let counts = secret_counts(identities, &cluster_keys);
         for _ in 0..CHOICE_ATTEMPTS {
             let chosen = self.holders().await.sealing_key(&self.ring.ids(), &counts);
             if let Some(key) = chosen.and_then(|id| self.ring.get(id)) {
-                return Some(key);
+                return Ok(key);
             }
             tokio::time::sleep(CHOICE_INTERVAL).await;
         }
-        None
+        let reason = "the key was not stored: the master keys of the other processes are not known yet; try again";
+        Err(ChangeError::Unavailable(reason.to_owned()))
     }
 
     async fn holders(&self) -> KeyHolders {
@@ -67,13 +107,46 @@ impl MasterKeys {
     }
 }
 
+impl cairn_keys::MasterKeys for MasterKeys {
+    fn ring(&self) -> &KeyRing {
+        &self.ring
+    }
+
+    fn sealing_key(&self) -> BoxFuture<'_, Option<MasterKey>> {
+        Box::pin(async {
+            let identities = Accounts::new(self.meta.clone()).fetch().await.ok()?;
+            self.choose(&identities).await.ok()
+        })
+    }
+
+    fn is_shared(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async {
+            let Some(reports) = &self.reports else {
+                return true;
+            };
+            let list = reports.list().await.unwrap_or_default();
+            let own: Vec<u64> = self.ring.ids().into_iter().map(KeyId::to_u64).collect();
+            share_one_of(&reports_of(&list, Role::Gateway), &own)
+        })
+    }
+}
+
 /// Counts the stored secrets by their master key.
-pub fn secret_counts(identities: &Identities) -> SecretCounts {
+pub fn secret_counts(identities: &Identities, cluster_keys: &[ClusterKey]) -> SecretCounts {
     let mut counts = SecretCounts::new();
-    for (_, id) in access_keys(identities) {
+    for id in master_keys_in_use(identities, cluster_keys) {
         *counts.entry(id).or_default() += 1;
     }
     counts
+}
+
+/// Returns the id of the master key of each stored secret.
+fn master_keys_in_use(
+    identities: &Identities,
+    cluster_keys: &[ClusterKey],
+) -> impl Iterator<Item = KeyId> {
+    let of_users = access_keys(identities).map(|(_, id)| id);
+    of_users.chain(cluster_keys.iter().flat_map(master_keys_of))
 }
 
 /// Returns the id of each access key, with the id of its master key.

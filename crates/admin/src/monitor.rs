@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_census::Surveyor;
 use cairn_census::reports::Counts;
+use cairn_client::reports::ProcessReport;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SharedClock};
 use cairn_types::cluster::DiskHealth;
@@ -62,6 +63,11 @@ impl Monitor {
     /// Returns the surveyor that all counts of this process share.
     pub(crate) fn surveyor(&self) -> &Surveyor {
         &self.collector.surveyor
+    }
+
+    /// Returns the reports of the running metadata nodes; none if no node responds.
+    pub(crate) async fn meta_reports(&self) -> Vec<ProcessReport> {
+        self.collector.meta_reports().await
     }
 
     /// Checks whether the cluster accepts writes.

@@ -82,12 +82,15 @@ pub struct DiskShare {
     pub capacity_bytes: u64,
     /// Bytes in shards that have not been removed; `None` if the disk is not in service.
     pub live_bytes: Option<u64>,
+    /// Class of the disk; empty for the default class. Data is balanced only within a class.
+    #[serde(default)]
+    pub class: String,
 }
 
 impl Balance {
     /// Formats the disks as a table.
     pub fn disks_table(&self) -> String {
-        let head = ["DISK", "NODE", "STATE", "WEIGHT", "SIZE", "STORED"];
+        let head = ["DISK", "NODE", "STATE", "WEIGHT", "SIZE", "STORED", "CLASS"];
         table(head, &self.disks, |disk| {
             [
                 disk.disk.clone(),
@@ -98,6 +101,7 @@ impl Balance {
                 disk.live_bytes
                     .map(|bytes| Size(bytes).to_string())
                     .unwrap_or_default(),
+                disk.class.clone(),
             ]
         })
     }
@@ -192,6 +196,7 @@ fn forecast(outlook: &Outlook) -> Balance {
                 weight_percent: condition.weight_percent,
                 capacity_bytes: disk.capacity_bytes,
                 live_bytes: usage.disks.get(&disk.id).map(|usage| usage.live_bytes),
+                class: disk.class.clone(),
             }
         })
         .collect();

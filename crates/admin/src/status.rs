@@ -40,6 +40,9 @@ pub struct ClusterStatus {
     /// Master keys that processes have or that seal secrets, newest first.
     #[serde(default)]
     pub master_keys: Vec<MasterKeyStatus>,
+    /// Encryption of new objects; `None` if no gateway runs, or if the root group is unreachable.
+    #[serde(default)]
+    pub encryption: Option<EncryptionStatus>,
     /// Disks of the storage nodes. Replaced disks and nodes are listed only while blobs depend on them.
     pub disks: Vec<DiskStatus>,
     /// Storage pools.
@@ -113,12 +116,21 @@ pub struct FormatStatus {
     pub waiting_for: Vec<String>,
 }
 
+/// Encryption of new objects for which neither the request nor the bucket calls for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EncryptionStatus {
+    /// Whether all running gateways encrypt such objects.
+    pub is_on: bool,
+    /// Reason why they do not, or empty.
+    pub reason: String,
+}
+
 /// Use of a master key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MasterKeyStatus {
     /// Id of the key, 16 hexadecimal digits. It reveals nothing about the key.
     pub id: String,
-    /// Number of stored secrets that are sealed with the key.
+    /// Number of stored secrets that are sealed with the key: access keys, and versions of cluster keys.
     pub secrets: u64,
     /// Whether the key is still needed.
     pub state: MasterKeyState,
@@ -302,6 +314,9 @@ pub struct DiskStatus {
     /// Share of the disk's capacity that placement assumes, in percent; `None` from earlier releases.
     #[serde(default)]
     pub weight_percent: Option<u16>,
+    /// Class of the disk; empty for the default class.
+    #[serde(default)]
+    pub class: String,
 }
 
 /// Storage pool.
@@ -317,6 +332,12 @@ pub struct PoolStatus {
     pub placement_groups: usize,
     /// Number of placement groups that have all their disks in service.
     pub whole_placement_groups: usize,
+    /// Class of the pool's disks; empty for the default class.
+    #[serde(default)]
+    pub disk_class: String,
+    /// Storage classes that are mapped to the pool.
+    #[serde(default)]
+    pub storage_classes: Vec<String>,
 }
 
 #[cfg(test)]

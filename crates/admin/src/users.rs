@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use forecast::UserForecast;
 
 use crate::manage::ChangeError;
-use crate::master_key::{MasterKeys, UnreadableKeys};
+use crate::master_key::{ClusterKeyList, MasterKeys};
 use crate::status::table;
 
 /// Description of a user to create or provision. `Debug` omits the secret.
@@ -123,27 +123,23 @@ pub struct Users {
     accounts: Accounts,
     master_keys: Option<MasterKeys>,
     root_key: String,
-    replaces_lost_key: bool,
+    cluster_keys: ClusterKeyList,
 }
 
 impl Users {
     /// Creates a `Users` that manages the users in `accounts`. `root_key` is the access key id of the root
     /// user; no other user can have it. Without a master key, access keys cannot be created.
-    pub fn new(accounts: Accounts, master_keys: Option<MasterKeys>, root_key: String) -> Self {
+    pub fn new(
+        accounts: Accounts,
+        master_keys: Option<MasterKeys>,
+        root_key: String,
+        cluster_keys: ClusterKeyList,
+    ) -> Self {
         Self {
             accounts,
             master_keys,
             root_key,
-            replaces_lost_key: false,
-        }
-    }
-
-    /// Sets whether access keys may be created even if the master key decrypts none of the existing ones.
-    #[must_use]
-    pub fn replacing_lost_key(self, replaces_lost_key: bool) -> Self {
-        Self {
-            replaces_lost_key,
-            ..self
+            cluster_keys,
         }
     }
 
@@ -330,19 +326,10 @@ impl Users {
     }
 
     /// Returns the master keys after checking that the cluster's key is among them.
-    ///
-    /// The check fails if there are access keys and the master keys decrypt none of them, because gateways
-    /// with the real master key could then not decrypt new secrets. It is skipped if `replaces_lost_key` is
-    /// set.
     fn checked_master_key(&self, identities: &Identities) -> Result<&MasterKeys, ChangeError> {
         let master_keys = self.master_keys()?;
-        match UnreadableKeys::of_wrong_key(Some(&master_keys.ring), identities) {
-            Some(unreadable) if !self.replaces_lost_key => Err(refused(format!(
-                "the server {unreadable}: restart it with that master key, or with cluster.replace_lost_master_key if the \
-                 key is lost"
-            ))),
-            _ => Ok(master_keys),
-        }
+        master_keys.check(identities, &self.cluster_keys.last_known())?;
+        Ok(master_keys)
     }
 
     fn master_keys(&self) -> Result<&MasterKeys, ChangeError> {
@@ -391,11 +378,7 @@ impl Users {
         account: &CanonicalId,
         (key, secret): &(AccessKeyId, Secret<String>),
     ) -> Result<AccountMutation, ChangeError> {
-        let master_key = self.master_keys()?.sealing_key(identities).await;
-        let master_key = master_key.ok_or_else(|| {
-            let reason = "the key was not stored: the master keys of the other processes are not known yet; try again";
-            ChangeError::Unavailable(reason.to_owned())
-        })?;
+        let master_key = self.master_keys()?.choose(identities).await?;
         let purpose = Purpose::AccessKeySecret { account, key };
         let sealed = master_key.seal(purpose, secret.expose().as_bytes());
         let issued = IssuedKey {

@@ -1,9 +1,12 @@
 //! Effects of an assumed loss on writes, metadata and placement. Its effects on data are found by a count.
 
+use std::collections::BTreeMap;
+
 use cairn_census::placement::drain_plan;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{DiskId, NodeId};
+use cairn_types::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 
 use crate::Admin;
@@ -25,6 +28,9 @@ pub struct Outlook {
     pub groups_without_majority: Vec<u16>,
     /// Redundancy of new objects.
     pub writes: Writes,
+    /// Redundancy of new objects of each storage class that is mapped to a pool.
+    #[serde(default)]
+    pub class_writes: BTreeMap<String, Writes>,
     /// Reason why some member would get no new disk, with what to add; `None` if all would get one.
     pub no_place: Option<String>,
     /// Last measured rate of repair; `None` if none was measured.
@@ -35,7 +41,7 @@ pub struct Outlook {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Writes {
-    /// With all shards of the write pool's profile.
+    /// With all shards of their pool's profile.
     Full,
     /// Without some shards, or with a smaller profile.
     Reduced,
@@ -74,18 +80,22 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         .filter(|group| !keeps_majority(&status, group, &lost_meta_nodes))
         .map(|group| group.group)
         .collect();
-    let writes = if groups_without_majority.is_empty() {
-        writes::predict(layout, |disk| {
-            remains(disk) && manager.shards.is_writable(disk)
-        })
-    } else {
-        Writes::Stopped
+    let is_live = |disk| {
+        groups_without_majority.is_empty() && remains(disk) && manager.shards.is_writable(disk)
     };
+    let predict = |class| writes::predict(layout, class, is_live);
+    let classes = StorageClass::ALL.into_iter();
+    let class_writes = classes
+        .filter(|class| layout.mapped_pool(*class).is_some())
+        .map(|class| (class.name().to_owned(), predict(class)))
+        .collect();
+    let writes = predict(StorageClass::Standard);
     Ok(Outlook {
         lost_disks: lost.disks.iter().map(DiskId::to_string).collect(),
         lost_meta_nodes,
         groups_without_majority,
         writes,
+        class_writes,
         no_place: plan.err().map(|no_place| no_place.to_string()),
         repair_bytes_per_second: Some(present.report.bytes_per_second).filter(|rate| *rate > 0),
     })

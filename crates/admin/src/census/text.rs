@@ -79,9 +79,11 @@ impl LossReport {
 
     /// Returns whether all data would stay readable and writes would go on.
     pub fn is_survivable(&self) -> bool {
+        let mut class_writes = self.outlook.class_writes.values();
         self.counts.unreadable_versions == 0
             && self.counts.unreadable_parts == 0
             && self.outlook.writes != Writes::Stopped
+            && class_writes.all(|writes| *writes != Writes::Stopped)
             && self.outlook.groups_without_majority.is_empty()
     }
 }
@@ -180,7 +182,7 @@ impl fmt::Display for LossReport {
                 "metadata: requests fail, because these groups have no majority: {groups}"
             )?,
         }
-        let writes = match outlook.writes {
+        let describe = |writes| match writes {
             Writes::Full => "go on with full redundancy",
             Writes::Reduced => "go on with less redundancy",
             Writes::Stopped if outlook.groups_without_majority.is_empty() => {
@@ -188,7 +190,10 @@ impl fmt::Display for LossReport {
             }
             Writes::Stopped => "stop",
         };
-        writeln!(f, "writes: {writes}")?;
+        writeln!(f, "writes: {}", describe(outlook.writes))?;
+        for (class, writes) in &outlook.class_writes {
+            writeln!(f, "writes of {class}: {}", describe(*writes))?;
+        }
         if let Some(reason) = &outlook.no_place {
             writeln!(f, "no place to repair to: {reason}")?;
         }

@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 
 use cairn_client::reports::ProcessList;
 use cairn_client::{Identities, IdentityCache};
-use cairn_kms::KeyRing;
+use cairn_kms::{KeyId, KeyRing};
 use cairn_types::cluster::MetaNode;
+use cairn_types::encryption::ClusterKey;
 use cairn_types::time::Timestamp;
 use futures::future::join_all;
 use tokio::net::lookup_host;
@@ -14,7 +15,9 @@ use tokio::time::timeout;
 use super::STATUS_TIMEOUT;
 use super::metadata::MetadataReport;
 use crate::command::{AdminClient, Keys};
-use crate::master_key::{KeyHolders, UnreadableKeys, secret_counts};
+use crate::master_key::{
+    ClusterKeyList, KeyHolders, UnreadableKeys, master_keys_of, secret_counts,
+};
 use crate::status::{Finding, FindingKind, MasterKeyStatus};
 
 /// The master key and root keys of a process, and the data needed to check them against the cluster.
@@ -28,6 +31,8 @@ pub struct KeyChecks {
     pub master_key: Option<KeyRing>,
     /// Stored access keys, which the master key must decrypt.
     pub identities: IdentityCache,
+    /// Stored cluster keys, which the master key must decrypt.
+    pub cluster_keys: ClusterKeyList,
     /// Keys of the root user.
     pub root: Keys,
     /// Region for signatures.
@@ -35,30 +40,67 @@ pub struct KeyChecks {
 }
 
 impl KeyChecks {
-    /// Returns the state of the cluster's master keys, and reports access keys that this process cannot
+    /// Returns the state of the cluster's master keys, and reports stored keys that this process cannot
     /// decrypt. `list` is `None` if this process runs all roles.
     pub(super) async fn check_master_keys(
         &self,
         list: Option<&ProcessList>,
-    ) -> (Vec<MasterKeyStatus>, Option<Finding>) {
-        let refreshed = timeout(STATUS_TIMEOUT, self.identities.refresh()).await;
-        let identities = refreshed.ok().and_then(Result::ok);
-        let is_current = identities.is_some();
+    ) -> (Vec<MasterKeyStatus>, Vec<Finding>) {
+        let (identities, cluster_keys) = futures::join!(
+            timeout(STATUS_TIMEOUT, self.identities.refresh()),
+            timeout(STATUS_TIMEOUT, self.cluster_keys.refresh()),
+        );
+        let identities = identities.ok().and_then(Result::ok);
+        let cluster_keys = cluster_keys.ok().and_then(Result::ok);
+        let is_current = identities.is_some() && cluster_keys.is_some();
         let identities = identities.unwrap_or_else(|| self.identities.last_known());
-        let own = || self.master_key.iter().flat_map(KeyRing::ids).collect();
-        let holders = list.map_or_else(|| KeyHolders::alone(own()), KeyHolders::listed);
-        let statuses = holders.statuses(&secret_counts(&identities), is_current);
-        (statuses, self.check_readable(&identities))
+        let cluster_keys = cluster_keys.unwrap_or_else(|| self.cluster_keys.last_known());
+        let holders = list.map_or_else(|| KeyHolders::alone(self.own_ids()), KeyHolders::listed);
+        let counts = secret_counts(&identities, &cluster_keys);
+        let ids = counts.keys().copied();
+        let unheld: Vec<KeyId> = ids.filter(|id| !holders.is_held(*id)).collect();
+        let mut findings = Vec::new();
+        if self.master_key.is_some() || self.serves_s3 {
+            findings.extend(self.check_readable(&identities, &cluster_keys, &unheld));
+            findings.extend(
+                unheld
+                    .iter()
+                    .filter_map(|id| self.check_lost(*id, &cluster_keys)),
+            );
+        }
+        (holders.statuses(&counts, is_current), findings)
     }
 
-    fn check_readable(&self, identities: &Identities) -> Option<Finding> {
-        if self.master_key.is_none() && !self.serves_s3 {
-            return None;
-        }
-        let unreadable = UnreadableKeys::find(self.master_key.as_ref(), identities)?;
+    /// Returns the ids of this process's master keys, newest first.
+    pub(super) fn own_ids(&self) -> Vec<KeyId> {
+        self.master_key.iter().flat_map(KeyRing::ids).collect()
+    }
+
+    /// Warns if objects may need a master key that no listed process has. This is not a problem, because versions
+    /// of cluster keys are never removed, so the cluster would never be healthy again.
+    fn check_lost(&self, id: KeyId, cluster_keys: &[ClusterKey]) -> Option<Finding> {
+        let mut needed = cluster_keys.iter().flat_map(master_keys_of);
+        (needed.any(|other| other == id) && !self.own_ids().contains(&id)).then(|| {
+            let message = format!(
+                "objects that were written under master key {id} cannot be read: if you find that key, add it to the key file \
+                 as the last line"
+            );
+            FindingKind::MasterKeyLost.about(id, message)
+        })
+    }
+
+    fn check_readable(
+        &self,
+        identities: &Identities,
+        cluster_keys: &[ClusterKey],
+        lost: &[KeyId],
+    ) -> Option<Finding> {
+        let ring = self.master_key.as_ref();
+        let unreadable = UnreadableKeys::find(ring, identities, cluster_keys, lost)?;
         let message = format!(
-            "{} {unreadable}: restart it with that master key; if the key is lost, replace these access keys",
-            self.process
+            "{} {unreadable}: restart it with that master key; if the key is lost, {}",
+            self.process,
+            unreadable.remedy()
         );
         Some(FindingKind::MasterKey.about(&self.process, message))
     }

@@ -199,6 +199,7 @@ mod tests {
             placement_groups: Vec::new(),
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(0),
+            storage_classes: std::collections::BTreeMap::new(),
             maintenance: Maintenance {
                 conditions: vec![gone],
                 ..Maintenance::default()

@@ -183,6 +183,7 @@ impl<'a> StorageReport<'a> {
             condition_since_ms: since_ms(&condition),
             weight_percent: Some(condition.weight_percent),
             condition_reason: condition.reason,
+            class: disk.class.clone(),
         });
     }
 
@@ -247,7 +248,8 @@ impl<'a> StorageReport<'a> {
 
     fn add_pools(&mut self) {
         let inventory = self.inventory;
-        let topology = inventory.layout.topology();
+        let layout = inventory.layout;
+        let (topology, written) = (layout.topology(), layout.written_pools());
         for pool in &topology.pools {
             let groups = || {
                 let groups = topology.placement_groups.iter();
@@ -256,8 +258,8 @@ impl<'a> StorageReport<'a> {
             let whole = groups()
                 .filter(|group| inventory.unavailable_members(group) == 0)
                 .count();
-            // Only the write pool receives new blobs. Problems of existing blobs are reported per disk.
-            if whole == 0 && pool.id == topology.write_pool {
+            // Other pools receive no new blobs. Problems of existing blobs are reported per disk.
+            if whole == 0 && written.contains(&pool.id) {
                 let message = format!(
                     "pool {}: every placement group has a disk that is not in service: bring back nodes and disks, or add new ones",
                     pool.name
@@ -265,12 +267,16 @@ impl<'a> StorageReport<'a> {
                 self.findings
                     .push(FindingKind::PoolDegraded.about(&pool.name, message));
             }
+            let classes = topology.storage_classes.keys();
+            let classes = classes.filter(|class| layout.mapped_pool(**class) == Some(pool.id));
             self.pools.push(PoolStatus {
                 pool: pool.id.get(),
                 name: pool.name.clone(),
                 profile: pool.profile.to_string(),
                 placement_groups: groups().count(),
                 whole_placement_groups: whole,
+                disk_class: layout.disk_class_of(pool.id).to_owned(),
+                storage_classes: classes.map(|class| class.name().to_owned()).collect(),
             });
         }
     }

@@ -53,6 +53,9 @@ routes! {
     POST crate::disks::CHECK_ADD_PATH => crate::disks::check_add,
     POST crate::disks::CHECK_REPLACE_PATH => crate::disks::check_replace,
     POST crate::drain::PATH => crate::drain::run,
+    GET crate::keys::LIST_PATH => crate::keys::list,
+    POST crate::keys::CHANGE_PATH => crate::keys::change,
+    POST crate::keys::reseal::STEP_PATH => crate::keys::reseal::step,
     POST crate::move_group::PATH => crate::move_group::run,
     POST crate::rebalance::PATH => crate::rebalance::run,
     POST crate::rebalance::SET_WEIGHT_PATH => crate::rebalance::set_weight,
@@ -61,4 +64,6 @@ routes! {
     POST crate::repair::PATH => crate::repair::run,
     POST crate::scrub::CHANGE_PATH => crate::scrub::change,
     GET crate::scrub::STATUS_PATH => crate::scrub::show,
+    GET crate::storage_classes::LIST_PATH => crate::storage_classes::list,
+    POST crate::storage_classes::MAP_PATH => crate::storage_classes::map,
 }

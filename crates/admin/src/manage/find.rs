@@ -253,6 +253,7 @@ mod tests {
             placement_groups: Vec::new(),
             meta_nodes: vec![meta(1, "m1"), meta(2, "twin")],
             write_pool: PoolId::new(0),
+            storage_classes: std::collections::BTreeMap::new(),
             maintenance: cairn_types::cluster::Maintenance::default(),
         }
     }
@@ -283,6 +284,7 @@ mod tests {
                 id: DiskId::new(start << 108),
                 node: NodeId::new(11),
                 capacity_bytes: 1,
+                class: String::new(),
             })
             .to_vec();
         let found = |text| disk_by_prefix(&topology, text).map_err(|error| error.to_string());

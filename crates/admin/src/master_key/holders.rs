@@ -138,8 +138,7 @@ impl KeyHolders {
         if agreed == Some(id) {
             return (MasterKeyState::Current, "seals new secrets".to_owned());
         }
-        let is_held = self.holders.iter().any(|one| one.keys.contains(&id));
-        if !is_held && self.is_complete {
+        if !self.is_held(id) && self.is_complete {
             let note = "no running process has this key".to_owned();
             return (MasterKeyState::Missing, note);
         }
@@ -159,6 +158,11 @@ impl KeyHolders {
             return (MasterKeyState::Unused, "you can remove it".to_owned());
         };
         (MasterKeyState::Needed, format!("keep it: {reason}"))
+    }
+
+    /// Whether a known process has the key.
+    pub(crate) fn is_held(&self, id: KeyId) -> bool {
+        self.holders.iter().any(|one| one.keys.contains(&id))
     }
 
     /// Returns the key that all processes have first.

@@ -1,9 +1,11 @@
 //! Background task that seals stored secrets again under the newest master key.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Accounts, IdentityCache, MetaClient};
+use cairn_client::{Accounts, IdentityCache};
+use cairn_keys::ClusterKeys;
 use cairn_kms::package::sealed_under;
 use cairn_kms::{KeyRing, MasterKey, Purpose};
 use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
@@ -18,7 +20,9 @@ const BATCH_INTERVAL: Duration = Duration::from_secs(2);
 impl MasterKeys {
     /// Seals stored secrets again whenever all processes have the same key first. Every gateway runs this,
     /// and one of them does the work. Makes no requests while the process has only one key. Runs forever.
-    pub async fn keep_resealing(self, meta: MetaClient) {
+    pub async fn keep_resealing(self) {
+        let meta = self.meta.clone();
+        let cluster_keys = ClusterKeys::new(meta.clone(), Some(Arc::new(self.clone())), false);
         let (accounts, cache) = (Accounts::new(meta.clone()), IdentityCache::new(meta));
         let mut damaged = HashSet::new();
         loop {
@@ -30,6 +34,14 @@ impl MasterKeys {
             let Some(target) = target.and_then(|id| self.ring.get(id)) else {
                 continue;
             };
+            let key = target.id();
+            match cluster_keys.reseal(&target).await {
+                Ok(0) => {}
+                Ok(count) => {
+                    tracing::info!(count, %key, "sealed cluster keys with the new master key");
+                }
+                Err(error) => tracing::warn!(%error, "failed to seal cluster keys again; retrying"),
+            }
             let identities = match cache.refresh().await {
                 Ok(identities) => identities,
                 Err(error) => {
@@ -38,7 +50,7 @@ impl MasterKeys {
                 }
             };
             let keys = next_batch(&self.ring, &target, identities.entries(), &mut damaged);
-            let (secrets, key) = (keys.len(), target.id());
+            let secrets = keys.len();
             if secrets == 0 {
                 continue;
             }
@@ -102,7 +114,6 @@ fn reseal(
 #[cfg(test)]
 mod tests {
     use std::io;
-    use std::sync::Arc;
 
     use cairn_types::account::{Account, CanonicalId};
     use cairn_types::time::Timestamp;

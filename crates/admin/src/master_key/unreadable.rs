@@ -1,65 +1,98 @@
-//! Checks whether the stored access keys were encrypted with the master keys of a process.
+//! Checks whether the stored access keys and cluster keys were encrypted with the master keys of a process.
 
 use std::fmt;
 
 use cairn_client::Identities;
 use cairn_kms::{KeyId, KeyRing};
+use cairn_types::encryption::ClusterKey;
 
-use super::access_keys;
+use super::{access_keys, master_keys_in_use, master_keys_of};
 use crate::status::counted;
 
-/// Maximum number of access keys that a message names.
+/// Maximum number of keys of one kind that a message names.
 const NAMED_KEYS_MAX: usize = 3;
 
-/// Access keys that a process cannot decrypt. The `Display` text begins with "cannot decrypt", so that
-/// callers can put the name of the process in front of it.
+/// Access keys and cluster keys that a process cannot decrypt. The `Display` text begins with "cannot
+/// decrypt", so that callers can put the name of the process in front of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreadableKeys {
-    count: usize,
-    /// Ids of up to `NAMED_KEYS_MAX` of the unreadable access keys.
-    named: Vec<String>,
-    /// Id of the master key that encrypted the first unreadable access key.
+    /// Number and first names of the access keys; `None` if all are readable.
+    access_keys: Option<String>,
+    /// Number and first names of the cluster keys with an unreadable version; `None` if there are none.
+    cluster_keys: Option<String>,
+    /// Id of the master key that encrypted the first unreadable key.
     needed: KeyId,
 }
 
 impl UnreadableKeys {
-    /// Returns the access keys that are not encrypted with a key of `ring`; `None` if there are none.
-    pub fn find(ring: Option<&KeyRing>, identities: &Identities) -> Option<Self> {
+    /// Returns the keys that are not encrypted with a key of `ring`; `None` if there are none. Leaves out
+    /// versions of cluster keys that have a successor and whose master key is among `lost`.
+    pub(crate) fn find(
+        ring: Option<&KeyRing>,
+        identities: &Identities,
+        cluster_keys: &[ClusterKey],
+        lost: &[KeyId],
+    ) -> Option<Self> {
         let own = ring.map(KeyRing::ids).unwrap_or_default();
-        let others = || access_keys(identities).filter(|(_, id)| !own.contains(id));
-        let (_, needed) = others().next()?;
-        let named = others().take(NAMED_KEYS_MAX);
+        let access_keys = access_keys(identities).filter(|(_, id)| !own.contains(id));
+        let access_keys: Vec<_> = access_keys.collect();
+        let cluster_keys = cluster_keys.iter().filter_map(|key| {
+            let recoverable = master_keys_of(key).filter(|id| !lost.contains(id));
+            let mut needed = recoverable.chain(master_keys_of(key).last());
+            Some((key.name.as_str(), needed.find(|id| !own.contains(id))?))
+        });
+        let cluster_keys: Vec<_> = cluster_keys.collect();
+        let (_, needed) = *access_keys.first().or(cluster_keys.first())?;
         Some(Self {
-            count: others().count(),
-            named: named.map(|(key, _)| key.to_owned()).collect(),
+            access_keys: describe("access key", &access_keys),
+            cluster_keys: describe("cluster key", &cluster_keys),
             needed,
         })
     }
 
-    /// Like `find`, but returns `None` if `ring` decrypts at least one access key. A result therefore
-    /// means that `ring` lacks the cluster's key.
-    pub fn of_wrong_key(ring: Option<&KeyRing>, identities: &Identities) -> Option<Self> {
+    /// Returns the stored keys if there are some, and `ring` decrypts none of them. A result therefore means
+    /// that `ring` lacks the cluster's master key.
+    pub fn of_wrong_key(
+        ring: Option<&KeyRing>,
+        identities: &Identities,
+        cluster_keys: &[ClusterKey],
+    ) -> Option<Self> {
         let own = ring.map(KeyRing::ids).unwrap_or_default();
-        if access_keys(identities).any(|(_, id)| own.contains(&id)) {
+        if master_keys_in_use(identities, cluster_keys).any(|id| own.contains(&id)) {
             return None;
         }
-        Self::find(ring, identities)
+        Self::find(ring, identities, cluster_keys, &[])
+    }
+
+    /// Returns the action to take if the master key is lost for good.
+    pub(crate) fn remedy(&self) -> &'static str {
+        match (&self.access_keys, &self.cluster_keys) {
+            (_, None) => "replace these access keys",
+            (None, Some(_)) => "rotate these cluster keys",
+            (Some(_), Some(_)) => "replace these access keys, and rotate these cluster keys",
+        }
     }
 }
 
 impl fmt::Display for UnreadableKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let more = if self.count > self.named.len() {
-            ", …"
-        } else {
-            ""
-        };
+        let objects = self.cluster_keys.iter();
+        let objects = objects.map(|keys| format!("the objects of {keys}"));
+        let parts: Vec<String> = self.access_keys.iter().cloned().chain(objects).collect();
         write!(
             f,
-            "cannot decrypt {} ({}{more}), because it does not have master key {}",
-            counted(self.count as u64, "access key"),
-            self.named.join(", "),
+            "cannot decrypt {}, because it does not have master key {}",
+            parts.join(" and "),
             self.needed
         )
     }
+}
+
+/// Returns a text such as `2 access keys (A, B)`; `None` if there are no keys.
+fn describe(noun: &str, keys: &[(&str, KeyId)]) -> Option<String> {
+    let names = keys.iter().map(|(name, _)| *name).take(NAMED_KEYS_MAX);
+    let more = (keys.len() > NAMED_KEYS_MAX).then_some("…");
+    let names: Vec<&str> = names.chain(more).collect();
+    let count = counted(keys.len() as u64, noun);
+    (!keys.is_empty()).then(|| format!("{count} ({})", names.join(", ")))
 }

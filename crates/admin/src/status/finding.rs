@@ -58,7 +58,7 @@ pub(crate) enum FindingKind {
     PoolDegraded,
     /// New blobs cannot be written.
     NoWriteQuorum,
-    /// The process cannot decrypt some access keys.
+    /// The process cannot decrypt some access keys or cluster keys.
     MasterKey,
     /// Warning: a disk for shards or metadata will be full soon.
     DiskNearlyFull,
@@ -84,6 +84,12 @@ pub(crate) enum FindingKind {
     CollectorOff,
     /// Warning: the disks hold data that no census has counted within a day.
     CensusMissing,
+    /// Warning: no process has the master key of some versions of cluster keys.
+    MasterKeyLost,
+    /// Warning: the gateways differ in their master keys or in `encryption.enabled`.
+    EncryptionDiffers,
+    /// Warning: a storage class is mapped to a tier that a metadata node lacks.
+    TierMissing,
 }
 
 impl FindingKind {
@@ -120,6 +126,9 @@ impl FindingKind {
         Self::RepairPaused,
         Self::CollectorOff,
         Self::CensusMissing,
+        Self::MasterKeyLost,
+        Self::EncryptionDiffers,
+        Self::TierMissing,
     ];
 
     /// Returns the name that identifies this kind in JSON and in metric labels.
@@ -157,6 +166,9 @@ impl FindingKind {
             Self::RepairPaused => "repair-paused",
             Self::CollectorOff => "collector-off",
             Self::CensusMissing => "census-missing",
+            Self::MasterKeyLost => "master-key-lost",
+            Self::EncryptionDiffers => "encryption-differs",
+            Self::TierMissing => "tier-missing",
         }
     }
 
@@ -172,6 +184,9 @@ impl FindingKind {
                 | Self::RootKeysDiffer
                 | Self::UpgradeWaiting
                 | Self::BackupFailing
+                | Self::MasterKeyLost
+                | Self::EncryptionDiffers
+                | Self::TierMissing
         )
     }
 

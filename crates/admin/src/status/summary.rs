@@ -1,9 +1,10 @@
 //! Text output of `cairn admin status`: a summary, the rows that need attention, and the findings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use cairn_census::conversion::ConversionState;
+use cairn_census::storage_classes::disk_class_name;
 
 use super::text::{Seconds, master_keys_table, meta_disks_table};
 use super::{
@@ -91,14 +92,18 @@ impl ClusterStatus {
             writeln!(f, "metadata format {}", format.active)?;
         }
         writeln!(f, "{}", self.nodes_line())?;
-        let sum = |bytes: fn(&DiskStatus) -> u64| Size(self.disks.iter().map(bytes).sum());
-        let (used, free) = (
-            sum(|disk| disk.live_bytes),
-            sum(|disk| disk.available_bytes),
-        );
-        writeln!(f, "{}; {used} used, {free} free", self.disks_line())?;
+        self.write_space(f)?;
         for pool in self.pools.iter().filter(|pool| pool.placement_groups > 0) {
             writeln!(f, "{pool}")?;
+        }
+        match &self.encryption {
+            Some(state) if state.is_on => writeln!(f, "encryption of new objects: on")?,
+            Some(state) => writeln!(
+                f,
+                "encryption of new objects: off, because {}",
+                state.reason
+            )?,
+            None => {}
         }
         match &self.census {
             Some(census) => {
@@ -122,6 +127,20 @@ impl ClusterStatus {
         self.hints
             .iter()
             .try_for_each(|hint| writeln!(f, "hint: {hint}"))
+    }
+
+    /// Writes the use of all disks. If they have several classes, adds a line for each, because free space of
+    /// one class is of no use to another.
+    fn write_space(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}; {}", self.disks_line(), space(self.disks.iter()))?;
+        let classes: BTreeSet<&str> = self.disks.iter().map(|disk| disk.class.as_str()).collect();
+        for class in classes.iter().filter(|_| classes.len() > 1) {
+            let disks = self.disks.iter().filter(|disk| disk.class == *class);
+            let count = counted(disks.clone().count() as u64, "disk");
+            let name = disk_class_name(class);
+            writeln!(f, "  class {name}: {count}; {}", space(disks))?;
+        }
+        Ok(())
     }
 
     fn conversion_line(&self) -> Option<String> {
@@ -235,6 +254,12 @@ impl fmt::Display for RepairStatus {
         }
         f.write_str(&parts.join(", "))
     }
+}
+
+fn space<'a>(disks: impl Iterator<Item = &'a DiskStatus> + Clone) -> String {
+    let used = Size(disks.clone().map(|disk| disk.live_bytes).sum());
+    let free = Size(disks.map(|disk| disk.available_bytes).sum());
+    format!("{used} used, {free} free")
 }
 
 /// Writes a table of the first selected rows, or nothing if none is selected.

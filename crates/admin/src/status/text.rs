@@ -32,6 +32,9 @@ impl fmt::Display for PoolStatus {
         if !self.name.contains(&self.profile) {
             write!(f, " {}", self.profile)?;
         }
+        if !self.storage_classes.is_empty() {
+            write!(f, " ({})", self.storage_classes.join(", "))?;
+        }
         write!(
             f,
             ": {} of {} placement groups have all disks in service",
@@ -99,7 +102,7 @@ pub fn disks_table(disks: &[DiskStatus]) -> String {
     })
 }
 
-/// Describes the state of a disk with its condition, its damage and its weight.
+/// Describes the state of a disk with its condition, its damage, its weight and its class.
 fn disk_state(disk: &DiskStatus) -> String {
     let with_reason = |state: &str, reason: &str| match reason {
         "" => state.to_owned(),
@@ -124,6 +127,7 @@ fn disk_state(disk: &DiskStatus) -> String {
         .weight_percent
         .filter(|weight| *weight != DiskCondition::DEFAULT_WEIGHT_PERCENT);
     parts.extend(weight.map(|weight| format!("weight {weight} %")));
+    parts.extend((!disk.class.is_empty()).then(|| format!("class {}", disk.class)));
     parts.join(", ")
 }
 
@@ -334,14 +338,9 @@ pub(crate) fn example() -> ClusterStatus {
         gateways: Vec::new(),
         format: None,
         master_keys: Vec::new(),
+        encryption: None,
         disks: vec![example_disk()],
-        pools: vec![PoolStatus {
-            pool: 1,
-            name: "default".to_owned(),
-            profile: "4+2".to_owned(),
-            placement_groups: 64,
-            whole_placement_groups: 63,
-        }],
+        pools: vec![example_pool()],
         problems: vec!["group 0 has no leader".to_owned()],
         findings: Vec::new(),
         meta_disks: Vec::new(),
@@ -351,6 +350,19 @@ pub(crate) fn example() -> ClusterStatus {
         repair: None,
         conversions: Vec::new(),
         hints: Vec::new(),
+    }
+}
+
+#[cfg(test)]
+fn example_pool() -> PoolStatus {
+    PoolStatus {
+        pool: 1,
+        name: "default".to_owned(),
+        profile: "4+2".to_owned(),
+        placement_groups: 64,
+        whole_placement_groups: 63,
+        disk_class: String::new(),
+        storage_classes: Vec::new(),
     }
 }
 
@@ -372,6 +384,7 @@ fn example_disk() -> DiskStatus {
         condition_reason: "a sync failed".to_owned(),
         condition_since_ms: Some(1000),
         weight_percent: Some(100),
+        class: String::new(),
     }
 }
 
