@@ -236,7 +236,7 @@ pub(crate) enum AdminCommand {
     ///
     /// With --wait, the command ends when a new census finds all shards.
     Repair(crate::operator::RepairArguments),
-    /// Re-encode the older objects of a bucket with the erasure profile of new objects, in the background.
+    /// Re-encode the older objects of a bucket like new objects of their storage class, in the background.
     ///
     /// Objects stay readable, and keep their version ids, times and locks. With --wait, the command exits with 2
     /// if data was left unconverted.
@@ -266,6 +266,12 @@ pub(crate) enum AdminCommand {
     /// Manage users and their access keys.
     #[command(subcommand)]
     User(UserCommand),
+    /// Manage the keys that encrypt objects.
+    #[command(subcommand)]
+    Key(crate::operator::KeyCommand),
+    /// Show or choose where the objects of each storage class are stored.
+    #[command(subcommand)]
+    StorageClass(crate::operator::StorageClassCommand),
     /// Show the buckets, and show or set their quotas.
     #[command(subcommand)]
     Bucket(crate::operator::BucketCommand),

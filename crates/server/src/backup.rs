@@ -7,28 +7,19 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use cairn_meta::{BackupConfig, BackupStore};
-use cairn_runtime::SharedClock;
 
 use crate::config::{BackupLocation, BackupSection};
+use crate::remotes;
 use bucket::BucketStore;
 use directory::DirectoryStore;
 
 /// Returns the backup that the settings describe; `None` if there is none. Reads the files of keys and
 /// certificates, but does not access the place, which may be away. Blocks.
-pub(crate) fn config(section: &BackupSection, clock: &SharedClock) -> Result<Option<BackupConfig>> {
+pub(crate) fn config(section: &BackupSection) -> Result<Option<BackupConfig>> {
     let store: Arc<dyn BackupStore> = match section.location()? {
         None => return Ok(None),
         Some(BackupLocation::Directory(path)) => Arc::new(DirectoryStore::new(path)),
-        Some(BackupLocation::Bucket {
-            endpoint,
-            bucket,
-            prefix,
-        }) => Arc::new(BucketStore::new(
-            section,
-            endpoint,
-            (bucket, prefix),
-            clock,
-        )?),
+        Some(BackupLocation::Bucket(bucket)) => Arc::new(BucketStore(remotes::bucket(&bucket)?)),
     };
     Ok(Some(BackupConfig {
         store,

@@ -9,16 +9,18 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::buckets::{BucketAdmin, BucketOptions};
+use cairn_admin::console::Authenticate;
 use cairn_admin::manage::ClusterManager;
-use cairn_admin::master_key::MasterKeys;
+use cairn_admin::master_key::ClusterKeyList;
 use cairn_admin::users::Users;
 use cairn_admin::{Admin, Monitor};
 use cairn_client::{
-    Accounts, Blobs, Buckets, IdentityCache, MetaClient, Peers, Reports, ShardClient, TopologyCache,
+    Accounts, Blobs, Buckets, IdentityCache, MetaClient, Peers, ShardClient, TopologyCache,
 };
 use cairn_engine::{Dependencies, Engine};
 use cairn_gateway::{DevOptions, Gateway, GatewayConfig, Identities};
 use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
+use cairn_keys::Keys;
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, process};
 use cairn_s3::auth::{Authenticator, Caller};
 use cairn_s3::query::Query;
@@ -51,6 +53,8 @@ pub(crate) struct Clients {
     pub(crate) blobs: Blobs,
     /// Cached users and access keys. The cache is refreshed only while `identities.watch` runs.
     pub(crate) identities: IdentityCache,
+    /// Sealed cluster keys, for the checks of the master key. The monitor refreshes them.
+    pub(crate) cluster_keys: ClusterKeyList,
 }
 
 impl Clients {
@@ -69,6 +73,7 @@ impl Clients {
         Self {
             blobs: Blobs::new(meta.clone()),
             identities: IdentityCache::new(meta.clone()),
+            cluster_keys: ClusterKeyList::new(meta.clone()),
             meta,
             topology,
             shards,
@@ -170,15 +175,9 @@ impl Clients {
         config: &Config,
         secrets: &Secrets,
         cluster: ClusterId,
-        clock: SharedClock,
+        keys: Keys,
         monitor: Monitor,
     ) -> Admin {
-        let authenticator =
-            Authenticator::new(config.s3.region.clone(), true).of_service(cairn_admin::SERVICE);
-        let root_keys = secrets.root.all();
-        let credentials: BTreeMap<String, Credential> = root_keys
-            .map(|pair| (pair.access_key.clone(), root_credential(pair, cluster)))
-            .collect();
         let bucket_options = BucketOptions {
             root_id: root_id(cluster),
             dialect: config.s3.dialect.into(),
@@ -191,36 +190,12 @@ impl Clients {
         };
         let users = Users::new(
             Accounts::new(self.meta.clone()),
-            self.master_keys(secrets),
+            self.master_keys(config, secrets),
             secrets.root.primary.access_key.clone(),
-        )
-        .replacing_lost_key(config.cluster.replace_lost_master_key);
-        let (identities, primary_key) = (
-            self.identities.clone(),
-            secrets.root.primary.access_key.clone(),
+            self.cluster_keys.clone(),
         );
         Admin {
-            authenticate: Arc::new(move |parts| {
-                let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
-                // As in S3 requests, an additional root key stops working when a stored user has the same
-                // key.
-                let look_up = |key: &str| {
-                    let is_taken =
-                        key != primary_key && is_key_of_user(&identities.last_known(), key);
-                    credentials.get(key).filter(|_| !is_taken).cloned()
-                };
-                let verified = authenticator
-                    .verify(parts, &query, clock.now(), look_up)
-                    .map_err(|error| error.to_string())?;
-                // Presigned URLs are refused: a leaked URL must not grant admin access.
-                match verified.caller() {
-                    Caller::Signed(_, identity) if identity.is_root => Ok(()),
-                    Caller::Signed(..) | Caller::Presigned(..) | Caller::Anonymous => Err(
-                        "AccessDenied: sign with the root key, in the Authorization header"
-                            .to_owned(),
-                    ),
-                }
-            }),
+            authenticate: self.root_check(config, secrets, cluster),
             monitor,
             manager: ClusterManager::new(
                 self.meta.clone(),
@@ -229,16 +204,42 @@ impl Clients {
             ),
             users,
             buckets: BucketAdmin::new(Buckets::new(self.meta.clone()), bucket_options),
+            keys,
+            master_keys: self.master_keys(config, secrets),
         }
     }
 
-    /// Returns the master keys of the process, with access to the key ids of the other processes.
-    pub(crate) fn master_keys(&self, secrets: &Secrets) -> Option<MasterKeys> {
-        // Metadata nodes are registered unless one process runs all roles.
-        let is_cluster = !self.topology.current().topology().meta_nodes.is_empty();
-        Some(MasterKeys {
-            ring: secrets.ring()?.clone(),
-            reports: is_cluster.then(|| Reports::new(self.meta.clone())),
+    /// Creates the check that an admin request is signed by the root user.
+    fn root_check(&self, config: &Config, secrets: &Secrets, cluster: ClusterId) -> Authenticate {
+        let clock = Arc::clone(self.meta.clock());
+        let authenticator =
+            Authenticator::new(config.s3.region.clone(), true).of_service(cairn_admin::SERVICE);
+        let root_keys = secrets.root.all();
+        let credentials: BTreeMap<String, Credential> = root_keys
+            .map(|pair| (pair.access_key.clone(), root_credential(pair, cluster)))
+            .collect();
+        let (identities, primary_key) = (
+            self.identities.clone(),
+            secrets.root.primary.access_key.clone(),
+        );
+        Arc::new(move |parts| {
+            let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
+            // As in S3 requests, an additional root key stops working when a stored user has the same
+            // key.
+            let look_up = |key: &str| {
+                let is_taken = key != primary_key && is_key_of_user(&identities.last_known(), key);
+                credentials.get(key).filter(|_| !is_taken).cloned()
+            };
+            let verified = authenticator
+                .verify(parts, &query, clock.now(), look_up)
+                .map_err(|error| error.to_string())?;
+            // Presigned URLs are refused: a leaked URL must not grant admin access.
+            match verified.caller() {
+                Caller::Signed(_, identity) if identity.is_root => Ok(()),
+                Caller::Signed(..) | Caller::Presigned(..) | Caller::Anonymous => Err(
+                    "AccessDenied: sign with the root key, in the Authorization header".to_owned(),
+                ),
+            }
         })
     }
 
@@ -260,7 +261,7 @@ pub(crate) fn gateway(
     config: &Config,
     s3_addresses: Vec<SocketAddr>,
     identities: Identities,
-    engine: Engine,
+    (engine, keys): (Engine, Keys),
     dev: Option<DevOptions>,
     context: &ProcessContext,
 ) -> Arc<Gateway> {
@@ -273,11 +274,13 @@ pub(crate) fn gateway(
         idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),
         drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
         active_storage: config.active_storage.for_gateway(s3_addresses),
+        lifecycle_day: config.lifecycle.day(),
         dev,
     };
     Arc::new(Gateway::new(
         engine,
         identities,
+        keys,
         gateway_config,
         Arc::clone(&context.clock),
         context.metrics.clone(),

@@ -1,10 +1,12 @@
 //! Wires all roles together in one process, for `cairn dev`.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::Admin;
+use cairn_census::planning::ensure_pool;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{Accounts, MetaClient, Peers, TopologyCache};
 use cairn_engine::Engine;
@@ -16,7 +18,6 @@ use cairn_storage::{Compute, Repair, Storage, StorageConfig};
 use cairn_types::cluster::{Disk, Location, StorageNode};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use cairn_types::namespace::RootMutation;
-use cairn_workers::planning::ensure_pool;
 use tonic::service::interceptor::InterceptedService;
 
 use crate::clients::{self, Clients, ProcessContext};
@@ -24,7 +25,9 @@ use crate::config::Config;
 use crate::directories::Directories;
 use crate::master_key::Secrets;
 use crate::monitoring::DEV;
+use crate::remotes::Remotes;
 use crate::replicas::Replicas;
+use crate::roles::wait_for_class_support;
 
 /// Id of the process's storage node, the only one of the cluster.
 const NODE: NodeId = NodeId::new(1);
@@ -46,6 +49,7 @@ impl Roles {
     pub(crate) async fn start(
         config: &Config,
         directories: &Directories,
+        remotes: &Remotes,
         context: &ProcessContext,
     ) -> Result<Self> {
         let (client_tasks, server_tasks) = (context.tasks.child(), context.tasks.child());
@@ -58,11 +62,11 @@ impl Roles {
         let storage = open_storage(config, directories, cluster, context, &server_tasks).await?;
         let (peers, listener) = connect_storage(cluster, context);
         let registering = async {
-            register_disks(&meta, &storage).await?;
+            let present = register_disks(config, directories, &meta, &storage).await?;
             let topology = TopologyCache::load(meta.clone())
                 .await
                 .context("load the topology")?;
-            select_pool(config, &meta, &topology, &storage).await?;
+            select_pool(config, &meta, &topology, &present).await?;
             anyhow::Ok(topology)
         };
         let topology = tokio::select! {
@@ -83,6 +87,8 @@ impl Roles {
         let work = (compute, Repair::new(None, share, &context.metrics));
         serve_storage(&storage, work, cluster, listener, context, &server_tasks);
         clients.start_converter(engine.clone(), Arc::new(|_| true), context, &client_tasks);
+        let stores = (engine.clone(), remotes);
+        clients.start_lifecycle(config, stores, Arc::new(|_| true), context, &client_tasks);
         clients.start_workers(config, Arc::new(|_| true), context, &client_tasks);
         Ok(Self {
             cluster,
@@ -100,6 +106,7 @@ impl Roles {
         &self,
         config: &Config,
         secrets: &Secrets,
+        remotes: &Remotes,
         context: &ProcessContext,
     ) -> Result<Admin> {
         let clients = &self.clients;
@@ -114,14 +121,21 @@ impl Roles {
                 "{alias} and its access key would make a stored user the root user: unset both, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY"
             );
         }
+        clients.wait_for_encryption().await;
+        let cluster_keys = clients.cluster_keys.refresh().await;
+        let cluster_keys = cluster_keys.context("read the cluster keys")?;
+        let replaces_lost = config.cluster.replace_lost_master_key;
         // The order matters. The key is checked before it is stored, so that a missing key file is never
         // replaced by a wrong key. It is stored before the admin API exists, so that it is durable before it
         // encrypts anything.
-        secrets.check_master_key(&identities, config.cluster.replace_lost_master_key)?;
+        secrets.check_master_key(&identities, &cluster_keys, replaces_lost)?;
         secrets.store_master_key()?;
         let monitor = DEV.monitor(clients, config, secrets, context);
-        let clock = Arc::clone(&context.clock);
-        Ok(clients.admin(config, secrets, self.cluster, clock, monitor))
+        let keys = clients.keys(config, secrets, remotes, &context.metrics);
+        if replaces_lost {
+            clients.renew_lost_keys(&keys, secrets).await;
+        }
+        Ok(clients.admin(config, secrets, self.cluster, keys, monitor))
     }
 
     /// Loads the access keys, and starts the tasks that keep them and the master keys up to date and that
@@ -139,10 +153,10 @@ impl Roles {
         refreshed.context("read the access keys")?;
         clients.identities.watch(tasks);
         if let Some(loaded) = &secrets.master_key {
-            loaded.watch(Accounts::new(clients.meta.clone()), tasks);
+            loaded.watch(clients.meta.clone(), tasks);
         }
-        if let Some(keys) = clients.master_keys(secrets) {
-            tasks.spawn_essential("reseal secrets", keys.keep_resealing(clients.meta.clone()));
+        if let Some(keys) = admin.master_keys.clone() {
+            tasks.spawn_essential("reseal secrets", keys.keep_resealing());
         }
         DEV.start_monitor(admin.monitor.clone(), clients, &context.metrics, tasks);
         Ok(())
@@ -213,12 +227,27 @@ fn connect_storage(cluster: ClusterId, context: &ProcessContext) -> (Peers, List
     )
 }
 
-async fn register_disks(client: &MetaClient, storage: &Storage) -> Result<()> {
+/// Registers the disks, and returns those of the default class.
+async fn register_disks(
+    config: &Config,
+    directories: &Directories,
+    client: &MetaClient,
+    storage: &Storage,
+) -> Result<Vec<DiskId>> {
+    let classes = config.disk_classes(&config.dev.directories)?;
+    wait_for_class_support(client, &classes).await;
+    let class_of = |disk: &Path| {
+        let mut paths = directories.disks.iter().zip(&config.dev.directories);
+        let typed = paths.find(|(path, _)| *path == disk);
+        classes.of(typed.map_or(disk, |(_, typed)| typed))
+    };
     let disks = storage.disks().into_iter().map(|disk| Disk {
         id: disk.id,
         node: NODE,
         capacity_bytes: disk.capacity_bytes,
+        class: class_of(&disk.path).to_owned(),
     });
+    let of_default_class = disks.clone().filter(|disk| disk.class.is_empty());
     let register = RootMutation::RegisterStorage {
         node: StorageNode {
             id: NODE,
@@ -234,24 +263,23 @@ async fn register_disks(client: &MetaClient, storage: &Storage) -> Result<()> {
         .mutate_root(register)
         .await
         .context("register the disks")?;
-    Ok(())
+    Ok(of_default_class.map(|disk| disk.id).collect())
 }
 
 /// Selects the pool for new objects. Its erasure profile is the configured one, or else the default for the
-/// number of disks.
+/// number of the disks in `present`.
 async fn select_pool(
     config: &Config,
     client: &MetaClient,
     topology: &TopologyCache,
-    storage: &Storage,
+    present: &[DiskId],
 ) -> Result<()> {
-    let present: Vec<DiskId> = storage.disks().into_iter().map(|disk| disk.id).collect();
     let profile = match config.profile()? {
         Some(profile) => profile,
         None => cairn_erasure::placement::default_profile(present.len(), 1),
     };
     let cell_len = config.pool.cell_len_bytes;
-    ensure_pool(client, topology, profile, cell_len, &present)
+    ensure_pool(client, topology, profile, cell_len, present)
         .await
         .with_context(|| format!("create a pool with profile {profile}"))?;
     Ok(())

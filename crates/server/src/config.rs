@@ -10,18 +10,25 @@ mod aliases;
 mod backup;
 mod cluster;
 mod dev;
+mod disk_classes;
+mod encryption;
 mod environment;
 mod file;
 mod frontend;
 mod keys;
+mod lifecycle;
 mod limits;
 mod load;
 mod log;
 mod period;
+mod remote_bucket;
 mod settings;
 mod store;
+mod tiers;
 mod tls;
 pub(crate) mod values;
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -31,15 +38,19 @@ pub(crate) use backup::{BackupLocation, BackupSection};
 pub(crate) use cluster::Member;
 use cluster::{ClusterSection, NodeSection, PoolSection};
 use dev::DevSection;
+pub(crate) use disk_classes::DiskClasses;
+use encryption::{EncryptionSection, VaultSection};
 pub(crate) use environment::Environment;
 use frontend::ConsoleSection;
 pub(crate) use frontend::S3Section;
 pub(crate) use keys::{RootCredentials, RootKeys};
+use lifecycle::LifecycleSection;
 pub(crate) use load::ConfigError;
 use load::Origins;
 use log::LogSection;
 pub(crate) use log::{LogFormatName, LogOutputName};
 pub(crate) use period::Period;
+pub(crate) use remote_bucket::RemoteBucket;
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
 pub(crate) use tls::TlsSection;
 
@@ -78,6 +89,15 @@ pub(crate) struct Config {
     pub(crate) tls: TlsSection,
     /// Pool for new objects of a cluster.
     pub(crate) pool: PoolSection,
+    /// Encryption of objects.
+    pub(crate) encryption: EncryptionSection,
+    /// Provider of keys outside the cluster.
+    pub(crate) vault: VaultSection,
+    /// Lifecycle rules.
+    pub(crate) lifecycle: LifecycleSection,
+    /// Cold tiers by name, which the module `tiers` reads.
+    #[serde(skip)]
+    pub(crate) tiers: BTreeMap<String, RemoteBucket>,
     #[serde(skip)]
     origins: Origins,
     /// Problems that were found before logging started, and that do not stop the start.
@@ -117,7 +137,7 @@ mod tests {
     use super::frontend::DialectName;
     use super::*;
 
-    fn load(file: &str, variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
+    pub(super) fn load(file: &str, variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("cairn.toml");
         std::fs::write(&path, file).unwrap();
@@ -213,6 +233,7 @@ mod tests {
                 "CAIRN_STORAGE_READ_GRACE_MS",
             ),
             ("[dev]\nprofile = '5+3'", &[], "dev.profile"),
+            ("[lifecycle]\nday = '2d'", &[], "100ms to 1d"),
             ("[s3]\ndialect = 'minio'", &[], "minio"),
             ("[s3]\ntls_key_file = 'k'", &[], "s3.tls_key_file"),
             ("[tls]\nkey_file = 'k'", &[], "tls.ca_file is missing"),

@@ -21,6 +21,7 @@ use crate::arguments::DevArguments;
 use crate::clients;
 use crate::config::{Aliases, Config, Environment, RootKeys};
 use crate::master_key::Secrets;
+use crate::remotes::Remotes;
 use setup::Setup;
 
 pub(crate) use local_server::LocalServer;
@@ -32,6 +33,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 struct Plan {
     config: Config,
     secrets: Secrets,
+    remotes: Remotes,
     setup: Setup,
     /// Memory that holds the object data, if the server runs with `--in-memory`.
     memory: Option<Memory>,
@@ -49,12 +51,14 @@ pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
         "backup.url is for `cairn meta`: to back up `cairn dev`, stop it and copy its directories"
     );
     config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
+    check_disk_classes(&config)?;
     let root = RootKeys::of_dev(&config, &environment, &aliases)?;
     let secrets = Secrets::configured(root, &config, &environment)?;
     let setup = Setup::read(&config)?;
     config.start_logging(&environment)?;
     aliases.log_unknown();
     secrets.root.log_warnings();
+    let remotes = Remotes::all(&config)?;
     cairn_erasure::cpu_check()?;
     // Dropping this value removes the directory, so it must outlive the runtime.
     let memory_directory = config
@@ -70,12 +74,24 @@ pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
     let served = runtime.block_on(serve::run(Plan {
         config,
         secrets,
+        remotes,
         setup,
         memory,
         expects_rustfs: aliases.expects_rustfs,
     }));
     runtime.shutdown_timeout(EXIT_TIMEOUT);
     served
+}
+
+/// Checks that the classes of disks leave a directory for the write pool.
+fn check_disk_classes(config: &Config) -> Result<()> {
+    let directories = &config.dev.directories;
+    let classes = config.disk_classes(directories)?;
+    anyhow::ensure!(
+        directories.iter().any(|path| classes.of(path).is_empty()),
+        "storage.disk_class and storage.disk_classes must leave a directory in the default class, for STANDARD objects"
+    );
+    Ok(())
 }
 
 /// Changes the configuration so that the server writes nothing to a disk, and returns the memory for object
@@ -85,6 +101,8 @@ fn use_memory(config: &mut Config, directory: &Path) -> Memory {
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let memory = Memory::new(Some(config.dev.memory_limit_bytes).filter(|limit| *limit > 0));
     config.dev.directories = vec![directory.to_owned()];
+    config.storage.disk_class.clear();
+    config.storage.disk_classes.clear();
     if !config.is_set("engine.spool_directory") {
         directory.clone_into(&mut config.engine.spool_directory);
     }

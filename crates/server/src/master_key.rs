@@ -13,6 +13,7 @@ use cairn_admin::master_key::UnreadableKeys;
 use cairn_client::Identities;
 use cairn_kms::{KeyRing, KeyRingError, MasterKey, parse_keys};
 use cairn_runtime::text;
+use cairn_types::encryption::ClusterKey;
 
 use crate::atomic_file;
 use crate::config::{Config, Environment, RootKeys};
@@ -31,8 +32,8 @@ const LEN_MAX: u64 = 4096;
 #[derive(Debug, Clone)]
 pub(crate) struct Secrets {
     pub(crate) root: RootKeys,
-    /// Keys that encrypt users' secret keys. Without them, users with access keys can be neither stored nor
-    /// authenticated.
+    /// Keys that encrypt users' secret keys and the cluster keys. Without them, users with access keys can be
+    /// neither stored nor authenticated, and objects are not encrypted by default.
     pub(crate) master_key: Option<LoadedKeys>,
     /// Files of `cairn dev` that should contain the master key, but do not exist yet.
     pub(crate) missing_key_files: Vec<PathBuf>,
@@ -61,18 +62,18 @@ pub(crate) enum MasterKeySourceError {
     Unusable { path: PathBuf, source: io::Error },
     /// Two directories have different keys.
     #[error(
-        "{} and {} contain different master keys: remove the wrong one, which cannot decrypt the users' secret keys; during a rotation, give all copies the same lines",
+        "{} and {} contain different master keys: remove the wrong one, which cannot decrypt the objects and the users' secret keys; during a rotation, give all copies the same lines",
         first.display(),
         second.display()
     )]
     TwoKeys { first: PathBuf, second: PathBuf },
     /// The configured key differs from the stored one.
     #[error(
-        "the configured master key differs from {}, which may have encrypted users' secret keys: configure the key from that file, or no key at all; after a completed rotation, delete that file",
+        "the configured master key differs from {}, which may have encrypted objects and users' secret keys: configure the key from that file, or no key at all; after a completed rotation, delete that file",
         path.display()
     )]
     ConflictsWithStored { path: PathBuf },
-    /// The key decrypts none of the cluster's access keys.
+    /// The key decrypts none of the stored access keys and cluster keys.
     #[error(
         "this server {0}: restore the file master.key, or set cluster.master_key_file or CAIRN_MASTER_KEY to that key; \
          if the key is lost for good, set cluster.replace_lost_master_key"
@@ -149,17 +150,18 @@ impl Secrets {
         self.master_key.as_ref().map(|loaded| &loaded.ring)
     }
 
-    /// Checks the master key by trying to decrypt the access keys in `identities`. Any master key passes if
+    /// Checks the master key against the stored access keys and cluster keys. Any master key passes if
     /// `replaces_lost` is set.
     ///
     /// # Errors
-    /// When there are access keys, and the master key decrypts none of them.
+    /// When there are such keys, and the master key decrypts none of them.
     pub(crate) fn check_master_key(
         &self,
         identities: &Identities,
+        cluster_keys: &[ClusterKey],
         replaces_lost: bool,
     ) -> Result<(), MasterKeySourceError> {
-        match UnreadableKeys::of_wrong_key(self.ring(), identities) {
+        match UnreadableKeys::of_wrong_key(self.ring(), identities, cluster_keys) {
             Some(unreadable) if !replaces_lost => Err(MasterKeySourceError::Wrong(unreadable)),
             _ => Ok(()),
         }

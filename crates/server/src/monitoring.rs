@@ -6,6 +6,7 @@ use cairn_admin::collect::{Collector, KeyChecks};
 use cairn_admin::command::Keys;
 use cairn_admin::{Monitor, bucket_metrics};
 use cairn_client::Buckets;
+use cairn_client::reports::ProcessReport;
 use cairn_iam::SecretKey;
 use cairn_runtime::{Metrics, Tasks};
 
@@ -57,6 +58,16 @@ impl<'a> MonitoredProcess<'a> {
         metrics
     }
 
+    /// Returns a report with the name of the process, and with the settings that the status compares.
+    pub(crate) fn report(self, config: &Config) -> ProcessReport {
+        ProcessReport {
+            name: self.name.to_owned(),
+            tiers: config.tiers.keys().cloned().collect(),
+            is_encryption_enabled: config.encryption.enabled,
+            ..ProcessReport::default()
+        }
+    }
+
     /// Creates the monitor, which checks the cluster. Its periodic checks begin with `start_monitor`.
     pub(crate) fn monitor(
         self,
@@ -70,6 +81,7 @@ impl<'a> MonitoredProcess<'a> {
             serves_s3: self.serves_s3,
             master_key: secrets.ring().cloned(),
             identities: clients.identities.clone(),
+            cluster_keys: clients.cluster_keys.clone(),
             root: Keys {
                 access_key: secrets.root.primary.access_key.clone(),
                 secret_key: SecretKey::new(secrets.root.primary.secret_key.expose()),
@@ -81,6 +93,7 @@ impl<'a> MonitoredProcess<'a> {
             clients.topology.clone(),
             clients.shards.clone(),
             keys,
+            self.report(config),
         );
         Monitor::new(
             collector,

@@ -8,6 +8,7 @@ mod controls;
 mod convert;
 mod disks;
 mod drain;
+mod keys;
 mod move_group;
 mod progress;
 mod provision;
@@ -16,6 +17,7 @@ mod repair;
 mod restore;
 mod scrub;
 mod stop;
+mod storage_classes;
 mod users;
 mod watch;
 
@@ -41,12 +43,14 @@ pub(crate) use controls::FaultsArguments;
 pub(crate) use convert::ConvertArguments;
 pub(crate) use disks::{AddDiskArguments, ReplaceDiskArguments};
 pub(crate) use drain::{DrainArguments, RemoveDiskArguments, RemoveNodeArguments};
+pub(crate) use keys::KeyCommand;
 pub(crate) use move_group::MoveGroupArguments;
 pub(crate) use rebalance::{RebalanceArguments, WeightArguments};
 pub(crate) use repair::RepairArguments;
 pub(crate) use restore::RestoreArguments;
 pub(crate) use scrub::ScrubCommand;
 pub(crate) use stop::StopArguments;
+pub(crate) use storage_classes::StorageClassCommand;
 pub(crate) use watch::WatchArguments;
 
 use crate::arguments::{AdminArguments, AdminCommand, ConsoleArguments, TargetArguments};
@@ -131,6 +135,8 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
         AdminCommand::RestoreMetadata(restore) => restore::run(&arguments.target, json, restore)?,
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
         AdminCommand::User(command) => users::run(&target()?, json, command)?,
+        AdminCommand::Key(command) => return keys::run(&target()?, json, command),
+        AdminCommand::StorageClass(command) => storage_classes::run(&target()?, json, command)?,
         AdminCommand::Bucket(command) => buckets::run(&target()?, json, command)?,
         AdminCommand::Provision { file } => provision::run(&target()?, json, file)?,
         AdminCommand::Collector { action } => collector::run(&target()?, json, *action)?,

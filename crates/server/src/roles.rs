@@ -34,8 +34,10 @@ use crate::clients::{self, Clients, ProcessContext};
 use crate::config::{Config, Environment, RootKeys};
 use crate::master_key::Secrets;
 use crate::monitoring::MonitoredProcess;
+use crate::remotes::Remotes;
 use crate::signals::Signals;
 use discovery::DiscoveredCluster;
+pub(crate) use registration::wait_for_class_support;
 pub(crate) use restore::check_nobody_runs;
 use stopping::Stop;
 use transport::Transport;
@@ -55,6 +57,7 @@ pub(crate) enum Role {
 struct Process {
     config: Config,
     secrets: Secrets,
+    remotes: Remotes,
     context: ProcessContext,
     console: Arc<Console>,
     readiness: SharedProbe,
@@ -78,14 +81,15 @@ pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     let secrets = Secrets::configured(root, &config, &environment)?;
     config.start_logging(&environment)?;
     secrets.root.log_warnings();
+    let remotes = Remotes::of_role(role, &config)?;
     cairn_erasure::cpu_check()?;
     let runtime = config.node.runtime().context("start the runtime")?;
-    let served = runtime.block_on(serve(role, config, secrets));
+    let served = runtime.block_on(serve(role, config, secrets, remotes));
     runtime.shutdown_timeout(EXIT_TIMEOUT);
     served
 }
 
-async fn serve(role: Role, config: Config, secrets: Secrets) -> Result<()> {
+async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -> Result<()> {
     let context = ProcessContext {
         clock: SystemClock::shared(),
         metrics: MonitoredProcess::new(role, &config).metrics(),
@@ -107,6 +111,7 @@ async fn serve(role: Role, config: Config, secrets: Secrets) -> Result<()> {
         incarnation: context.clock.now().as_millis(),
         config,
         secrets,
+        remotes,
         context,
         console,
         readiness,
@@ -187,8 +192,8 @@ impl Process {
         let process = MonitoredProcess::new(role, config);
         let monitor = process.monitor(clients, config, secrets, &self.context);
         process.start_monitor(monitor.clone(), clients, &self.context.metrics, tasks);
-        let clock = Arc::clone(&self.context.clock);
-        let admin = clients.admin(config, secrets, cluster, clock, monitor);
+        let keys = clients.keys(config, secrets, &self.remotes, &self.context.metrics);
+        let admin = clients.admin(config, secrets, cluster, keys, monitor);
         self.console.open(admin.clone());
         admin
     }

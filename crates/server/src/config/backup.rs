@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use http::Uri;
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigError, Period, values};
+use super::remote_bucket::{DEFAULT_REGION, invalid};
+use super::{ConfigError, Period, RemoteBucket};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -35,12 +35,7 @@ pub(crate) struct BackupSection {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum BackupLocation {
     Directory(PathBuf),
-    Bucket {
-        endpoint: Uri,
-        bucket: String,
-        /// Empty, or ending in `/`.
-        prefix: String,
-    },
+    Bucket(RemoteBucket),
 }
 
 impl Default for BackupSection {
@@ -51,7 +46,7 @@ impl Default for BackupSection {
             snapshot_interval: Period::from_secs(86_400),
             retention: Period::from_secs(3 * 86_400),
             endpoint: String::new(),
-            region: "us-east-1".to_owned(),
+            region: DEFAULT_REGION.to_owned(),
             access_key: String::new(),
             secret_key_file: PathBuf::new(),
             ca_file: PathBuf::new(),
@@ -68,50 +63,21 @@ impl BackupSection {
         if self.url.starts_with('/') {
             return Ok(Some(BackupLocation::Directory(self.url.clone().into())));
         }
-        let rest = self.url.strip_prefix("s3://").unwrap_or_default();
-        let parts: Vec<&str> = rest.trim_end_matches('/').split('/').collect();
-        let is_plain = |part: &&str| values::is_plain_name(part) && !matches!(*part, "." | "..");
-        let Some((bucket, folders)) = parts.split_first().filter(|_| parts.iter().all(is_plain))
-        else {
+        if !self.url.starts_with("s3://") {
             let expected = "an absolute path, or s3://bucket/prefix of letters, digits, -, _ and .";
             return Err(invalid("backup.url", expected, &self.url));
-        };
-        let is_server = |uri: &Uri| {
-            let has_host = uri
-                .authority()
-                .is_some_and(|host| !host.as_str().contains('@'));
-            let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
-            is_http && has_host && uri.path() == "/" && uri.query().is_none()
-        };
-        let Some(endpoint) = self.endpoint.parse().ok().filter(is_server) else {
-            let expected = "the URL of the S3 server, such as https://s3.example.com";
-            return Err(invalid("backup.endpoint", expected, &self.endpoint));
-        };
-        if self.access_key.is_empty()
-            || !self.access_key.bytes().all(|byte| byte.is_ascii_graphic())
-        {
-            let expected = "an access key for the S3 server";
-            return Err(invalid("backup.access_key", expected, &self.access_key));
         }
-        if !values::is_plain_name(&self.region) {
-            return Err(invalid(
-                "backup.region",
-                "a name such as us-east-1",
-                &self.region,
-            ));
-        }
-        if self.secret_key_file.as_os_str().is_empty() {
-            return Err(invalid(
-                "backup.secret_key_file",
-                "the file with the secret key",
-                "",
-            ));
-        }
-        Ok(Some(BackupLocation::Bucket {
-            endpoint,
-            bucket: (*bucket).to_owned(),
-            prefix: folders.iter().flat_map(|folder| [folder, "/"]).collect(),
-        }))
+        let bucket = RemoteBucket {
+            section: "backup".to_owned(),
+            url: self.url.clone(),
+            endpoint: self.endpoint.clone(),
+            region: self.region.clone(),
+            access_key: self.access_key.clone(),
+            secret_key_file: self.secret_key_file.clone(),
+            ca_file: self.ca_file.clone(),
+        };
+        bucket.address()?;
+        Ok(Some(BackupLocation::Bucket(bucket)))
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
@@ -130,16 +96,6 @@ impl BackupSection {
         }
         self.location().map(drop)
     }
-}
-
-fn invalid(setting: &'static str, expected: &str, value: &str) -> ConfigError {
-    // A URL may have a secret key before its host.
-    let reason = if value.contains('@') {
-        format!("must be {expected}, without keys")
-    } else {
-        format!("must be {expected}, not {value:?}")
-    };
-    ConfigError::Value { setting, reason }
 }
 
 #[cfg(test)]
@@ -161,9 +117,10 @@ mod tests {
     fn url_is_an_absolute_path_or_a_bucket_with_an_endpoint() {
         for (url, expected) in [("s3://b", ""), ("s3://b/", ""), ("s3://b/x/y.z/", "x/y.z/")] {
             let parsed = location(url, "https://s3.example.com").unwrap();
-            assert!(
-                matches!(parsed, Some(BackupLocation::Bucket { prefix, .. }) if prefix == expected)
-            );
+            let Some(BackupLocation::Bucket(bucket)) = parsed else {
+                panic!("{url} must be a bucket");
+            };
+            assert_eq!(bucket.address().unwrap().prefix, expected);
         }
         for url in [
             "backup",

@@ -38,7 +38,7 @@ pub(crate) struct ClusterSection {
     /// File with the master key, which must be the same for all processes: 64 hexadecimal digits, or 32 bytes
     /// in base64. Alternative: environment variable `CAIRN_MASTER_KEY`.
     pub(crate) master_key_file: PathBuf,
-    /// Whether the process may start even if its master key decrypts none of the stored access keys.
+    /// Whether the process may start even if its master key decrypts none of the stored secrets.
     pub(crate) replace_lost_master_key: bool,
     /// Provisioning file that gateways apply after their start, and whenever its content changes.
     pub(crate) provision_file: PathBuf,
@@ -76,7 +76,7 @@ impl Default for PoolSection {
     fn default() -> Self {
         Self {
             profile: String::new(),
-            cell_len_bytes: cairn_workers::planning::DEFAULT_CELL_LEN,
+            cell_len_bytes: cairn_census::planning::DEFAULT_CELL_LEN,
         }
     }
 }
@@ -193,7 +193,8 @@ impl Config {
                     "must list one directory per disk",
                 ));
             }
-            Role::Gateway | Role::Meta | Role::Storage => {}
+            Role::Storage => drop(self.disk_classes(&self.storage.directories)?),
+            Role::Gateway | Role::Meta => {}
         }
         let own = members.iter().find(|member| member.name == self.node.name);
         match own {

@@ -4,6 +4,7 @@ use cairn_runtime::text;
 
 use super::load::{Assignment, Origin};
 use super::settings::{RawValue, SETTINGS, Setting};
+use super::tiers::{TierAssignment, TierSetting};
 use super::{ConfigError, values};
 use crate::toml_file;
 
@@ -43,6 +44,7 @@ const SYNONYMS: [(&[&str], &str); 7] = [
 /// Classification of an environment variable by its name.
 enum Meaning {
     Setting(&'static Setting),
+    Tier(TierSetting),
     /// A valid variable that is not a setting: it holds a root key or the master key, or it belongs to
     /// Kubernetes or to the development tools.
     Known,
@@ -104,7 +106,7 @@ impl Environment {
             .map(|(_, value)| value.as_str())
     }
 
-    /// Returns all settings in the environment.
+    /// Checks all variables, and returns the settings other than those of tiers.
     ///
     /// # Errors
     /// When a value is invalid, or the name of a variable is mistyped.
@@ -112,7 +114,8 @@ impl Environment {
         let mut assignments = Vec::new();
         for (name, typed) in &self.0 {
             let setting = match Meaning::of(name, typed) {
-                Meaning::Setting(setting) => setting,
+                Meaning::Setting(setting) => Some(setting),
+                Meaning::Tier(_) => None,
                 Meaning::Known | Meaning::Foreign => continue,
                 Meaning::Mistyped(advice) => {
                     return Err(ConfigError::named(
@@ -129,6 +132,9 @@ impl Environment {
                     "contains another variable: set each one separately",
                 ));
             }
+            let Some(setting) = setting else {
+                continue;
+            };
             let value = setting.read(&RawValue::Text(typed.clone()), &format!("{typed:?}"));
             if let Some(value) = value.map_err(|reason| ConfigError::named(name, reason))? {
                 let origin = Origin::Variable(name.clone());
@@ -140,6 +146,19 @@ impl Environment {
             }
         }
         Ok(assignments)
+    }
+
+    /// Returns the settings of tiers.
+    pub(super) fn tier_assignments(&self) -> impl Iterator<Item = TierAssignment> {
+        let variables = self.0.iter();
+        variables.filter_map(|(name, typed)| match Meaning::of(name, typed) {
+            Meaning::Tier(setting) => Some(TierAssignment {
+                setting,
+                typed: typed.clone(),
+                origin: Origin::Variable(name.clone()),
+            }),
+            _ => None,
+        })
     }
 
     /// Warns about ignored variables.
@@ -166,6 +185,8 @@ impl Meaning {
             Self::Setting(setting)
         } else if is_special(short) || is_service_link(name, value) {
             Self::Known
+        } else if let Some(rest) = short.strip_prefix("TIERS_") {
+            TierSetting::of_variable(rest).map_or_else(Self::Mistyped, Self::Tier)
         } else {
             advice(&short.to_ascii_uppercase()).map_or(Self::Foreign, Self::Mistyped)
         }
@@ -193,8 +214,8 @@ fn advice(short: &str) -> Option<String> {
     }
     match *words.first()? {
         "CONFIG" => Some("pass the configuration file with --config".to_owned()),
-        // Earlier releases had no such section, and started with these variables.
-        "BACKUP" => None,
+        // Earlier releases had no such sections, and started with these variables.
+        "BACKUP" | "ENCRYPTION" | "LIFECYCLE" | "VAULT" => None,
         "ROOT" | "MASTER" => Some(
             "the keys are CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and CAIRN_MASTER_KEY"
                 .to_owned(),
@@ -216,12 +237,14 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
     let is_newer = match setting.section.as_str() {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
         "active_storage" | "tls" => true,
-        "backup" => return true,
+        "backup" | "encryption" | "lifecycle" | "vault" => return true,
         _ => matches!(
             setting.name.as_str(),
             "log.output"
                 | "meta.scrub_period"
                 | "storage.scrub_period"
+                | "storage.disk_class"
+                | "storage.disk_classes"
                 | "cluster.away_grace"
                 | "cluster.abort_uploads_after"
                 | "cluster.provision_file"
@@ -296,6 +319,9 @@ mod tests {
             "CAIRN_PUBLIC_URL",
             "CAIRN_CONTAINER",
             "CAIRN_OUTPUT",
+            "CAIRN_ENABLED",
+            "CAIRN_NAMESPACE",
+            "CAIRN_VAULT_ROLE",
         ] {
             let environment = Environment::from_pairs(&[(name, "x")]);
             assert!(environment.assignments().unwrap().is_empty());

@@ -8,10 +8,11 @@ use toml::de::{DeTable, DeValue};
 use super::ConfigError;
 use super::load::{Assignment, Origin};
 use super::settings::{RawValue, SETTINGS, Setting};
+use super::tiers::{self, TierAssignment, TierSetting};
 use crate::toml_file::{self, Entry, Mistake};
 
 /// Reads the settings of a file. Blocks.
-pub(super) fn read(path: &Path) -> Result<Vec<Assignment>, ConfigError> {
+pub(super) fn read(path: &Path) -> Result<(Vec<Assignment>, Vec<TierAssignment>), ConfigError> {
     let text =
         text::read_file(path, toml_file::LEN_MAX).map_err(|source| ConfigError::Unreadable {
             path: path.to_owned(),
@@ -23,14 +24,18 @@ pub(super) fn read(path: &Path) -> Result<Vec<Assignment>, ConfigError> {
     })
 }
 
-fn parse(path: &Path, text: &str) -> Result<Vec<Assignment>, Mistake> {
+fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<TierAssignment>), Mistake> {
     let keys: Vec<&str> = SETTINGS
         .iter()
         .map(|setting| setting.key.as_str())
         .collect();
     let document = toml_file::parse(text, &keys)?;
-    let mut assignments = Vec::new();
+    let (mut assignments, mut of_tiers) = (Vec::new(), Vec::new());
     for section in toml_file::entries(&document) {
+        if section.key == tiers::SECTION {
+            of_tiers = parse_tiers(path, text, &section)?;
+            continue;
+        }
         let table =
             section_table(&section).map_err(|reason| Mistake::at(text, section.offset, reason))?;
         for entry in toml_file::entries(table) {
@@ -55,6 +60,38 @@ fn parse(path: &Path, text: &str) -> Result<Vec<Assignment>, Mistake> {
                     origin,
                 });
             }
+        }
+    }
+    Ok((assignments, of_tiers))
+}
+
+fn parse_tiers<'a>(
+    path: &Path,
+    text: &str,
+    section: &Entry<'a>,
+) -> Result<Vec<TierAssignment>, Mistake> {
+    let entries_of = |entry: &Entry<'a>| match entry.value.get_ref() {
+        DeValue::Table(table) => Ok(toml_file::entries(table)),
+        _ => Err(Mistake::at(
+            text,
+            entry.offset,
+            "each tier is a section: write [tiers.NAME] on a line of its own",
+        )),
+    };
+    let mut assignments = Vec::new();
+    for tier in entries_of(section)? {
+        for entry in entries_of(&tier)? {
+            let position = Position::of(text, entry.offset);
+            let mistake = |reason| Mistake { position, reason };
+            let name = format!("tiers.{}.{}", tier.key, entry.key);
+            let name = name.escape_debug();
+            assignments.push(TierAssignment {
+                setting: TierSetting::find(tier.key, entry.key)
+                    .map_err(|advice| mistake(format!("there is no setting {name}: {advice}")))?,
+                typed: scalar_text(entry.value.get_ref())
+                    .ok_or_else(|| mistake(format!("{name} must be a single value")))?,
+                origin: Origin::File(path.to_owned(), position),
+            });
         }
     }
     Ok(assignments)
@@ -99,6 +136,7 @@ fn section_table<'a>(entry: &Entry<'a>) -> Result<&'a DeTable<'a>, String> {
     sections.dedup();
     let name = entry.key.escape_debug();
     let is_known = sections.contains(&entry.key);
+    sections.push("tiers.NAME");
     Err(match entry.value.get_ref() {
         DeValue::Table(table) if is_known => return Ok(table),
         _ if is_known => format!("{name} is a section: write [{name}] on a line of its own"),

@@ -106,6 +106,10 @@ impl Config {
         self.active_storage.check()?;
         self.tls.check()?;
         self.backup.check()?;
+        self.encryption.check()?;
+        self.vault.server()?;
+        self.lifecycle.check()?;
+        self.check_tiers()?;
         match self.ranges().into_iter().find(|(holds, _, _)| !holds) {
             None => Ok(()),
             Some((_, setting, allowed)) => {

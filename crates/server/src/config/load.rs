@@ -9,7 +9,7 @@ use cairn_runtime::trace::{self, TraceError};
 use toml::{Table, Value};
 
 use super::settings::Setting;
-use super::{Aliases, Config, Environment, file, values};
+use super::{Aliases, Config, Environment, RemoteBucket, file, values};
 use crate::toml_file::Mistake;
 
 /// Reason why a configuration is rejected. Each message is one line that names the file, variable or setting.
@@ -37,6 +37,9 @@ pub(crate) enum ConfigError {
         /// Description of the problem, worded to follow the setting's name in the message.
         reason: String,
     },
+    /// Like `Value`, for a setting of a remote bucket, whose section may have any name.
+    #[error("invalid configuration: {setting} {reason}")]
+    Bucket { setting: String, reason: String },
 }
 
 impl ConfigError {
@@ -125,7 +128,7 @@ impl Config {
         environment: &Environment,
         aliases: &Aliases,
     ) -> Result<Self, ConfigError> {
-        let from_file = file.map(file::read).transpose()?.unwrap_or_default();
+        let (from_file, tiers_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
         let from_environment = environment.assignments()?;
         // `dev.container` selects the defaults, so it is needed before all other settings.
         let mut assignments = from_file.iter().chain(&from_environment);
@@ -144,12 +147,17 @@ impl Config {
         draft.assign_all(from_environment);
         aliases.apply_flags(&mut draft)?;
         let values = draft.sections.try_into();
-        let config = Self {
+        let mut config = Self {
             origins: draft.origins,
             warnings: draft.warnings,
             is_drop_in,
             ..values.expect("each value was checked against its field")
         };
+        config.assign_tiers(
+            tiers_of_file
+                .into_iter()
+                .chain(environment.tier_assignments()),
+        );
         config.check().map_err(|error| config.locate(error))?;
         Ok(config)
     }
@@ -166,6 +174,9 @@ impl Config {
         let settings: Vec<String> = self.origins.keys().filter_map(describe).collect();
         if !settings.is_empty() {
             tracing::info!(settings = %settings.join("; "), "read the configuration");
+        }
+        for (tier, RemoteBucket { url, endpoint, .. }) in &self.tiers {
+            tracing::info!(tier, url, endpoint, "read the settings of a cold tier");
         }
         environment.log_warnings();
         for warning in &self.warnings {
@@ -198,11 +209,13 @@ impl Config {
     /// Adds the origin of an invalid value to its error: the file and line, or the environment variable.
     /// Other errors, and errors about default values, are returned unchanged.
     pub(super) fn locate(&self, error: ConfigError) -> ConfigError {
-        let ConfigError::Value { setting, reason } = &error else {
-            return error;
+        let (setting, reason) = match &error {
+            ConfigError::Value { setting, reason } => (*setting, reason),
+            ConfigError::Bucket { setting, reason } => (setting.as_str(), reason),
+            _ => return error,
         };
         let reason = format!("{setting} {reason}");
-        match self.origins.get(*setting).cloned() {
+        match self.origins.get(setting).cloned() {
             Some(Origin::File(path, position)) => ConfigError::File {
                 path,
                 mistake: Mistake { position, reason },

@@ -30,6 +30,10 @@ pub(crate) struct MetaSection {
 pub(crate) struct StorageSection {
     /// Data directories of `cairn storage`, one per disk.
     pub(crate) directories: Vec<PathBuf>,
+    /// Class of this node's disks, such as `hdd`; empty for the default class.
+    pub(crate) disk_class: String,
+    /// Exceptions to `storage.disk_class`, each as `directory=class`.
+    pub(crate) disk_classes: Vec<String>,
     /// Whether an empty directory becomes a new disk even if a disk of this node is missing. Set it to
     /// replace a lost disk.
     pub(crate) replace_lost: bool,
@@ -81,6 +85,8 @@ impl Default for StorageSection {
     fn default() -> Self {
         Self {
             directories: Vec::new(),
+            disk_class: String::new(),
+            disk_classes: Vec::new(),
             replace_lost: false,
             read_grace_ms: 30_000,
             scrub_period: Period::from_secs(14 * 86_400),

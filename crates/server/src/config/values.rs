@@ -6,6 +6,7 @@ use std::path::Path;
 use cairn_admin::buckets::CannedPolicy;
 use cairn_runtime::text;
 use cairn_types::name::BucketName;
+use http::Uri;
 use ipnet::IpNet;
 use jiff::{Span, SpanRelativeTo};
 
@@ -120,6 +121,20 @@ pub(super) fn domain(typed: &str) -> Parsed<String> {
 pub(crate) fn is_plain_name(typed: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     !typed.is_empty() && typed.chars().all(is_allowed)
+}
+
+/// Whether a text consists of plain names, other than `.` and `..`, with a slash between each two.
+pub(super) fn is_plain_path(typed: &str) -> bool {
+    let mut parts = typed.split('/');
+    parts.all(|part| is_plain_name(part) && !matches!(part, "." | ".."))
+}
+
+/// Parses the HTTP or HTTPS URL of a server. Returns `None` if it has a user, a path or a query.
+pub(super) fn server_url(typed: &str) -> Option<Uri> {
+    let uri: Uri = typed.parse().ok()?;
+    let has_user = uri.authority()?.as_str().contains('@');
+    let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
+    (is_http && !has_user && uri.path() == "/" && uri.query().is_none()).then_some(uri)
 }
 
 /// Splits `a, b`, `"a,b"` or `["a", "b"]` into its items.

@@ -193,7 +193,7 @@ impl Frontend {
             config,
             extra_addresses.chain([self.s3_address]).collect(),
             identities,
-            roles.engine.clone(),
+            (roles.engine.clone(), admin.keys.clone()),
             Some(options),
             context,
         )
@@ -312,11 +312,11 @@ async fn start(
     directories: &Directories,
     context: &ProcessContext,
 ) -> Result<(Roles, Admin)> {
-    let roles = Roles::start(&plan.config, directories, context).await?;
+    let roles = Roles::start(&plan.config, directories, &plan.remotes, context).await?;
     plan.config.s3.region = roles.replicas.region(&plan.config);
     let opening = async {
         let admin = roles
-            .open_admin(&plan.config, &plan.secrets, context)
+            .open_admin(&plan.config, &plan.secrets, &plan.remotes, context)
             .await?;
         plan.setup.provisioner.apply(&admin).await?;
         // The gateway must accept the keys of provisioned users from its first request on.
@@ -363,7 +363,8 @@ mod tests {
             metrics: monitoring::DEV.metrics(),
             tasks: Tasks::new(),
         };
-        let roles = Box::pin(Roles::start(config, directories, &context)).await;
+        let remotes = crate::remotes::Remotes::default();
+        let roles = Box::pin(Roles::start(config, directories, &remotes, &context)).await;
         roles.unwrap().stop().await;
         clients::stop(&context.tasks).await;
     }

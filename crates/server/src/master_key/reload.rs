@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cairn_admin::master_key::{SecretCounts, secret_counts};
-use cairn_client::Accounts;
+use cairn_admin::master_key::{ClusterKeyList, SecretCounts, secret_counts};
+use cairn_client::{Accounts, MetaClient};
 use cairn_kms::{KeyId, KeyRing, MasterKey};
 use cairn_runtime::{Tasks, error_chain};
 
@@ -28,7 +28,7 @@ enum Rejection {
 
 impl LoadedKeys {
     /// Starts the task that reloads the keys. Does nothing if they do not come from a file.
-    pub(crate) fn watch(&self, accounts: Accounts, tasks: &Tasks) {
+    pub(crate) fn watch(&self, meta: MetaClient, tasks: &Tasks) {
         if self.files.is_empty() {
             return;
         }
@@ -37,7 +37,7 @@ impl LoadedKeys {
             let (mut previous, mut logged) = (None, None);
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
-                let rejection = reload(&ring, files.clone(), &accounts).await.err();
+                let rejection = reload(&ring, files.clone(), &meta).await.err();
                 // A file may be read while it is written, so a rejection is logged only if it is repeated.
                 if rejection == previous && rejection != logged {
                     logged.clone_from(&rejection);
@@ -51,7 +51,7 @@ impl LoadedKeys {
     }
 }
 
-async fn reload(ring: &KeyRing, files: Vec<PathBuf>, accounts: &Accounts) -> Result<(), Rejection> {
+async fn reload(ring: &KeyRing, files: Vec<PathBuf>, meta: &MetaClient) -> Result<(), Rejection> {
     let read = tokio::task::spawn_blocking(move || read_copies(&files)).await;
     let read = read.map_err(|error| Rejection::Unreadable(error.to_string()))?;
     let read = read.map_err(|error| Rejection::Unreadable(error_chain(&error)))?;
@@ -63,9 +63,11 @@ async fn reload(ring: &KeyRing, files: Vec<PathBuf>, accounts: &Accounts) -> Res
     }
     let removed = removed_keys(&loaded, &found)?;
     if !removed.is_empty() {
-        let identities = accounts.fetch().await;
+        let identities = Accounts::new(meta.clone()).fetch().await;
         let identities = identities.map_err(|error| Rejection::Unchecked(error.to_string()))?;
-        check_unused(&removed, &secret_counts(&identities))?;
+        let cluster_keys = ClusterKeyList::new(meta.clone()).refresh().await;
+        let cluster_keys = cluster_keys.map_err(|error| Rejection::Unchecked(error.to_string()))?;
+        check_unused(&removed, &secret_counts(&identities, &cluster_keys))?;
     }
     ring.replace(keys);
     let ids: Vec<String> = found.iter().map(KeyId::to_string).collect();

@@ -91,7 +91,7 @@ fn select(awaited: &[Conversion], listed: ConvertReport) -> ConvertReport {
     });
     ConvertReport {
         conversions: conversions.collect(),
-        profile: listed.profile,
+        ..listed
     }
 }
 
@@ -115,8 +115,12 @@ fn describe(report: &ConvertReport, action: ConvertAction) -> String {
     if report.conversions.is_empty() {
         return "no conversion is running".to_owned();
     }
+    let mut profile = report.profile.clone();
+    if report.has_class_pools {
+        profile.push_str(" or the pool of each storage class");
+    }
     let lines = report.conversions.iter();
-    let lines = lines.map(|one| describe_one(one, &report.profile, action));
+    let lines = lines.map(|one| describe_one(one, &profile, action));
     lines.collect::<Vec<_>>().join("\n")
 }
 

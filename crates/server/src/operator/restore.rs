@@ -120,7 +120,7 @@ async fn prepare(config: &Config, arguments: &RestoreArguments) -> Result<Restor
     let restore = if arguments.from_replica {
         Restore::from_replica(&target).with_context(unchanged)?
     } else {
-        let backup = backup::config(&config.backup, &clock)?;
+        let backup = backup::config(&config.backup)?;
         let backup =
             backup.context("backup.url is not set: give the location after --from-backup")?;
         std::fs::create_dir_all(dir).with_context(unchanged)?;

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::{Admin, Readiness};
-use cairn_client::{Identities, IdentityCache};
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_gateway::{Gateway, TrustedProxies};
 use cairn_rpc::identity::{CallerIdentity, Role};
@@ -17,6 +16,7 @@ use super::stopping::Work;
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::certificate;
 use crate::clients::{self, Clients};
+use crate::master_key::Secrets;
 use crate::open_files::{self, ReservedFiles, TooFewFiles};
 use crate::provisioning::WatchedFile;
 use crate::signals::Signals;
@@ -73,7 +73,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
             (never, ..) = futures::future::select_all(rejecting) => match never {},
         }
     };
-    if let Some((gateway, identities)) = unless_stopped(signals, opening).await? {
+    if let Some((gateway, connected)) = unless_stopped(signals, opening).await? {
         let preparing = process.stop.run(Work::Gateway(Arc::clone(&gateway)), None);
         frontend.spawn_essential("prepare stop", preparing);
         for listener in listeners {
@@ -81,7 +81,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
             let serving = listen::serve(listener, gateway, slots, frontend.clone());
             frontend.spawn_essential_until_done("s3 listener", serving);
         }
-        process.readiness.set(readiness(&process, identities));
+        process.readiness.set(readiness(&process, connected));
         let signal = signals.stop_requested().await?;
         tracing::info!(signal, "stopping");
     }
@@ -94,13 +94,13 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     Ok(())
 }
 
-/// Finds the cluster and creates the gateway, with its cache of access keys.
+/// Finds the cluster and creates the gateway, with its clients of the other roles.
 async fn open(
     process: &Process,
     s3_address: SocketAddr,
     limit: &ConnectionLimit,
     tasks: &Tasks,
-) -> Result<(Arc<Gateway>, IdentityCache)> {
+) -> Result<(Arc<Gateway>, Clients)> {
     let context = &process.context;
     let dialer = process.transport.dialer();
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
@@ -118,25 +118,28 @@ async fn open(
     limit.client_connections(clients.connection_count())?;
     let adjusting = limit.clone().follow(clients.clone());
     tasks.spawn_essential("share out connections", adjusting);
-    let identities = load_identities(&clients.identities).await;
+    load_keys(&clients).await;
+    clients.wait_for_encryption().await;
     let replaces_lost = process.config.cluster.replace_lost_master_key;
-    process
-        .secrets
-        .check_master_key(&identities, replaces_lost)?;
+    check_master_key(&process.secrets, &clients, replaces_lost)?;
     clients.identities.watch(tasks);
     cairn_client::outages::watch_metadata_nodes(&clients.meta, &clients.topology, tasks);
     let engine = clients.engine(&process.config, context, tasks)?;
     let admin = process.open_admin(super::Role::Gateway, cluster, &clients, tasks);
+    let keys = admin.keys.clone();
+    if replaces_lost {
+        clients.renew_lost_keys(&keys, &process.secrets).await;
+    }
     start_provisioning(process, admin, tasks);
     let gateway = clients::gateway(
         &process.config,
         vec![s3_address],
         clients.gateway_identities(&process.secrets, cluster),
-        engine,
+        (engine, keys),
         None,
         context,
     );
-    Ok((gateway, clients.identities))
+    Ok((gateway, clients))
 }
 
 /// Starts applying `cluster.provision_file`, if it is set.
@@ -153,24 +156,32 @@ fn start_provisioning(process: &Process, admin: Admin, tasks: &Tasks) {
     tasks.spawn_essential("provision", file.run());
 }
 
-/// Loads the access keys. Waits indefinitely for the root group.
-async fn load_identities(cache: &IdentityCache) -> Arc<Identities> {
+/// Loads the access keys and the cluster keys. Waits indefinitely for the root group.
+async fn load_keys(clients: &Clients) {
+    let load = || async {
+        clients.identities.refresh().await?;
+        clients.cluster_keys.refresh().await
+    };
     let mut backoff = discovery::Backoff::new();
-    loop {
-        match cache.refresh().await {
-            Ok(identities) => return identities,
-            Err(error) => tracing::warn!(%error, "waiting for the metadata nodes to respond"),
-        }
+    while let Err(error) = load().await {
+        tracing::warn!(%error, "waiting for the metadata nodes to respond");
         backoff.wait().await;
     }
 }
 
+/// Checks the master key against the keys that were last loaded.
+fn check_master_key(secrets: &Secrets, clients: &Clients, replaces_lost: bool) -> Result<()> {
+    let identities = clients.identities.last_known();
+    let cluster_keys = clients.cluster_keys.last_known();
+    Ok(secrets.check_master_key(&identities, &cluster_keys, replaces_lost)?)
+}
+
 /// Creates the readiness probe of a running gateway. The probe rechecks the master key, because a wrong key
-/// cannot be detected until the cluster has its first user.
-fn readiness(process: &Process, identities: IdentityCache) -> impl Fn() -> Readiness + use<> {
+/// cannot be detected until the cluster has its first user or cluster key.
+fn readiness(process: &Process, clients: Clients) -> impl Fn() -> Readiness + use<> {
     let secrets = process.secrets.clone();
     let replaces_lost = process.config.cluster.replace_lost_master_key;
-    move || match secrets.check_master_key(&identities.last_known(), replaces_lost) {
+    move || match check_master_key(&secrets, &clients, replaces_lost) {
         Ok(()) => Readiness::Ready,
         Err(_) => Readiness::NotReady("wrong-master-key"),
     }

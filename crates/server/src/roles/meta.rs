@@ -64,7 +64,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         .map_err(|error| {
             clients::cannot_listen(error, &process.config.node.address, "node.address")
         })?;
-    let backup = crate::backup::config(&process.config.backup, &context.clock)?;
+    let backup = crate::backup::config(&process.config.backup)?;
     let addresses = Addresses::default();
     let meta_config = meta_config(&process.config, dial(&addresses, &dialer));
     let opening = Box::pin(opening::open(&process, meta_config, &dialer, &services));
@@ -139,12 +139,7 @@ async fn join(
         let meta = responsible.upgrade();
         meta.is_some_and(|meta| meta.leads(group))
     });
-    let profile = process.config.pool_profile()?;
-    let cell_len = process.config.pool.cell_len_bytes;
-    clients.start_planner(profile, cell_len, Arc::clone(&is_responsible), tasks);
-    let engine = clients.conversion_engine(&process.context, tasks)?;
-    clients.start_converter(engine, Arc::clone(&is_responsible), &process.context, tasks);
-    clients.start_workers(&process.config, is_responsible, &process.context, tasks);
+    start_workers(process, &clients, is_responsible, tasks)?;
     process.open_admin(super::Role::Meta, cluster, &clients, tasks);
     turns.set_in_service();
     let voters = Neighborhood::Voters(clients.meta);
@@ -166,6 +161,24 @@ async fn join(
         Some(_) => Readiness::NotReady("no-metadata-leader"),
         None => Readiness::NotReady("stopping"),
     });
+    Ok(())
+}
+
+/// Starts all background work that follows the leaderships of this node.
+fn start_workers(
+    process: &Process,
+    clients: &Clients,
+    is_responsible: IsResponsible,
+    tasks: &Tasks,
+) -> Result<()> {
+    let (config, context) = (&process.config, &process.context);
+    let (profile, cell_len) = (config.pool_profile()?, config.pool.cell_len_bytes);
+    clients.start_planner(profile, cell_len, Arc::clone(&is_responsible), tasks);
+    let engine = clients.conversion_engine(context, tasks)?;
+    clients.start_converter(engine.clone(), Arc::clone(&is_responsible), context, tasks);
+    let stores = (engine, &process.remotes);
+    clients.start_lifecycle(config, stores, Arc::clone(&is_responsible), context, tasks);
+    clients.start_workers(config, is_responsible, context, tasks);
     Ok(())
 }
 
@@ -622,6 +635,7 @@ mod tests {
                     master_key: None,
                     missing_key_files: Vec::new(),
                 },
+                remotes: crate::remotes::Remotes::default(),
                 console: Console::new(context.metrics.clone(), readiness.probe(stop.clone())),
                 context,
                 readiness,

@@ -8,9 +8,10 @@ use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_types::cluster::{Disk, MetaNode, StorageNode};
 use cairn_types::id::{ClusterId, NodeId};
-use cairn_types::namespace::{Refusal, RootMutation};
+use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal, RootMutation};
 
 use super::discovery::{self, Backoff};
+use crate::config::DiskClasses;
 
 /// Interval at which roles check the topology for changes that concern them.
 pub(super) const TOPOLOGY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -110,6 +111,22 @@ pub(super) async fn register_storage(
     disks: Vec<Disk>,
 ) -> Result<()> {
     register(client, RootMutation::RegisterStorage { node, disks }).await
+}
+
+/// Waits until the metadata format can store these classes. A disk that was registered without its class would
+/// receive the data of the default class.
+pub(crate) async fn wait_for_class_support(client: &MetaClient, classes: &DiskClasses) {
+    let mut backoff = Backoff::new();
+    while classes.are_used() && !matches!(client.apply_version().await, Ok(LIFECYCLE_VERSION..)) {
+        if backoff.should_warn() {
+            tracing::warn!(
+                format = LIFECYCLE_VERSION,
+                "waiting for the metadata format with classes of disks: finish the upgrade, or remove storage.disk_class and \
+                 storage.disk_classes"
+            );
+        }
+        backoff.wait().await;
+    }
 }
 
 /// Loads the topology. Waits indefinitely for the root group.
@@ -220,6 +237,7 @@ mod tests {
             placement_groups: Vec::new(),
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(0),
+            storage_classes: std::collections::BTreeMap::new(),
             maintenance: cairn_types::cluster::Maintenance::default(),
         });
         let dialer = Dialer::new(&metrics);

@@ -8,12 +8,13 @@ use anyhow::Result;
 use cairn_admin::Readiness;
 use cairn_admin::master_key::MasterKeys;
 use cairn_client::reports::ProcessReport;
-use cairn_client::{Accounts, MetaClient, Reports};
+use cairn_client::{MetaClient, Reports};
 use cairn_kms::{KeyId, KeyRing};
 use cairn_runtime::Tasks;
 use cairn_types::namespace::APPLY_VERSION;
 
 use super::{Process, Role, SharedProbe};
+use crate::monitoring::MonitoredProcess;
 
 /// Pause between two reports. The metadata nodes forget a process after ten seconds.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -58,13 +59,15 @@ pub(super) async fn start(
     let Some(keys) = keys else {
         return Ok(());
     };
-    keys.watch(Accounts::new(client.clone()), tasks);
+    keys.watch(client.clone(), tasks);
     if role == Role::Gateway {
         let keys = MasterKeys {
             ring: keys.ring.clone(),
+            meta: client.clone(),
             reports: Some(Reports::new(client.clone())),
+            replaces_lost_key: process.config.cluster.replace_lost_master_key,
         };
-        tasks.spawn_essential("reseal secrets", keys.keep_resealing(client.clone()));
+        tasks.spawn_essential("reseal secrets", keys.keep_resealing());
     }
     Ok(())
 }
@@ -106,10 +109,9 @@ impl Reporter {
 async fn describe(process: &Process, role: Role) -> Result<ProcessReport> {
     let config = &process.config;
     let mut report = ProcessReport {
-        name: config.node.name.clone(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         apply_version: APPLY_VERSION,
-        ..ProcessReport::default()
+        ..MonitoredProcess::new(role, config).report(config)
     };
     if role == Role::Gateway {
         let members = config.members()?.into_iter();

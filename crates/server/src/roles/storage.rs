@@ -22,6 +22,7 @@ use self::directories::{DirectoryContents, RegisteredDisks};
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::clients;
+use crate::config::DiskClasses;
 use crate::open_files::{self, ReservedFiles};
 use crate::signals::Signals;
 
@@ -42,6 +43,7 @@ struct RegisteredStorage {
     client: MetaClient,
     topology: TopologyCache,
     row: StorageNode,
+    classes: DiskClasses,
     /// Disks of the last registration that the cluster accepted.
     accepted_disks: Vec<DiskId>,
     /// Disks that were sent in the last registration, whether or not the cluster accepted it.
@@ -148,11 +150,15 @@ async fn start(
         process,
         services,
     );
+    let config = &process.config;
+    let classes = config.disk_classes(&config.storage.directories)?;
+    registration::wait_for_class_support(&client, &classes).await;
     let mut running = RegisteredStorage {
         storage: Arc::new(storage),
         client,
         topology: topology.clone(),
         row,
+        classes,
         accepted_disks: Vec::new(),
         registered_disks: Vec::new(),
     };
@@ -210,6 +216,7 @@ impl RegisteredStorage {
             id: disk.id,
             node: self.row.id,
             capacity_bytes: disk.capacity_bytes,
+            class: self.classes.of(&disk.path).to_owned(),
         });
         let row = self.row.clone();
         let registered = registration::register_storage(&self.client, row, disks.collect()).await;
@@ -389,6 +396,7 @@ mod tests {
             client,
             accepted_disks: Vec::new(),
             row: row(7, "storage-7", 2),
+            classes: DiskClasses::default(),
             registered_disks: Vec::new(),
         };
         running.register().await.unwrap();
@@ -416,11 +424,13 @@ mod tests {
                 id: DiskId::new(1),
                 node: NodeId::new(1),
                 capacity_bytes: 1,
+                class: String::new(),
             }],
             pools: Vec::new(),
             placement_groups: Vec::new(),
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(0),
+            storage_classes: std::collections::BTreeMap::new(),
             maintenance: cairn_types::cluster::Maintenance::default(),
         };
         assert!(has_disks(&topology, "with"));

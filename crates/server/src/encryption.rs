@@ -1,0 +1,102 @@
+//! Start of key management: the providers of data keys, and the recovery from a lost master key.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_admin::master_key::{MasterKeys, is_opened_by};
+use cairn_client::{Buckets, Reports};
+use cairn_keys::{Keys, KeysConfig};
+use cairn_runtime::Metrics;
+use cairn_types::namespace::ENCRYPTION_VERSION;
+
+use crate::clients::Clients;
+use crate::config::Config;
+use crate::master_key::Secrets;
+use crate::remotes::Remotes;
+
+/// Longest wait for the metadata format. A process of an earlier release may hold it back for any time.
+const FORMAT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Pause between two queries of the metadata format.
+const FORMAT_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Age in milliseconds up to which a cluster may still be activating its first formats.
+const NEW_CLUSTER_AGE_MS: u64 = 60_000;
+
+impl Clients {
+    /// Waits briefly for the metadata format with encryption, so that the first objects are encrypted too. A new
+    /// cluster and `cairn dev` activate it right after their start. Does not delay a rolling upgrade.
+    pub(crate) async fn wait_for_encryption(&self) {
+        let buckets = Buckets::new(self.meta.clone());
+        let waiting = async {
+            while let Ok(Some(info)) = buckets.cluster().await
+                && info.apply_version < ENCRYPTION_VERSION
+            {
+                let age_ms = self.meta.clock().now().millis_since(info.created);
+                if self.is_cluster() && age_ms >= NEW_CLUSTER_AGE_MS {
+                    break;
+                }
+                tokio::time::sleep(FORMAT_INTERVAL).await;
+            }
+        };
+        if tokio::time::timeout(FORMAT_TIMEOUT, waiting).await.is_err() {
+            tracing::info!(
+                format = ENCRYPTION_VERSION,
+                "objects are not encrypted until a newer metadata format is active"
+            );
+        }
+    }
+
+    fn is_cluster(&self) -> bool {
+        // Metadata nodes are registered unless one process runs all roles.
+        !self.topology.current().topology().meta_nodes.is_empty()
+    }
+
+    /// Returns the master keys of the process, with access to the key ids of the other processes.
+    pub(crate) fn master_keys(&self, config: &Config, secrets: &Secrets) -> Option<MasterKeys> {
+        Some(MasterKeys {
+            ring: secrets.ring()?.clone(),
+            meta: self.meta.clone(),
+            reports: self.is_cluster().then(|| Reports::new(self.meta.clone())),
+            replaces_lost_key: config.cluster.replace_lost_master_key,
+        })
+    }
+
+    /// Creates the providers of data keys, without any request.
+    pub(crate) fn keys(
+        &self,
+        config: &Config,
+        secrets: &Secrets,
+        remotes: &Remotes,
+        metrics: &Metrics,
+    ) -> Keys {
+        let section = &config.encryption;
+        let keys_config = KeysConfig {
+            encrypts_by_default: section.enabled,
+            default_kms_key: Some(section.default_kms_key.clone()).filter(|id| !id.is_empty()),
+            replaces_lost_master_key: config.cluster.replace_lost_master_key,
+            vault: remotes.vault.clone(),
+        };
+        let master = self.master_keys(config, secrets);
+        let master = master.map(|keys| Arc::new(keys) as Arc<dyn cairn_keys::MasterKeys>);
+        Keys::new(self.meta.clone(), master, keys_config, metrics)
+    }
+
+    /// Gives a new version to each enabled cluster key whose master key is lost. A write would do the same, but
+    /// the operator may remove `cluster.replace_lost_master_key` before each key has had one.
+    pub(crate) async fn renew_lost_keys(&self, keys: &Keys, secrets: &Secrets) {
+        let Some(ring) = secrets.ring() else {
+            return;
+        };
+        for key in self.cluster_keys.last_known().iter() {
+            if !key.is_enabled || is_opened_by(key, ring) {
+                continue;
+            }
+            let key = key.name.as_str();
+            match keys.check(key).await {
+                Ok(()) => tracing::info!(key, "renewed a cluster key whose master key is lost"),
+                Err(error) => tracing::warn!(key, %error, "failed to renew a cluster key"),
+            }
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Clients of the servers outside the cluster: Vault, and the buckets of the cold tiers and of the backup.
+//!
+//! Creating a client reads the files of its keys and certificates, which blocks. It does not contact the server,
+//! so a process also starts while that is away.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use cairn_iam::SecretKey;
+use cairn_keys::VaultConfig;
+use cairn_remote::{Bucket, BucketConfig, HttpClient};
+use cairn_runtime::{SystemClock, text};
+
+use crate::config::{Config, RemoteBucket};
+use crate::roles::Role;
+
+/// Maximum length of a file with a secret key in bytes.
+const SECRET_FILE_LEN_MAX: u64 = 4096;
+
+/// Vault and the cold tiers, as far as a process uses them.
+#[derive(Default)]
+pub(crate) struct Remotes {
+    pub(crate) vault: Option<VaultConfig>,
+    pub(crate) tiers: BTreeMap<String, Bucket>,
+}
+
+impl Remotes {
+    /// Creates the clients of all configured servers.
+    pub(crate) fn all(config: &Config) -> Result<Self> {
+        let tiers = config.tiers.iter();
+        let tiers = tiers.map(|(name, settings)| Ok((name.clone(), bucket(settings)?)));
+        Ok(Self {
+            vault: vault(config)?,
+            tiers: tiers.collect::<Result<_>>()?,
+        })
+    }
+
+    /// Creates the clients that a role uses, so that roles can share their settings without sharing secrets.
+    pub(crate) fn of_role(role: Role, config: &Config) -> Result<Self> {
+        match role {
+            Role::Meta => Self::all(config),
+            Role::Gateway => Ok(Self {
+                vault: vault(config)?,
+                ..Self::default()
+            }),
+            Role::Storage => Ok(Self::default()),
+        }
+    }
+}
+
+/// Creates the client of a bucket.
+pub(crate) fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
+    let address = settings.address()?;
+    let (section, file) = (&settings.section, &settings.secret_key_file);
+    let secret_key = text::read_file(file, SECRET_FILE_LEN_MAX)
+        .with_context(|| format!("cannot read {} ({section}.secret_key_file)", file.display()))?;
+    let client = HttpClient::new(address.endpoint, &settings.ca_file);
+    let client = client.with_context(|| needs_ca(section))?;
+    let config = BucketConfig {
+        bucket: address.bucket,
+        prefix: address.prefix,
+        region: settings.region.clone(),
+        access_key: settings.access_key.clone(),
+        secret_key: SecretKey::new(text::trim(&secret_key)),
+    };
+    Ok(Bucket::new(client, config, SystemClock::shared()))
+}
+
+fn vault(config: &Config) -> Result<Option<VaultConfig>> {
+    let section = &config.vault;
+    let Some(server) = section.server()? else {
+        return Ok(None);
+    };
+    // An agent may write the file only when Vault is back, and most requests do not need it.
+    if let Err(error) = std::fs::File::open(&section.token_file) {
+        tracing::warn!(%error, "cannot read vault.token_file; requests that need Vault fail meanwhile");
+    }
+    Ok(Some(VaultConfig {
+        client: HttpClient::new(server, &section.ca_file).with_context(|| needs_ca("vault"))?,
+        token_file: section.token_file.clone(),
+        mount: section.mount().to_owned(),
+        namespace: section.namespace().to_owned(),
+    }))
+}
+
+fn needs_ca(section: &str) -> String {
+    format!("set {section}.ca_file to a PEM file with the CA certificate of the server")
+}
