@@ -28,11 +28,41 @@ rootKeys:
   accessKey: ""
   secretKey: ""
 
-# Key that encrypts the secrets of users. By default it is generated once, in the Secret NAME-master-key.
+# Key that protects the objects and the secrets of users. By default it is generated once, in the Secret
+# NAME-master-key. Back it up.
 masterKey:
   # Your own Secret, and the name of its entry: one key per line (`openssl rand -hex 32`), newest first.
   existingSecret: ""
   entry: master.key
+
+encryption:
+  # Whether new objects are encrypted if neither their request nor their bucket calls for it.
+  enabled: true
+  # Key for SSE-KMS requests that name none.
+  defaultKmsKey: ""
+
+# Transit engine of HashiCorp Vault or OpenBao, for the keys of SSE-KMS.
+vault:
+  # Such as https://vault.vault.svc:8200. Without it, SSE-KMS uses the keys of `cairn admin key`.
+  address: ""
+  mount: transit
+  namespace: ""
+  # Your own Secret, and its entries with the token and, for a private CA, with the CA's certificate.
+  existingSecret: ""
+  tokenEntry: token
+  caEntry: ""
+
+# Cold tiers by name, for `cairn admin storage-class set CLASS --tier NAME`. Keep a tier while it holds objects.
+tiers: {}
+#  cold:
+#    url: s3://archive/cairn
+#    endpoint: https://s3.elsewhere.example.com
+#    region: us-east-1
+#    accessKey: cairn-tier
+#    # Your own Secret, and its entries with the secret key and, for a private CA, with the CA's certificate.
+#    existingSecret: cold-tier
+#    secretKeyEntry: secret-key
+#    caEntry: ""
 
 # Metadata nodes: one StatefulSet. Also accepts all keys of `common`.
 meta:
@@ -49,8 +79,9 @@ meta:
 
 # Storage nodes. Also accepts all keys of `common`, for all groups.
 storage:
-  # Erasure profile of new objects, as data+parity: 1+1, 2+1, 2+2, 4+2 or 8+4. All groups together need at
-  # least data+parity replicas, and at least 3. It also determines the disruption budget.
+  # Erasure profile of new objects, as data+parity: 1+1, 2+1, 2+2, 4+2 or 8+4. The groups without a
+  # diskClass need at least data+parity replicas together, and at least 3. It also determines the disruption
+  # budget.
   profile: 2+2
   # One StatefulSet per entry. To add capacity, raise `replicas` or add an entry. An upgrade that lowers
   # `replicas` or removes an entry first moves the data to the remaining pods. `drives`, `size` and
@@ -65,6 +96,8 @@ storage:
       # Failure domain of all pods of the group; keep them there with a nodeSelector. If it is "", each pod
       # has the zone of its Kubernetes node.
       zone: ""
+      # Class of the group's disks, such as hdd. They then hold only the S3 storage classes that are mapped to it.
+      diskClass: ""
   # Lets a pod take an empty volume in place of a lost one, which repair then fills. Set it to false if a volume
   # can look empty without being lost, such as a local path whose disk is not mounted. This restarts nothing.
   replaceLost: true
@@ -286,8 +319,8 @@ console:
   # /metrics requires none and shows the names of buckets, so add it only behind authentication.
   exposedPaths: [/admin/v1, /-/writable]
 
-# Metadata and storage nodes accept calls only from the pods of this release. Server pods may connect only to
-# each other, to DNS, and for their zone to the Kubernetes API.
+# Metadata and storage nodes accept calls only from the pods of this release. Server pods may connect only to each
+# other, to DNS, to the ports of Vault and of the tiers, and for their zone to the Kubernetes API.
 networkPolicy:
   enabled: true
   # Peers that may use the S3 API, including your ingress controller. If the list is empty, all may. With an

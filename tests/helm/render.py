@@ -157,6 +157,27 @@ class Objects(Case):
             paths = re.findall(r'"(/[^"]*)"', json.dumps(release.get(kind, "cairn-console")["spec"]))
             self.assertEqual(paths, ["/admin/v1", "/-/writable"])
 
+    def test_only_the_roles_that_call_vault_and_the_tiers_get_their_secrets_and_ports(self) -> None:
+        release = matrix()["remotes"]
+        gateway = {"CAIRN_VAULT_TOKEN_FILE": "/etc/cairn/vault/token", "CAIRN_ENCRYPTION_ENABLED": "false"}
+        meta = {"CAIRN_TIERS_FAR_AWAY_SECRET_KEY_FILE": "/etc/cairn/tier-far-away/secret-key"}
+        for kind, name, settings, secrets, port in (
+            ("Deployment", "gateway", gateway, {"own-vault"}, 8200),
+            ("StatefulSet", "meta", meta, {"own-tier"}, 443),
+            ("StatefulSet", "storage-slow", {"CAIRN_STORAGE_DISK_CLASS": "hdd"}, set(), None),
+        ):
+            spec = pod_of(release.get(kind, f"cairn-{name}"))["spec"]
+            self.assertLessEqual(settings.items(), variables(spec["containers"][0]).items())
+            self.assertEqual(set(re.findall(r"own-\w+", json.dumps(spec))), secrets)
+            policy = ("NetworkPolicy", f"cairn-{name.partition('-')[0]}")
+            added = [{"ports": [{"protocol": "TCP", "port": port}]}] if port else []
+            usual = matrix()["defaults"].get(*policy)["spec"]["egress"]
+            self.assertEqual(release.get(*policy)["spec"]["egress"], usual + added)
+
+    def test_values_of_a_chart_without_encryption_render_the_defaults(self) -> None:
+        reused = render({"encryption": None, "vault": None, "tiers": None})
+        self.assertCountEqual(reused.objects, matrix()["defaults"].objects)
+
 
 class Refusals(Case):
     def refuses(self, *cases: tuple[Object, str]) -> None:
@@ -170,6 +191,7 @@ class Refusals(Case):
             (storage("1+0", main=4), "no parity"),
             (storage("1+1", main=2), "needs at least 3: a write needs two storage nodes"),
             (storage("2+2", main={"replicas": 3, "drives": 4}), "needs at least 4 storage replicas.*several shards"),
+            (storage(a=3, b={"diskClass": "hdd"}), "has 3.*Groups with a diskClass do not count"),
             (storage("8+4", a=6, b=5), "needs at least 12 storage replicas, but storage.groups has 11"),
             ({"rootKeys": {"accessKey": "admin", "secretKey": "minioadmin"}}, "well-known key"),
             ({"rootKeys": {"accessKey": "cairnadmin", "secretKey": "a-long-secret"}}, "well-known key"),
@@ -185,6 +207,8 @@ class Refusals(Case):
             (twice, "two entries with the name a"),
             ({"gateway": {"autoscaling": {"enabled": True, "minReplicas": 11}}}, "greater than maxReplicas"),
             ({"rootKeys": {"accessKey": "admin"}}, "Set both"),
+            ({"vault": {"address": "https://vault.invalid"}}, "Set both vault.address and vault.existingSecret"),
+            ({"tiers": {"cold": {"url": "s3://archive"}}}, "existingSecret"),
             ({"rootKeys": {"existingSecret": "s", "accessKey": "admin", "secretKey": "a-long-secret"}}, "not both"),
             ({"tls": {"mode": "existing", "existing": {"meta": "m", "gateway": "g"}}}, "tls.existing.storage"),
             ({"tls": {"existing": {"meta": "m"}}}, "tls.existing.meta"),
@@ -203,6 +227,7 @@ class Refusals(Case):
     def test_the_schema_refuses_unknown_keys_and_wrong_types(self) -> None:
         self.refuses(
             ({"replicaCount": 3}, "replicaCount"),
+            ({"vault": {"token": "secret"}}, "token"),
             ({"meta": {"replica": 3}}, "replica"),
             (storage(main={"disks": 2}), "disks"),
             (storage(main={"size": "10GB"}), "size"),
@@ -463,6 +488,8 @@ class Servers(Case):
         api, https = namespace.api, namespace.new_directory()
         self_signed(https)
         api.put_secret("own-s3", files_in(https))
+        api.put_secret("own-vault", files_in(https) | {"token": b"a-token"})
+        api.put_secret("own-tier", files_in(https) | {"secret-key": b"a-long-secret"})
         api.put_secret("own-root", {"user": b"admin", "password": b"a-long-secret"})
         api.put_secret("own-master-key", {"master.key": b"0123456789abcdef" * 4})
         api.put_secret("own-provisioning", {"provisioning.yaml": b"buckets: [photos]"})

@@ -125,13 +125,13 @@ may_hold_metadata() {
 generate_master_key() {
     # A new key would replace the file in the running pods, which may be the last copy of the old one.
     local sources="from your backup or from /etc/cairn/master-key in a running pod"
-    refuse_if_running "$MASTER_KEY_SECRET" "a new master key could not decrypt the secrets of users" \
+    refuse_if_running "$MASTER_KEY_SECRET" "a new master key could not decrypt the objects and secrets" \
         "Restore the Secret $sources, or set masterKey.existingSecret again."
     local claim
     for claim in $META_CLAIMS; do
         if may_hold_metadata "$claim"; then
             fail "the volume claim $claim exists, but the Secret $MASTER_KEY_SECRET is missing, and a new master" \
-                "key could not decrypt the secrets of users on that volume. Restore the Secret from your backup," \
+                "key could not decrypt the objects and secrets on that volume. Restore the Secret from your backup," \
                 "or set masterKey.existingSecret again. If the key is lost or the data is not needed, see" \
                 '"Secrets" in docs/kubernetes.md.'
         fi

@@ -30,16 +30,21 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- end -}}
 {{- $replicas := 0 -}}
 {{- $names := list -}}
+{{- $remark := "" -}}
 {{- range .Values.storage.groups -}}
   {{- if has .name $names }}{{ fail (printf "storage.groups has two entries with the name %s." .name) }}{{ end -}}
   {{- $names = append $names .name -}}
-  {{- $replicas = add $replicas .replicas -}}
+  {{- if eq (.diskClass | default "default") "default" -}}
+    {{- $replicas = add $replicas .replicas -}}
+  {{- else -}}
+    {{- $remark = " Groups with a diskClass do not count." -}}
+  {{- end -}}
 {{- end -}}
 {{- $width := add (splitList "+" $profile | first) (splitList "+" $profile | last) -}}
 {{- if lt (int $replicas) 3 -}}
-  {{- fail (printf "storage.groups has %d replicas in all, but needs at least 3: a write needs two storage nodes, so writes would fail whenever a pod restarts. Add replicas, or use dev.enabled." $replicas) -}}
+  {{- fail (printf "storage.groups has %d replicas in all, but needs at least 3: a write needs two storage nodes, so writes would fail whenever a pod restarts. Add replicas, or use dev.enabled.%s" $replicas $remark) -}}
 {{- else if lt (int $replicas) (int $width) -}}
-  {{- fail (printf "storage.profile %s needs at least %d storage replicas, but storage.groups has %d: a pod would hold several shards of an object, and its restart would cost more than the disruption budget assumes. Add replicas, or choose a narrower profile." $profile $width $replicas) -}}
+  {{- fail (printf "storage.profile %s needs at least %d storage replicas, but storage.groups has %d: a pod would hold several shards of an object, and its restart would cost more than the disruption budget assumes. Add replicas, or choose a narrower profile.%s" $profile $width $replicas $remark) -}}
 {{- end -}}
 {{- end }}
 
@@ -78,6 +83,9 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- with .Values.rootKeys -}}
   {{- if ne (empty .accessKey) (empty .secretKey) }}{{ fail "Set both rootKeys.accessKey and rootKeys.secretKey, or neither." }}{{ end -}}
   {{- if and .accessKey .existingSecret }}{{ fail "Set either rootKeys.existingSecret or the keys themselves, not both." }}{{ end -}}
+{{- end -}}
+{{- with .Values.vault -}}
+  {{- if ne (empty .address) (empty .existingSecret) }}{{ fail "Set both vault.address and vault.existingSecret, or neither." }}{{ end -}}
 {{- end -}}
 {{- with .Values.provisioning -}}
   {{- if and .existingSecret (or .users .buckets) -}}

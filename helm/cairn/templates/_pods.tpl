@@ -132,6 +132,7 @@ podAntiAffinity:
 {{- if ne $role "storage" -}}
   {{- with include "cairn.masterKeySecret" $root }}{{ $_ := set $secrets "master-key" . }}{{ end -}}
 {{- end -}}
+{{- range include "cairn.remotes" (list $root $role) | fromYaml }}{{ $_ := set $secrets .volume .secret }}{{ end -}}
 {{- if $servesS3 -}}
   {{- $_ := set $secrets "provisioning" ($values.provisioning.existingSecret | default (printf "%s-provisioning" $name)) -}}
   {{- with include "cairn.s3Secret" $root }}{{ $_ = set $secrets "s3-tls" . }}{{ end -}}

@@ -47,6 +47,16 @@ s3:
   {{- end }}
 engine:
   spool_directory: /var/spool/cairn
+encryption:
+  {{- if eq (toString ($values.encryption).enabled) "false" }}
+  enabled: false
+  {{- end }}
+  {{- with ($values.encryption).defaultKmsKey }}
+  default_kms_key: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- range $section, $remote := include "cairn.remotes" (list $root $role) | fromYaml }}
+{{ $section }}: {{ toJson $remote.settings }}
 {{- end }}
 cluster:
   {{- if and (ne $role "storage") (include "cairn.masterKeySecret" $root) }}
@@ -88,6 +98,9 @@ pool:
 {{- else if eq $role "storage" }}
 storage:
   directories: /var/lib/cairn/{{ join ",/var/lib/cairn/" $workload.claims }}
+  {{- with $workload.diskClass }}
+  disk_class: {{ quote . }}
+  {{- end }}
 {{- end }}
 {{- end }}
 

@@ -59,6 +59,9 @@ spec:
     {{- if and (eq $role "storage") (include "cairn.readsZones" $) }}
     {{- include "cairn.apiEgress" $ | nindent 4 }}
     {{- end }}
+    {{- range include "cairn.remotes" (list $ $role) | fromYaml }}
+    - ports: [{protocol: TCP, port: {{ include "cairn.port" .url }}}]
+    {{- end }}
     {{- with $policy.extraEgress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
