@@ -1,6 +1,7 @@
 """Compares the reductions of a 4+2 cluster with NumPy, also while nodes are dead and cells are damaged.
 
-tests/cluster/tests/active_storage.rs starts the cluster and runs this script.
+tests/cluster/tests/active_storage.rs starts the cluster and runs this script. The cluster must not encrypt by
+default, because the script encrypts half of the arrays.
 """
 
 import argparse
@@ -78,12 +79,15 @@ class Comparison:
         # Arrays whose cost is checked.
         self.plain_probe = draw_array(self.rng, "probe", Kind("int64", "wide", self.probe_len))
         self.encoded_probe = draw_array(self.rng, "probe-zlib", Kind("int64", "wide", self.probe_len, "zlib"))
-        self.probes = [self.plain_probe, self.encoded_probe]
+        self.encrypted_probe = draw_array(self.rng, "probe-encrypted", Kind("int64", "wide", self.probe_len))
+        self.probes = [self.plain_probe, self.encoded_probe, self.encrypted_probe]
+        self.encrypted_keys = {self.encrypted_probe.key, *self.rng.permutation(list(kinds))[::2]}
         with ThreadPoolExecutor(CLIENTS) as pool:
             list(pool.map(self.upload, self.arrays + self.probes))
 
     def upload(self, array: Array) -> None:
-        (self.store.put_in_parts if array.key == "parts" else self.store.put)(array.key, array.body)
+        options = {"ServerSideEncryption": "AES256"} if array.key in self.encrypted_keys else {}
+        (self.store.put_in_parts if array.key == "parts" else self.store.put)(array.key, array.body, **options)
 
     def compare(self, case: Case) -> Cost:
         try:
@@ -131,6 +135,10 @@ class Comparison:
         # With 64-byte cells, the fragments of straddling elements are a large share of the array.
         assert cost.read >= size and cost.moved < size / (100 if size > FRAME_LEN else 2), f"{size} bytes: {cost}"
 
+        # A node fetches one frame for a package that continues in the next cell.
+        cost = self.wait_for_push_down(self.encrypted_probe)
+        assert cost.moved < (DATA_SHARDS - 1) * FRAME_LEN + self.probe_len / 100, cost
+
         # The decoding node has its own cells, and fetches the others from its peers.
         size = self.encoded_probe.fields["size"]
         cost = self.wait_for_push_down(self.encoded_probe)
@@ -160,6 +168,7 @@ class Comparison:
         second = pick(self.rng, [node["name"] for node in self.cluster.processes("storage") if node["name"] != first])
         self.cluster.run("kill", first, second)
         assert self.assert_rebuilt(self.plain_probe).pushed_down > 0, "the other nodes do no work"
+        self.compare(whole(self.encrypted_probe, "sum"))
         self.compare_all(rounds)
         self.cluster.run("start", first, second)
         self.wait_for_push_down(self.plain_probe)

@@ -47,12 +47,12 @@ class Store:
         self.s3 = boto3.client("s3", "us-east-1", endpoint_url=endpoint, config=Config(proxies={}), **keys)
         self.s3.create_bucket(Bucket=BUCKET)
 
-    def put(self, key: str, body: bytes) -> None:
-        self.s3.put_object(Bucket=BUCKET, Key=key, Body=body)
+    def put(self, key: str, body: bytes, **options: str) -> None:
+        self.s3.put_object(Bucket=BUCKET, Key=key, Body=body, **options)
 
-    def put_in_parts(self, key: str, body: bytes) -> None:
+    def put_in_parts(self, key: str, body: bytes, **options: str) -> None:
         upload = {"Bucket": BUCKET, "Key": key}
-        upload["UploadId"] = self.s3.create_multipart_upload(**upload)["UploadId"]
+        upload["UploadId"] = self.s3.create_multipart_upload(**upload, **options)["UploadId"]
         parts = []
         for number, start in enumerate(range(0, len(body), PART_LEN), 1):
             part = self.s3.upload_part(**upload, PartNumber=number, Body=body[start : start + PART_LEN])
