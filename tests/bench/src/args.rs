@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 
+use crate::expiry::ExpiryArgs;
+
 /// Load tool for S3 endpoints: open and closed loop, HDR histograms, and the server's own counters.
 #[derive(Debug, Parser)]
 #[command(name = "cairn-bench", version)]
@@ -71,6 +73,11 @@ pub(crate) enum Command {
     Cluster(ClusterArgs),
     /// Measure reductions of a 64 MiB array: on the cluster of `--cluster`, or on a new one.
     ActiveStorage(ActiveStorageArgs),
+    /// Compare PUT and GET with and without encryption at rest. An existing endpoint needs
+    /// `encryption.enabled = false`.
+    Encryption(EncryptionArgs),
+    /// Measure reads and writes before and while a lifecycle rule expires many objects.
+    Expiry(ExpiryArgs),
 }
 
 /// Operation of a measurement.
@@ -230,6 +237,16 @@ pub(crate) struct ActiveStorageArgs {
     /// Seconds for each of the eight rounds of `interference`.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub(crate) seconds: u64,
+}
+
+#[derive(Debug, Clone, Group)]
+pub(crate) struct EncryptionArgs {
+    /// Seconds per round, with encryption and again without.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub(crate) seconds: u64,
+    /// Number of rounds per measurement.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) rounds: u32,
 }
 
 /// Parses a size such as `4KiB`, `1MiB`, `2GiB`, or a number of bytes.

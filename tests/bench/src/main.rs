@@ -16,6 +16,8 @@ mod active_storage;
 mod args;
 mod cluster;
 mod counters;
+mod encryption;
+mod expiry;
 mod keys;
 mod load;
 mod memory;
@@ -75,6 +77,8 @@ async fn perform(args: Args) -> Result<(), Failure> {
         Command::Start(start) => start::perform(&target, &start).await?,
         Command::Cluster(figures) => cluster::perform(&target, &figures).await?,
         Command::ActiveStorage(figures) => active_storage::perform(&target, &figures).await?,
+        Command::Encryption(rounds) => encryption::perform(&target, &rounds).await?,
+        Command::Expiry(expiry) => expiry::perform(&target, &expiry).await?,
     };
     report::print(&reports, json)?;
     let failed: u64 = reports.iter().map(report::Report::failed).sum();
