@@ -78,10 +78,15 @@ pub(crate) async fn activate(node: &Node) {
             break;
         };
         waiting_for = reasons_to_wait(node, &topology, version, term).await;
-        if !waiting_for.is_empty() || !propose(node, &root, version).await {
+        if !waiting_for.is_empty() {
             break;
         }
-        tracing::info!(version, "activated metadata format");
+        // A proposal is also refused if a concurrent call is ahead, which is no reason to stop.
+        if propose(node, &root, version).await {
+            tracing::info!(version, "activated metadata format");
+        } else if node.apply_version() < version {
+            break;
+        }
     }
     waiting_for.truncate(REASONS_MAX);
     let mut gate = node.gate();
