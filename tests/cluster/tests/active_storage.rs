@@ -30,7 +30,9 @@ fn reductions_of_inline_striped_and_multipart_objects_agree_with_numpy() {
 fn compare(label: &str, settings: &[&str], options: &[&str]) {
     let seed = Rng::from_environment(label).below(u64::MAX);
     let size = ["--meta=1", "--storage=6", "--gateways=1", "--profile=4+2"];
-    let cluster = Cluster::start(label, &[&size, settings].concat());
+    // The script encrypts half of its arrays by header, so that both kinds of cells are reduced.
+    let plain: &[&str] = &["--set=encryption.enabled=false"];
+    let cluster = Cluster::start(label, &[&size, plain, settings].concat());
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../active-storage/differential.py");
     let configure = |command: &mut Command| {
         command.arg("-B").arg(script).arg(cluster.directory());

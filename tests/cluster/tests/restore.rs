@@ -29,6 +29,8 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     let mut kept = write(&runtime, &cluster, "in-snapshot");
     let writer = json(&cluster, &["backup", "now", "--wait"], 0)["node"].clone();
     cluster.admin_stdout(&["transfer-leader", "0"]);
+    // All data keys now need a version of the cluster key that only the log of the backup has.
+    cluster.admin_stdout(&["key", "rotate", "default"]);
     kept.extend(write(&runtime, &cluster, "in-log"));
     let verified = json(&cluster, &["backup", "verify", "--wait"], 0);
     assert_ne!(verified["node"], writer, "{verified}");

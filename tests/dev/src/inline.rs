@@ -68,7 +68,8 @@ impl InlineObjects {
 
     /// Writes an object. Returns `false` if the write is refused because a metadata disk is full.
     pub fn try_put(&self, number: u32) -> bool {
-        let response = self.send(request("PUT", number).body(content(number)));
+        let put = request("PUT", number).header("x-amz-meta-markers", markers(number).concat());
+        let response = self.send(put.body(content(number)));
         if response.status != 200 {
             let refusal = (
                 response.status,
@@ -127,22 +128,20 @@ impl InlineObjects {
     }
 }
 
-/// Damages an object by flipping the bits of `mask` in one of its bytes. The object is searched for in those
+/// Damages the record of an object by flipping the bits of `mask` in one byte. The record is searched for in those
 /// files of the metadata directory `meta` that have this extension. Returns the path of the damaged file.
 ///
 /// # Panics
 /// If no such file contains the object.
 pub fn damage(meta: &Path, extension: &str, number: u32, mask: u8) -> PathBuf {
-    let content = content(number);
-    // Two samples are searched for, because the file format may split one of them with a block header.
-    let samples = [content.slice(100..116), content.slice(200..216)];
+    let markers = markers(number);
     let files = fs::read_dir(meta.join("db")).expect("list the database");
     let files = files.flatten().map(|file| file.path());
     for path in files.filter(|path| path.extension().is_some_and(|found| found == extension)) {
         let bytes = fs::read(&path).expect("read a file of the database");
         let found = bytes
             .windows(16)
-            .position(|window| samples.iter().any(|sample| sample == window));
+            .position(|window| markers.iter().any(|marker| marker.as_bytes() == window));
         if let Some(offset) = found {
             flip(&path, offset as u64, mask);
             return path;
@@ -169,6 +168,12 @@ pub fn flip(path: &Path, offset: u64, mask: u8) {
 
 fn request(method: &'static str, number: u32) -> Request {
     Request::key(method, BUCKET, &number.to_string())
+}
+
+/// Returns texts of 16 bytes by which an object's record is found, since its content is encrypted. There are
+/// two, because the file format may split one of them with a block header.
+fn markers(number: u32) -> [String; 2] {
+    ["first", "again"].map(|name| format!("{name}-{number:010}"))
 }
 
 fn content(number: u32) -> Bytes {

@@ -18,6 +18,7 @@ pub mod client;
 pub mod connection;
 pub mod inline;
 pub mod ledger;
+pub mod lifecycle;
 pub mod metrics;
 pub mod ports;
 pub mod request;

@@ -94,8 +94,10 @@ fn check_what_if(server: &Server) {
         (&json!("reduced"), &Value::Null)
     );
     assert!(two["no_place"].as_str().unwrap().contains("add a"), "{two}");
-    // Each of the two disks has a quarter of the seven small blobs and of the large part.
-    assert_eq!(two["repair_bytes"], (7 * BLOB_LEN + (5 << 20)) / 4 * 2);
+    // Each of the two disks has a quarter of the seven small blobs and of the large part. Encryption
+    // adds 32 bytes to each of their 2 and 81 packages.
+    let stored_len = 7 * (BLOB_LEN + 2 * 32) + (5 << 20) + 81 * 32;
+    assert_eq!(two["repair_bytes"], stored_len / 4 * 2);
     assert_eq!(numbers(&run(server, &lose(3), 2)), [7, 5, 5]);
     assert_eq!(run(server, "what-if lose dev", 2)["writes"], "stopped");
     for (command, message) in [

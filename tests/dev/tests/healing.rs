@@ -75,7 +75,7 @@ fn start_with_objects(options: &Options, len_max: u64) -> (Server, Vec<TestObjec
 }
 
 /// Restarts the server without the shards of two directories.
-fn replace(server: Server, options: &Options, lost: [usize; 2]) -> Server {
+pub(crate) fn replace(server: Server, options: &Options, lost: [usize; 2]) -> Server {
     assert!(server.terminate(TIMEOUT).success());
     for at in lost {
         fs::remove_dir_all(options.disks[at].join("disk")).unwrap();
@@ -85,7 +85,7 @@ fn replace(server: Server, options: &Options, lost: [usize; 2]) -> Server {
 
 /// Waits until the status has no problem and this many disks, and has a fresh census confirm it.
 #[track_caller]
-fn wait_until_healed(server: &Server, disk_count: usize) {
+pub(crate) fn wait_until_healed(server: &Server, disk_count: usize) {
     let is_healed = wait::until(TIMEOUT, || {
         let status: Value = serde_json::from_str(&server.admin_status()).unwrap();
         status["problems"][0].is_null()

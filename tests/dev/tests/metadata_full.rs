@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_dev_tests::inline::{BUCKET, InlineObjects};
+use cairn_dev_tests::lifecycle::{EXPIRE_NOW, put_rules, rule};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
@@ -133,4 +134,21 @@ fn delete_markers_cannot_use_up_the_reserve() {
         objects.send(delete().query("versionId", "null")).status,
         204
     );
+}
+
+#[test]
+fn lifecycle_rule_expires_objects_on_a_full_disk() {
+    let Some((disk, _scratch, options)) = small_server(DISK_BYTES) else {
+        return;
+    };
+    let server = Server::start(&options.env("CAIRN_LIFECYCLE_DAY", "200ms"));
+    let objects = InlineObjects::create(server.client(), 10);
+    disk.fill(14 * MIB);
+    wait_until_full(&server);
+    assert!(!objects.try_put(10));
+
+    let stored = objects.send(put_rules(BUCKET, &[rule("", EXPIRE_NOW)]));
+    assert_eq!(stored.status, 200, "{}", stored.text());
+    let is_empty = || (0..10).all(|number| objects.get(number) == 404);
+    assert!(until(TIMEOUT, is_empty), "{}", server.log_tail());
 }

@@ -13,6 +13,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use serde_json::Value;
 
 use crate::census::{numbers, run};
+use crate::damage::flip_in_records;
 use crate::fixture::{BUCKET, MIB, runtime};
 
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -79,16 +80,9 @@ fn damaged_cells_count_once_and_across_restarts_until_they_are_deleted() {
         Options::new(&scratch, scratch.disks(1)).env("CAIRN_STORAGE_READ_GRACE_MS", "500");
     let (runtime, server) = (runtime(), start_with_objects(&options));
     let disk = options.disks[0].join("disk");
-    for segment in fs::read_dir(disk.join("segments")).unwrap() {
-        let path = segment.unwrap().path();
-        let mut bytes = fs::read(&path).unwrap();
-        for block in bytes
-            .chunks_mut(4096)
-            .filter(|block| **block == [FILL; 4096])
-        {
-            block[0] ^= 1;
-        }
-        fs::write(&path, bytes).unwrap();
+    // Both frames of each cell are damaged.
+    for offset in [1_000, 70_000] {
+        assert_eq!(flip_in_records(&options.disks[0], None, offset), KEYS.len());
     }
     for key in KEYS.repeat(3) {
         let get = runtime.block_on(server.client().get(BUCKET, key));

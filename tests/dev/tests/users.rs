@@ -355,7 +355,7 @@ fn text_of(json: &str, name: &str) -> Option<String> {
     Some(value.trim_matches([',', '"']).to_owned())
 }
 
-fn files(directories: &[PathBuf]) -> Vec<PathBuf> {
+pub(crate) fn files(directories: &[PathBuf]) -> Vec<PathBuf> {
     let mut files = Vec::new();
     let mut open = directories.to_vec();
     while let Some(directory) = open.pop() {
@@ -371,7 +371,7 @@ fn files(directories: &[PathBuf]) -> Vec<PathBuf> {
     files
 }
 
-fn has(file: &Path, text: &str) -> bool {
+pub(crate) fn has(file: &Path, text: &str) -> bool {
     let bytes = fs::read(file).unwrap();
     let text = text.as_bytes();
     bytes.windows(text.len()).any(|window| window == text)

@@ -179,6 +179,7 @@ async fn create_topology(meta: &MetaClient, disks: &[DiskId]) -> TopologyCache {
         id: *id,
         node: NODE,
         capacity_bytes: 1 << 30,
+        class: String::new(),
     };
     for mutation in [
         RootMutation::Genesis {
@@ -204,6 +205,7 @@ async fn create_topology(meta: &MetaClient, disks: &[DiskId]) -> TopologyCache {
             profile: Profile::new(2, 1).unwrap(),
             cell_len: 64 << 10,
             is_fallback: false,
+            disk_class: None,
         },
         RootMutation::SetWritePool { pool },
     ] {

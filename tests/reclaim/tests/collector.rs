@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_client::{Blobs, MutateError};
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::rng::Rng;
-use cairn_engine::{Engine, ObjectMetadata, StagedBody};
+use cairn_engine::{Engine, ObjectMetadata, StageOptions, StagedBody};
 use cairn_types::cluster::{DiskHealth, Profile};
 use cairn_types::id::{BlobId, PoolId};
 use cairn_types::namespace::data::WriteCondition;
@@ -23,7 +23,10 @@ impl Cluster {
     /// Returns `None` if the blob was removed during the write.
     async fn stage(&self, engine: &Engine, body: &Pattern, pause: Duration) -> Option<StagedBody> {
         let (target, source) = (self.target("staged"), SlowBody::new(body, pause));
-        engine.stage(&target, body.len_bytes(), source).await.ok()
+        engine
+            .stage(&target, body.len_bytes(), source, &StageOptions::default())
+            .await
+            .ok()
     }
 
     /// Returns the new version, or `None` if the collector has overtaken the commit.
@@ -105,7 +108,9 @@ async fn read_slowly(cluster: &Cluster, reader: u64, mut rng: Rng) {
     let (engine, key) = (cluster.engine(1), format!("read/{reader}"));
     let body = Pattern::of(&key, 0, 2 << 20);
     let version = cluster.put(&engine, &key, &body).await.unwrap();
-    let download = engine.get(&cluster.bucket, &version, 0..version.len).await;
+    let download = engine
+        .get(&cluster.bucket, &version, 0..version.len, None)
+        .await;
     let (mut download, mut offset) = (download.unwrap(), 0);
     let mut overwrite_at = Some(rng.below(version.len / 4));
     while let Some(piece) = download.next().await.unwrap() {
@@ -256,6 +261,7 @@ async fn blobs_of_a_removed_placement_group_are_forgotten_and_collected() {
         profile: Profile::new(1, 1).unwrap(),
         cell_len: 64 << 10,
         is_fallback: false,
+        disk_class: None,
     };
     for mutation in [create, RootMutation::SetWritePool { pool }] {
         cluster.meta.mutate_root(mutation).await.unwrap();
