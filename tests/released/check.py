@@ -1,20 +1,23 @@
-"""Checks that a binary opens a copy of the data of a release, serves all of it, and accepts new writes."""
+"""Checks that a binary opens a copy of the data of a release, serves all of it, and can change it."""
 
 import argparse
+import hashlib
 import json
 import re
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from botocore.client import BaseClient
-from store import Json, Server, answer, describe_buckets, serve
+from store import EXPIRING_BUCKET, LARGE_BUCKET, Json, Server, answer, describe_buckets, serve
 
 # Keys of the unfinished uploads that were created without a checksum algorithm.
 UPLOADS_WITHOUT_ALGORITHM = ("unfinished", "open-plain")
+EXPIRATION_TIMEOUT_SECONDS = 60
 
 
 def corrected(value: Any, field: str = "") -> Any:
@@ -73,12 +76,13 @@ def check_permissions(server: Server, manifest: Json) -> Iterator[str]:
 
 
 def check_new_object(s3: BaseClient) -> Iterator[str]:
-    """Writes an object with a storage class, which needs the current metadata format."""
+    """Writes an object with a storage class and default encryption, which need the current metadata format."""
     target, body = {"Bucket": "new", "Key": "object"}, b"n" * 100_000
     s3.create_bucket(Bucket="new")
     s3.put_object(**target, Body=body, StorageClass="STANDARD_IA")
     read = s3.get_object(**target)
     yield from differences(("STANDARD_IA", body), (read.get("StorageClass"), read["Body"].read()), "new object")
+    yield from differences("AES256", read.get("ServerSideEncryption"), "encryption of the new object")
     s3.delete_object(**target)
     s3.delete_bucket(Bucket="new")
 
@@ -93,6 +97,41 @@ def check_completion_of_uploads(s3: BaseClient, buckets: Json) -> Iterator[str]:
             yield from differences(size, len(s3.get_object(**target)["Body"].read()), f"completed {target}")
 
 
+def check_encrypted_copies(s3: BaseClient, buckets: Json) -> Iterator[str]:
+    """Copies one version of each size to an encrypted object."""
+    target = {"Bucket": "encrypted", "Key": "copy"}
+    s3.create_bucket(Bucket="encrypted")
+    rows = ((name, row) for name in buckets if name != LARGE_BUCKET for row in buckets[name]["versions"].values())
+    for name, row in {row["size"]: (name, row) for name, row in rows if "md5" in row}.values():
+        source = {"Bucket": name, "Key": row["key"], "VersionId": row["version"]}
+        s3.copy_object(**target, CopySource=source, ServerSideEncryption="aws:kms")
+        read = s3.get_object(**target)
+        found = (read.get("ServerSideEncryption"), hashlib.md5(read["Body"].read()).hexdigest())
+        yield from differences(("aws:kms", row["md5"]), found, f"copy of {source}")
+
+
+def check_expiration(s3: BaseClient) -> Iterator[str]:
+    """Expires versions, delete markers and uploads that were stored before the schedule of keys existed."""
+    tagged = {"Filter": {"Tag": {"Key": "age", "Value": "old"}}, "Expiration": {"Days": 1}}
+    leftovers = {
+        "Filter": {},
+        "Expiration": {"ExpiredObjectDeleteMarker": True},
+        "NoncurrentVersionExpiration": {"NoncurrentDays": 1},
+        "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": 1},
+    }
+    rules = [rule | {"Status": "Enabled"} for rule in (tagged, leftovers)]
+    s3.put_bucket_lifecycle_configuration(Bucket=EXPIRING_BUCKET, LifecycleConfiguration={"Rules": rules})
+
+    def remaining() -> list[str]:
+        listed = s3.list_object_versions(Bucket=EXPIRING_BUCKET) | s3.list_multipart_uploads(Bucket=EXPIRING_BUCKET)
+        return [row["Key"] for kind in ("Versions", "DeleteMarkers", "Uploads") for row in listed.get(kind, [])]
+
+    deadline = time.monotonic() + EXPIRATION_TIMEOUT_SECONDS
+    while len(remaining()) > 1 and time.monotonic() < deadline:
+        time.sleep(0.1)
+    yield from differences(["untagged"], remaining(), "after the expiration")
+
+
 def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     """Starts the server twice: the second start reads what the first one has migrated."""
     manifest = json.loads((release / "manifest.json").read_text())
@@ -100,12 +139,15 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     expected = by_version(corrected(manifest["buckets"]))
     subprocess.run(["tar", "-xJf", release / "data.tar.xz", "-C", scratch], check=True)
     for start in ("first start", "second start"):
-        with serve(binary, sorted(scratch.iterdir()), root, master_key) as server:
+        with serve(binary, sorted(scratch.iterdir()), root, master_key, CAIRN_LIFECYCLE_DAY="200ms") as server:
             yield from check_permissions(server, manifest)
             yield from differences(expected, by_version(describe_buckets(server, root, manifest["users"])), start)
             yield from check_new_object(server.client(root))
             if start == "second start":
-                yield from check_completion_of_uploads(server.client(root), expected)
+                yield from check_completion_of_uploads(server.client(root), without(expected, EXPIRING_BUCKET))
+                yield from check_encrypted_copies(server.client(root), expected)
+                if EXPIRING_BUCKET in expected:
+                    yield from check_expiration(server.client(root))
 
 
 def main() -> int:

@@ -8,10 +8,9 @@ import tempfile
 from pathlib import Path
 
 from botocore.client import BaseClient
-from store import Json, describe_buckets, serve
+from store import EXPIRING_BUCKET, Json, describe_buckets, serve
 
 ROOT = {"access_key": "fixtureroot", "secret_key": "fixture-root-secret"}
-BUCKET = "blobs"
 
 
 def body(size: int) -> bytes:
@@ -19,12 +18,14 @@ def body(size: int) -> bytes:
     return (bytes(range(251)) * (size // 251 + 1))[:size]
 
 
-def put_objects(s3: BaseClient, prefix: str) -> None:
-    """Stores one object with one blob, one with two parts, and an open upload."""
-    s3.put_object(Bucket=BUCKET, Key=f"{prefix}/plain", Body=body(100_000))
-    for key, sizes in ((f"{prefix}/parts", [5 << 20, 30_000]), (f"{prefix}/open", [40_000])):
-        target = {"Bucket": BUCKET, "Key": key}
-        target["UploadId"] = s3.create_multipart_upload(**target)["UploadId"]
+def put_objects(s3: BaseClient, bucket: str, storage_class: str) -> None:
+    """Stores tagged objects that are empty, inline, in one blob and in two parts, and an open upload."""
+    options = {"StorageClass": storage_class, "Tagging": "age=old"}
+    for name, size in (("empty", 0), ("inline", 1_000), ("blob", 200_000)):
+        s3.put_object(Bucket=bucket, Key=f"{storage_class}/{name}", Body=body(size), **options)
+    for name, sizes in (("parts", [5 << 20, 3_000]), ("open", [40_000])):
+        target = {"Bucket": bucket, "Key": f"{storage_class}/{name}"}
+        target["UploadId"] = s3.create_multipart_upload(**target, **options)["UploadId"]
         parts = [
             {"PartNumber": number, "ETag": s3.upload_part(**target, PartNumber=number, Body=body(size))["ETag"]}
             for number, size in enumerate(sizes, 1)
@@ -33,16 +34,27 @@ def put_objects(s3: BaseClient, prefix: str) -> None:
             s3.complete_multipart_upload(**target, MultipartUpload={"Parts": parts})
 
 
+def put_versions(s3: BaseClient, bucket: str) -> None:
+    """Stores a key with a null version, two more versions and a delete marker, and a key with only a marker."""
+    s3.put_object(Bucket=bucket, Key="history", Body=body(100))
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    for size in (200, 30_000):
+        s3.put_object(Bucket=bucket, Key="history", Body=body(size))
+    for key in ("history", "only-marker"):
+        s3.delete_object(Bucket=bucket, Key=key)
+
+
 def fill(binary: Path, directories: list[Path], master_key: str) -> Json:
     """Stores data with the commands whose rules the next format changes, and returns the manifest."""
-    with serve(binary, directories, ROOT, master_key, "--profile", "2+1") as server:
-        server.client(ROOT).create_bucket(Bucket=BUCKET)
-        put_objects(server.client(ROOT), "earlier-pool")
-    for prefix, absent in (("whole", 0), ("degraded", 1), ("fallback", 2)):
-        present = directories[: len(directories) - absent]
-        with serve(binary, present, ROOT, master_key, "--profile", "4+2") as server:
-            put_objects(server.client(ROOT), prefix)
     with serve(binary, directories, ROOT, master_key) as server:
+        s3 = server.client(ROOT)
+        s3.create_bucket(Bucket="classes")
+        for storage_class in ("STANDARD", "GLACIER"):
+            put_objects(s3, "classes", storage_class)
+        s3.create_bucket(Bucket=EXPIRING_BUCKET)
+        put_versions(s3, EXPIRING_BUCKET)
+        put_objects(s3, EXPIRING_BUCKET, "STANDARD_IA")
+        s3.put_object(Bucket=EXPIRING_BUCKET, Key="untagged", Body=body(30_000))
         buckets = describe_buckets(server, ROOT, [])
         server.process.kill()
     return {"root": ROOT, "users": [], "may": [], "buckets": buckets}

@@ -33,6 +33,8 @@ BUCKET_SETTINGS = [
 ]
 # Bucket with so many objects that the manifest has only their listing and content.
 LARGE_BUCKET = "many"
+# Bucket that gets lifecycle rules. Its current objects have the tag age=old, except for the key "untagged".
+EXPIRING_BUCKET = "expiring"
 
 
 @dataclass
@@ -52,15 +54,16 @@ class Server:
 
 
 @contextlib.contextmanager
-def serve(binary: Path, directories: list[Path], root: Json, master_key: str, *options: str) -> Iterator[Server]:
+def serve(binary: Path, directories: list[Path], root: Json, master_key: str, **variables: str) -> Iterator[Server]:
     """Starts a server and waits until it is ready. Its log goes to stderr."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("CAIRN_")} | {
         "CAIRN_ROOT_ACCESS_KEY": root["access_key"],
         "CAIRN_ROOT_SECRET_KEY": root["secret_key"],
         "CAIRN_MASTER_KEY": master_key,
+        **variables,
     }
     addresses = ["--address", "127.0.0.1:0", "--console-address", "127.0.0.1:0"]
-    command = ["setpriv", "--pdeathsig", "KILL", "--", binary, "dev", *addresses, *options, *directories]
+    command = ["setpriv", "--pdeathsig", "KILL", "--", binary, "dev", *addresses, *directories]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment, text=True) as process:
         try:
             yield Server(process, wait_for_endpoint(process))

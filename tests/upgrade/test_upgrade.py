@@ -2,6 +2,7 @@
 
 import time
 import unittest
+from typing import Any
 
 import load
 import old_release
@@ -38,6 +39,7 @@ class Upgrade(unittest.TestCase):
             self.add_user()
             s3 = load.client(f"http://{cluster.start_haproxy()}", *USER_KEYS)
             s3.create_bucket(Bucket="load")
+            s3.create_bucket(Bucket="probe")
             self.exchange_samples("old")
             by_name = {process.name: process for process in cluster.processes}
             *others, last = (by_name[name] for name in order.split())
@@ -47,8 +49,10 @@ class Upgrade(unittest.TestCase):
                     if process is others[-1] or process.role == "gateway":
                         self.exchange_samples(f"after-{process.name}")
                 self.check_format_waits_for(last, seen_by=others[0])
+                self.assertIsNone(self.default_encryption(s3), "the old release cannot decrypt")
                 self.upgrade(last, traffic)
                 wait_until(self.is_format_newest, "the newest format is active")
+                wait_until(lambda: self.default_encryption(s3) == "AES256", "new objects are encrypted")
                 self.exchange_samples("new")
             print(traffic, end=" ", flush=True)
             traffic.assert_nothing_failed()
@@ -97,6 +101,10 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(state["active"], OLD_FORMAT, f"{old.name} still runs the old release")
             time.sleep(1)
         self.assertTrue(state["waiting_for"], state)
+
+    @staticmethod
+    def default_encryption(s3: Any) -> str | None:
+        return s3.put_object(Bucket="probe", Key="probe", Body=b"probe").get("ServerSideEncryption")
 
     def is_format_newest(self) -> bool:
         state = self.cluster.status(self.cluster.of_role("gateway")[0])["format"]
