@@ -15,7 +15,13 @@ log: {level: error, accesslog: {disabled: true}}
 http: {net: unix, addr: registry.sock}
 storage:
   delete: {enabled: true}
-  s3: {region: $REGION, regionendpoint: "$ENDPOINT", bucket: $BUCKET, accesskey: "$ACCESS_KEY", secretkey: "$SECRET_KEY"}
+  s3:
+    region: $REGION
+    regionendpoint: "$ENDPOINT"
+    bucket: $BUCKET
+    accesskey: "$ACCESS_KEY"
+    secretkey: "$SECRET_KEY"
+    encrypt: true
 END
 timeout 300 "$1" serve registry.yml &
 registry=$!

@@ -9,6 +9,9 @@ head -c 60000000 /dev/urandom >tree/large
 for number in $(seq 200); do echo "$number" >"tree/file-$number"; done
 
 restic -q -r "$repository" init
+# restic sends no encryption headers, so this is the server's default.
+test "$(aws --endpoint-url "$ENDPOINT" s3api head-object --bucket "$BUCKET" --key backups/config \
+    --query ServerSideEncryption --output text)" = AES256
 restic -q -r "$repository" backup tree
 echo changed >tree/file-7
 restic -q -r "$repository" backup tree

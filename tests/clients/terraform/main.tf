@@ -1,7 +1,8 @@
-# State in S3 with a lock file, and a bucket with its usual settings. The endpoint is in AWS_ENDPOINT_URL.
+# Encrypted state in S3 with a lock file, and a bucket with its usual settings. The endpoint is in AWS_ENDPOINT_URL.
 terraform {
   backend "s3" {
     key                         = "round.tfstate"
+    encrypt                     = true
     use_lockfile                = true
     use_path_style              = true
     skip_credentials_validation = true
@@ -48,4 +49,54 @@ resource "aws_s3_object" "round" {
   key           = "greeting"
   content       = "hello"
   storage_class = "STANDARD_IA"
+}
+
+resource "aws_s3_bucket" "logs" {
+  bucket        = "${var.bucket}-logs"
+  force_destroy = true
+}
+
+resource "aws_s3_bucket_server_side_encryption_configuration" "logs" {
+  bucket = aws_s3_bucket.logs.id
+  rule {
+    bucket_key_enabled = true
+    apply_server_side_encryption_by_default { sse_algorithm = "aws:kms" }
+  }
+}
+
+resource "aws_s3_bucket_lifecycle_configuration" "logs" {
+  bucket = aws_s3_bucket.logs.id
+  rule {
+    id     = "daily"
+    status = "Enabled"
+    filter { prefix = "daily/" }
+    transition {
+      days          = 30
+      storage_class = "STANDARD_IA"
+    }
+    expiration { days = 90 }
+  }
+  rule {
+    id     = "leftovers"
+    status = "Enabled"
+    filter {}
+    expiration { expired_object_delete_marker = true }
+    abort_incomplete_multipart_upload { days_after_initiation = 7 }
+    noncurrent_version_expiration {
+      noncurrent_days           = 30
+      newer_noncurrent_versions = 2
+    }
+  }
+  rule {
+    id     = "large-scratch"
+    status = "Disabled"
+    filter {
+      and {
+        prefix                   = "scratch/"
+        tags                     = { keep = "no", by = "ci" }
+        object_size_greater_than = 1024
+      }
+    }
+    expiration { date = "2100-01-01T00:00:00Z" }
+  }
 }
