@@ -34,7 +34,9 @@ impl Cipher {
     pub(crate) fn open(&self, associated: &[u8], sealed: &[u8]) -> Option<Secret<Vec<u8>>> {
         let (nonce, text) = sealed.split_first_chunk()?;
         let (nonce, mut text) = (Nonce::assume_unique_for_key(*nonce), text.to_vec());
-        let plain = self.0.open_in_place(nonce, Aad::from(associated), &mut text);
+        let plain = self
+            .0
+            .open_in_place(nonce, Aad::from(associated), &mut text);
         let len = plain.ok()?.len();
         text.truncate(len);
         Some(Secret::new(text))
