@@ -119,14 +119,14 @@ impl cairn_keys::MasterKeys for MasterKeys {
         })
     }
 
-    fn is_shared(&self) -> BoxFuture<'_, bool> {
+    fn is_shared(&self) -> BoxFuture<'_, Option<bool>> {
         Box::pin(async {
             let Some(reports) = &self.reports else {
-                return true;
+                return Some(true);
             };
-            let list = reports.list().await.unwrap_or_default();
+            let list = reports.list().await?;
             let own: Vec<u64> = self.ring.ids().into_iter().map(KeyId::to_u64).collect();
-            share_one_of(&reports_of(&list, Role::Gateway), &own)
+            Some(share_one_of(&reports_of(&list, Role::Gateway), &own))
         })
     }
 }

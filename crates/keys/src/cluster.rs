@@ -34,8 +34,9 @@ pub trait MasterKeys: Send + Sync {
     /// Returns the key for a new secret; `None` if it cannot be determined now.
     fn sealing_key(&self) -> BoxFuture<'_, Option<MasterKey>>;
 
-    /// Returns false if a running gateway is known to have none of these keys.
-    fn is_shared(&self) -> BoxFuture<'_, bool>;
+    /// Returns false if a running gateway is known to have none of these keys; `None` if the gateways
+    /// cannot be listed.
+    fn is_shared(&self) -> BoxFuture<'_, Option<bool>>;
 }
 
 /// Keys that the root group stores. Neither keys nor their versions are ever removed, so no change can make
@@ -177,7 +178,7 @@ impl ClusterKeys {
                 return Ok(false);
             }
             match self.cache.fetch(DEFAULT_KEY).await {
-                Err(KeyError::NotFound(_)) => Ok(self.master()?.is_shared().await),
+                Err(KeyError::NotFound(_)) => self.is_master_key_shared().await,
                 fetched => fetched.map(|_| true),
             }
         };
@@ -227,12 +228,22 @@ impl ClusterKeys {
     /// Reads a key from the root group. Creates it if it is the built-in key and does not exist yet.
     async fn fetch_or_create(&self, name: &str) -> Result<Arc<ClusterKey>, KeyError> {
         match self.cache.fetch(name).await {
-            Err(KeyError::NotFound(_)) if name == DEFAULT_KEY => match self.create(name).await {
-                Ok(_) | Err(KeyError::Exists(_)) => self.cache.fetch(name).await,
-                Err(error) => Err(error),
-            },
-            fetched => fetched,
+            Err(KeyError::NotFound(_)) if name == DEFAULT_KEY => {}
+            fetched => return fetched,
         }
+        if !self.is_master_key_shared().await? {
+            return Err(KeyError::Unavailable(
+                "the gateways have no common master key".to_owned(),
+            ));
+        }
+        match self.create(name).await {
+            Ok(_) | Err(KeyError::Exists(_)) => self.cache.fetch(name).await,
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn is_master_key_shared(&self) -> Result<bool, KeyError> {
+        self.master()?.is_shared().await.ok_or_else(unknown_holders)
     }
 
     fn add_version(&self, key: &mut ClusterKey, master: &MasterKey) {
@@ -260,15 +271,19 @@ impl ClusterKeys {
     }
 
     async fn sealing_key(&self) -> Result<MasterKey, KeyError> {
-        let unknown = || {
-            KeyError::Unavailable("the master keys of the other processes are not known".to_owned())
-        };
-        self.master()?.sealing_key().await.ok_or_else(unknown)
+        self.master()?
+            .sealing_key()
+            .await
+            .ok_or_else(unknown_holders)
     }
 
     fn master(&self) -> Result<&dyn MasterKeys, KeyError> {
         self.master.as_deref().ok_or(KeyError::NoMasterKey)
     }
+}
+
+fn unknown_holders() -> KeyError {
+    KeyError::Unavailable("the master keys of the other processes are not known".to_owned())
 }
 
 fn seal_material(master: &MasterKey, name: &str, version: u32, material: &[u8]) -> Bytes {

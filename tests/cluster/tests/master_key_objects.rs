@@ -37,6 +37,11 @@ fn encryption_begins_when_all_gateways_have_the_master_key_and_follows_its_rotat
 
     restart_second(&without_key).unwrap();
     send(0, Request::new("PUT", "/bucket"));
+    // A client's request must not create a key that locks out the second gateway.
+    let explicit =
+        Request::key("PUT", "bucket", "key").header("x-amz-server-side-encryption", "AES256");
+    let refused = runtime.block_on(cluster.clients()[0].send(explicit.body("text")));
+    assert_eq!(refused.unwrap().status, 503);
     assert!(!is_put_encrypted());
     assert_eq!(read_at_second(), "text");
     wait_for_json(&cluster, "the difference is reported", |status| {
@@ -66,5 +71,5 @@ fn encryption_begins_when_all_gateways_have_the_master_key_and_follows_its_rotat
     fs::write(&file, new_key).unwrap();
     restart_second(&with_key).unwrap();
     assert_eq!(read_at_second(), "text");
-    cluster.finish(&["cannot decrypt"]);
+    cluster.finish(&["cannot decrypt", "no common master key"]);
 }

@@ -21,6 +21,8 @@ pub(super) struct KeyCache {
     stored: SealedKeys,
     clock: SharedClock,
     entries: Mutex<HashMap<String, CachedKey>>,
+    /// Held while the built-in key is refreshed, so that concurrent writes wait for one query.
+    refreshing: tokio::sync::Mutex<()>,
 }
 
 struct CachedKey {
@@ -35,6 +37,7 @@ impl KeyCache {
             stored,
             clock,
             entries: Mutex::default(),
+            refreshing: tokio::sync::Mutex::default(),
         }
     }
 
@@ -47,12 +50,18 @@ impl KeyCache {
             .then(|| Arc::clone(&cached.key))
     }
 
-    /// Returns a copy that may seal data keys. For the built-in key, one caller per lease looks for a
-    /// rotation. It waits only briefly, so that an election in the root group stops no write.
+    /// Returns a copy that may seal data keys. The built-in key is checked for a rotation once per lease, with
+    /// a short timeout, so that an election in the root group stops no write.
     pub(super) async fn for_sealing(&self, name: &str) -> Option<Arc<ClusterKey>> {
-        if name == DEFAULT_KEY && self.renew_if_expired(name) {
-            // After a failure the old version stays in use, which is safe because no version is ever removed.
-            let _ = tokio::time::timeout(REFRESH_TIMEOUT, self.fetch(name)).await;
+        if name == DEFAULT_KEY && self.is_expired(name) {
+            let _turn = self.refreshing.lock().await;
+            if self.is_expired(name) {
+                let fetched = tokio::time::timeout(REFRESH_TIMEOUT, self.fetch(name)).await;
+                if !matches!(fetched, Ok(Ok(_))) {
+                    // The old version stays in use, which is safe because no version is ever removed.
+                    self.lock().get_mut(name)?.expires_at = self.clock.monotonic() + LEASE_TIMEOUT;
+                }
+            }
         }
         self.for_opening(name)
     }
@@ -80,16 +89,10 @@ impl KeyCache {
         Ok(key)
     }
 
-    fn renew_if_expired(&self, name: &str) -> bool {
-        let (mut entries, now) = (self.lock(), self.clock.monotonic());
-        let Some(cached) = entries
-            .get_mut(name)
-            .filter(|cached| cached.expires_at <= now)
-        else {
-            return false;
-        };
-        cached.expires_at = now + LEASE_TIMEOUT;
-        true
+    fn is_expired(&self, name: &str) -> bool {
+        self.lock()
+            .get(name)
+            .is_some_and(|cached| cached.expires_at <= self.clock.monotonic())
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, CachedKey>> {

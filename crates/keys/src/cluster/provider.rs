@@ -7,8 +7,8 @@ use cairn_types::encryption::ClusterKey;
 use futures::future::BoxFuture;
 
 use super::{ClusterKeys, newest_version};
+use crate::KeyError;
 use crate::provider::{IssuedKey, KeyProvider, KeyRequest};
-use crate::{DEFAULT_KEY, KeyError};
 
 impl KeyProvider for ClusterKeys {
     fn issue<'a>(&'a self, request: KeyRequest<'a>) -> BoxFuture<'a, Result<IssuedKey, KeyError>> {
@@ -46,16 +46,6 @@ impl KeyProvider for ClusterKeys {
 }
 
 impl ClusterKeys {
-    /// Makes the built-in key ready for writes, as its first use would: creates it, or gives it a new version
-    /// if a lost master key is being replaced.
-    ///
-    /// # Errors
-    /// `NoMasterKey`, `OtherMasterKey`, or a metadata request fails.
-    pub async fn prepare_default(&self) -> Result<(), KeyError> {
-        self.require_format().await?;
-        self.issue_from_stored(DEFAULT_KEY).await.map(drop)
-    }
-
     async fn issue_from_stored(&self, name: &str) -> Result<IssuedKey, KeyError> {
         let is_lost =
             |key: &ClusterKey| matches!(self.issue_from(key), Err(KeyError::OtherMasterKey(_)));
