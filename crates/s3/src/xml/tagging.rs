@@ -73,7 +73,7 @@ pub(super) fn read_tags(list: Option<&Element>) -> Result<Vec<(String, String)>,
     tags.unwrap_or_default().iter().map(read_tag).collect()
 }
 
-pub(super) fn read_tag(tag: &Element) -> Result<(String, String), Malformed> {
+fn read_tag(tag: &Element) -> Result<(String, String), Malformed> {
     tag.children(&["Key", "Value"])?;
     let (key, value) = (tag.required("Key")?, tag.required("Value")?);
     Ok((key.to_owned(), value.to_owned()))

@@ -17,7 +17,7 @@ use crate::error::S3Error;
 
 /// Maximum length of a rule ID in characters.
 const ID_LIMIT: usize = 255;
-/// Days that AWS requires before a transition to a class for infrequent access, and before the next one.
+/// Days that AWS requires between a transition to a class for infrequent access and the next one.
 const INFREQUENT_ACCESS_DAYS: u32 = 30;
 
 /// Transitions and expiration of either the current or the noncurrent versions in one rule.
@@ -203,13 +203,6 @@ impl Timeline {
             _ => 0,
         };
         self.transitions.sort_by_key(|step| coldness(step.class));
-        for step in &self.transitions {
-            let (least, class) = (minimum_days(step.class), step.class.name());
-            if matches!(step.when, Trigger::Days(days) if days < least) {
-                let demand = format!("greater than or equal to {least} for storageClass '{class}'");
-                return Err(self.too_early("Transition", step.when, &demand));
-            }
-        }
         for [warm, cold] in self.transitions.array_windows() {
             let gap = minimum_days(warm.class).max(1);
             let earliest = match warm.when {

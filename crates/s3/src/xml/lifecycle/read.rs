@@ -9,7 +9,6 @@ use crate::date::parse_iso8601;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
 use crate::xml::reader::{Element, invalid_text};
-use crate::xml::tagging::read_tag;
 
 /// Largest size in a filter in bytes, as on AWS.
 const SIZE_LIMIT: u64 = 1000 << 40;
@@ -118,7 +117,11 @@ fn add_conditions(
         }
     }
     for tag in children.iter().filter(|child| child.name() == "Tag") {
-        filter.tags.push(read_tag(tag)?);
+        tag.children(&["Key", "Value"])?;
+        let value = tag.optional("Value")?.unwrap_or_default();
+        filter
+            .tags
+            .push((tag.required("Key")?.to_owned(), value.to_owned()));
     }
     filter.larger_than = filter.larger_than.max(size(parent, LARGER, 0)?);
     let upper_bounds = [filter.smaller_than, size(parent, SMALLER, 1)?];

@@ -156,13 +156,22 @@ fn invalid_filters_and_ids_are_rejected() {
 }
 
 #[test]
+fn tag_without_a_value_and_early_infrequent_access_are_accepted() {
+    let parsed = |value: &str| {
+        let filter = format!("<Filter><Tag><Key>k</Key>{value}</Tag></Filter>");
+        let rules = parse(&rule(&filter, &transition(7, "STANDARD_IA")), Dialect::Aws);
+        rules.unwrap().rules.remove(0).filter
+    };
+    assert_eq!(parsed(""), parsed("<Value/>"));
+}
+
+#[test]
 fn ceph_accepts_rules_that_aws_rejects() {
     let prefixed = |prefix| rule(&element("Prefix", prefix), EXPIRE);
     let then_glacier =
         |class, days| rule("", &(transition(30, class) + &transition(days, "GLACIER")));
     for (rules, code) in [
         (rule("", &transition(1, "STANDARD")), MalformedXML),
-        (rule("", &transition(29, "ONEZONE_IA")), InvalidArgument),
         (then_glacier("STANDARD_IA", 59), InvalidArgument),
         (then_glacier("DEEP_ARCHIVE", 90), InvalidArgument),
         (["ab", "b", "a"].map(prefixed).concat(), InvalidRequest),
