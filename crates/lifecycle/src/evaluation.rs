@@ -31,6 +31,8 @@ pub struct Conditions<'a> {
     pub day: Day,
     /// Time of the evaluation.
     pub now: Timestamp,
+    /// Time before which nothing is deleted or aborted, whatever the rules call for.
+    pub deletes_from: Timestamp,
 }
 
 /// Work that is due for one page of a key's history.
@@ -129,7 +131,8 @@ impl<'a> Evaluation<'a> {
             return;
         };
         for (upload, initiated) in uploads {
-            if !self.is_due_or_schedule(self.conditions.day.after(*initiated, days)) {
+            let due = self.conditions.day.after(*initiated, days);
+            if !self.is_due_or_schedule(due.max(self.conditions.deletes_from)) {
                 return;
             }
             self.work.actions.push(KeyAction::AbortUpload(*upload));
@@ -143,7 +146,7 @@ impl<'a> Evaluation<'a> {
             day, versioning, ..
         } = self.conditions;
         let due = |trigger: Trigger| Some(trigger.due(version.last_modified, day));
-        let expiry = self.earliest(version, |rule| due(rule.expiration?));
+        let expiry = self.deletion_time(version, |rule| due(rule.expiration?));
         let is_expired = expiry.is_some_and(|at| self.is_due_or_schedule(at));
         // Buckets with locks always have versioning enabled, so a permanent removal cannot meet a lock.
         let is_permanent = version.is_null && versioning != Some(Versioning::Enabled);
@@ -166,7 +169,7 @@ impl<'a> Evaluation<'a> {
         let (day, newer) = (self.conditions.day, self.kept_noncurrent);
         let due = |age: NoncurrentAge| age.due(since, newer, day);
         let lock = version.object.as_ref().map(|object| object.lock);
-        let expiry = self.earliest(version, |rule| due(rule.noncurrent_expiration?));
+        let expiry = self.deletion_time(version, |rule| due(rule.noncurrent_expiration?));
         let removal = expiry.and_then(|at| unlocked_from(at, lock.unwrap_or_default()));
         if removal.is_some_and(|at| self.is_due_or_schedule(at)) {
             let action = KeyAction::RemoveNoncurrent(version.version);
@@ -181,7 +184,7 @@ impl<'a> Evaluation<'a> {
     }
 
     fn expired_marker(&mut self, marker: &VersionSummary) {
-        let removal = self.earliest(marker, |rule| {
+        let removal = self.deletion_time(marker, |rule| {
             let trigger = match rule.removes_expired_markers {
                 Some(true) => Trigger::Days(0),
                 Some(false) | None => rule.expiration?,
@@ -218,9 +221,9 @@ impl<'a> Evaluation<'a> {
             }
         }
         // A version that already has the class of a later transition does not move back. It can get there
-        // because the removal of its successor has made it younger.
-        candidates
-            .retain(|&(at, class)| self.is_due_or_schedule(at) || class == object.storage_class);
+        // because the removal of its successor has made it younger. `STANDARD` is where versions start.
+        let is_reached = |class| class == object.storage_class && class != StorageClass::Standard;
+        candidates.retain(|&(at, class)| self.is_due_or_schedule(at) || is_reached(class));
         let winner = candidates.into_iter().max_by_key(|&(at, class)| {
             let time = (direction == Direction::Any).then_some(at);
             (time, coldness(class))
@@ -265,9 +268,9 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Returns the earliest time among the rules that match a version. A delete marker counts as an empty
-    /// object without tags.
-    fn earliest(
+    /// Returns the earliest deletion among the rules that match a version. A delete marker counts as an
+    /// empty object without tags.
+    fn deletion_time(
         &self,
         version: &VersionSummary,
         time_of: impl Fn(&Rule) -> Option<Timestamp>,
@@ -275,7 +278,12 @@ impl<'a> Evaluation<'a> {
         let marker = ObjectSummary::default();
         let object = version.object.as_ref().unwrap_or(&marker);
         let rules = self.matching(object.len, &object.tags);
-        rules.filter_map(time_of).min()
+        Some(
+            rules
+                .filter_map(time_of)
+                .min()?
+                .max(self.conditions.deletes_from),
+        )
     }
 
     fn matching(&self, len: u64, tags: &Tags) -> impl Iterator<Item = &'a Rule> {
@@ -292,7 +300,8 @@ impl<'a> Evaluation<'a> {
         has_come
     }
 
-    fn evaluate_again(&mut self, time: Timestamp) {
+    /// Makes the next evaluation due at `time` or earlier.
+    pub fn evaluate_again(&mut self, time: Timestamp) {
         self.next = Some(self.next.map_or(time, |next| next.min(time)));
     }
 }

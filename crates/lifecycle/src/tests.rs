@@ -22,6 +22,7 @@ struct Case {
     versioning: Option<Versioning>,
     targets: BTreeMap<StorageClass, ClassTarget>,
     history: KeyHistory,
+    deletes_from: Timestamp,
 }
 
 impl Case {
@@ -40,6 +41,7 @@ impl Case {
             targets: &self.targets,
             day: Day::REAL,
             now,
+            deletes_from: self.deletes_from,
         };
         Evaluation::new(conditions, KEY)
     }

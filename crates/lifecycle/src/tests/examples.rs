@@ -181,6 +181,26 @@ fn direction_selects_the_coldest_or_the_latest_transition() {
 }
 
 #[test]
+fn later_transition_back_to_standard_does_not_suppress_an_earlier_one() {
+    let rules = vec![transition(1, GlacierIr), transition(20, Standard)];
+    let mut case = Case::new(rules, vec![object(1)]);
+    case.configuration.direction = Direction::Any;
+    case.expect(9, &[set_class(GlacierIr)], Some(9));
+}
+
+#[test]
+fn version_is_restored_while_its_deletion_is_withheld() {
+    let mut case = Case::new(vec![expire_noncurrent(1, None)], vec![object(2), object(1)]);
+    case.object(1).restore = Some(RestoreState::Ongoing { days: 2 });
+    case.deletes_from = midnight(10);
+
+    let (work, next) = case.evaluate(midnight(9));
+
+    assert_eq!((work.actions, next), (Vec::new(), Some(midnight(10))));
+    assert_eq!(work.transfers[0].kind, TransferKind::Restore { days: 2 });
+}
+
+#[test]
 fn small_objects_move_only_if_the_minimum_or_a_size_condition_allows_it() {
     for (minimum, class, larger_than, moves) in [
         (MinimumSize::AllClasses, Glacier, None, false),

@@ -115,12 +115,15 @@ async fn decide_bucket(
     let (mut left, mut decisions, mut action_count) = (Vec::new(), Vec::new(), 0);
     for (key, history) in keys {
         let mut evaluation = worker.evaluate(&rules, layout, &key);
-        let work = evaluation.page(&history);
+        let mut work = evaluation.page(&history);
         let is_long = history.has_more_versions || work.actions.len() > BATCH_LEN as usize;
         let next = match work.transfers.iter().map(Lane::of).min() {
             None if !is_long => evaluation.next_due(),
             // The actions do not wait for the transfer, which the next evaluation finds again.
-            Some(_) if !is_long && !work.actions.is_empty() => Some(worker.now()),
+            Some(_) if !work.actions.is_empty() => {
+                work.actions.truncate(BATCH_LEN as usize);
+                Some(worker.now())
+            }
             lane => {
                 left.push((lane.unwrap_or(Lane::LongHistory), (bucket, key)));
                 continue;

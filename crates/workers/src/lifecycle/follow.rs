@@ -70,7 +70,7 @@ pub(super) async fn run(worker: &GroupWorker<'_>) {
             worker.recover(error).await;
         }
         let oldest = follower.backlog.oldest_unfinished();
-        let delay_ms = oldest.map_or(0, |due| worker.now().millis_since(due));
+        let delay_ms = oldest.map_or(0, |due| worker.expected_clock().millis_since(due));
         delay_gauge.set(gauge_value(delay_ms / 1000));
         if !follower.has_work() {
             tokio::time::sleep(process.poll_interval()).await;
@@ -130,7 +130,7 @@ impl<'a> Follower<'a> {
         let blobs = Blobs::new(worker.process.meta.clone());
         let status = blobs.status(worker.group).await?;
         worker.observe_clock(status.clock);
-        let now = worker.now();
+        let now = worker.expected_clock();
         let first = match &self.status {
             Some(previous) if *previous == status => return self.look_ahead(now).await,
             Some(previous) => previous.clock,

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_client::topology::Layout;
 use cairn_client::{MutateError, QueryError, Schedule};
-use cairn_lifecycle::{Conditions, Configuration, Evaluation, Work};
+use cairn_lifecycle::{Conditions, Configuration, Evaluation};
 use cairn_runtime::millis;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{KeyAction, KeyDecision, KeyHistory};
+use cairn_types::namespace::data::{KeyAction, KeyDecision};
 use cairn_types::namespace::{Refusal, SettingsGuard};
 use cairn_types::settings::DocumentKind;
 use cairn_types::time::Timestamp;
@@ -22,6 +22,9 @@ use super::{Lifecycle, ProcessLimits, RETRY_INTERVAL};
 
 /// Maximum number of buckets whose rules are cached for a group.
 const CACHED_BUCKETS_MAX: usize = 64;
+
+/// Longest time in milliseconds by which a decision may be ahead of the group's clock.
+const CLOCK_LEAD_MAX_MS: u64 = 5000;
 
 /// State that the tasks for one data group share.
 pub(super) struct GroupWorker<'a> {
@@ -45,16 +48,6 @@ pub(super) struct BucketRules {
     /// Empty if the bucket has no lifecycle document, or an unreadable one.
     configuration: Configuration,
     is_unreadable: bool,
-}
-
-/// Evaluation that postpones the work which is unsafe or impossible at present.
-pub(super) struct KeyEvaluation<'a> {
-    evaluation: Evaluation<'a>,
-    /// Whether the collector is off, as it is after a restore of the metadata. Such metadata may lack a later
-    /// lock, a later change of the rules, or the completion of an upload.
-    keeps_data: bool,
-    is_postponed: bool,
-    review_at: Timestamp,
 }
 
 /// Failure of a request to a data group.
@@ -81,9 +74,22 @@ impl<'a> GroupWorker<'a> {
     }
 
     /// Returns the time that the group's clock would have after a command of this process.
+    pub(super) fn expected_clock(&self) -> Timestamp {
+        self.group_clock().max(self.process.meta.clock().now())
+    }
+
+    /// Returns the time for decisions. It stays close to the group's clock, which only advances with the consent
+    /// of a majority of the nodes' clocks, so a process whose clock is ahead deletes nothing early.
+    ///
+    /// In an idle group, the first decision about a due key therefore has no actions. It advances the group's
+    /// clock and leaves the key due.
     pub(super) fn now(&self) -> Timestamp {
-        let group = Timestamp::from_millis(self.clock_ms.load(Ordering::Relaxed));
-        group.max(self.process.meta.clock().now())
+        let limit = self.group_clock().plus_millis(CLOCK_LEAD_MAX_MS);
+        self.expected_clock().min(limit)
+    }
+
+    fn group_clock(&self) -> Timestamp {
+        Timestamp::from_millis(self.clock_ms.load(Ordering::Relaxed))
     }
 
     pub(super) fn observe_clock(&self, clock: Timestamp) {
@@ -131,22 +137,26 @@ impl<'a> GroupWorker<'a> {
         rules: &'r BucketRules,
         layout: &'r Layout,
         key: &ObjectKey,
-    ) -> KeyEvaluation<'r> {
+    ) -> Evaluation<'r> {
         let now = self.now();
+        let review_at = now.plus_millis(millis(self.process.review_interval()));
+        // The collector is off after a restore of the metadata. Such metadata may lack a later lock, a later
+        // change of the rules, or the completion of an upload.
+        let keeps_data = layout.controls().is_collector_off;
         let conditions = Conditions {
             configuration: &rules.configuration,
             versioning: rules.versioning,
             targets: &layout.topology().storage_classes,
             day: self.process.day,
             now,
+            deletes_from: if keeps_data { review_at } else { now },
         };
         self.count("cairn_lifecycle_evaluated_keys_total", &[]);
-        KeyEvaluation {
-            evaluation: Evaluation::new(conditions, key.as_str()),
-            keeps_data: layout.controls().is_collector_off,
-            is_postponed: rules.is_unreadable,
-            review_at: now.plus_millis(millis(self.process.review_interval())),
+        let mut evaluation = Evaluation::new(conditions, key.as_str());
+        if rules.is_unreadable {
+            evaluation.evaluate_again(review_at);
         }
+        evaluation
     }
 
     /// Sends decisions in one command, and returns whether all actions were applied. In either case, the keys
@@ -192,24 +202,6 @@ impl<'a> GroupWorker<'a> {
     }
 }
 
-impl KeyEvaluation<'_> {
-    /// Returns the work for the next page of the history.
-    pub(super) fn page(&mut self, page: &KeyHistory) -> Work {
-        let mut work = self.evaluation.page(page);
-        if self.keeps_data && work.actions.iter().any(is_deletion) {
-            work.actions.retain(|action| !is_deletion(action));
-            self.is_postponed = true;
-        }
-        work
-    }
-
-    /// Returns the time of the next evaluation, once all pages are evaluated.
-    pub(super) fn next_due(&self) -> Option<Timestamp> {
-        let review = self.is_postponed.then_some(self.review_at);
-        review.or(self.evaluation.next_due())
-    }
-}
-
 impl StepError {
     /// Whether the bucket was deleted, so that its keys need no decision.
     pub(super) const fn is_bucket_gone(&self) -> bool {
@@ -227,16 +219,6 @@ impl StepError {
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-const fn is_deletion(action: &KeyAction) -> bool {
-    matches!(
-        action,
-        KeyAction::ExpireCurrent(_)
-            | KeyAction::RemoveNoncurrent(_)
-            | KeyAction::RemoveExpiredMarker(_)
-            | KeyAction::AbortUpload(_)
-    )
 }
 
 const fn action_label(action: &KeyAction) -> &'static str {
