@@ -125,7 +125,7 @@ impl PackageId {
 
 impl PackageRun {
     /// Returns the number of requested bytes.
-    pub const fn wanted_len(&self) -> u64 {
+    pub const fn requested_len(&self) -> u64 {
         self.wanted.end.saturating_sub(self.wanted.start)
     }
 

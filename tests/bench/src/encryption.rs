@@ -57,6 +57,8 @@ pub(crate) async fn perform(
             rate: None,
             limit: Limit::Time(Duration::from_secs(args.seconds)),
         };
+        // The first reads of an object bypass the page cache, so the first round does not count.
+        alternate(&workloads, round, 1).await;
         let [encrypted, plain] = alternate(&workloads, round, args.rounds).await;
         let plain = Report::new(format!("{name}, plain"), clients, &plain);
         let encrypted = Report::new(format!("{name}, encrypted"), clients, &encrypted);

@@ -10,7 +10,7 @@ use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use cairn_types::id::BlobId;
 
 use super::holders::Holders;
-use super::stripe::{StripeBytes, StripeRead, read_stripe};
+use super::stripe::{FrameCheck, StripeBytes, StripeRead, read_stripe};
 use crate::budget::Reservation;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
@@ -116,7 +116,7 @@ impl BlobRead {
         if self.runs.is_empty() {
             return self.slices.iter().map(|slice| slice.take as u64).sum();
         }
-        self.runs.iter().map(PackageRun::wanted_len).sum()
+        self.runs.iter().map(PackageRun::requested_len).sum()
     }
 
     /// Returns the decryptor for the result of `fetch`, if that is encrypted.
@@ -127,12 +127,21 @@ impl BlobRead {
 
     /// Reads the stored bytes, one stripe at a time.
     pub(crate) async fn fetch(&self, shared: &SharedEngine) -> Result<StripeBytes, ReadError> {
+        self.fetch_with(shared, FrameCheck::Hashes).await
+    }
+
+    async fn fetch_with(
+        &self,
+        shared: &SharedEngine,
+        check: FrameCheck,
+    ) -> Result<StripeBytes, ReadError> {
         let mut all = StripeBytes::default();
         for slices in self.slices.chunk_by(share_a_stripe) {
             let read = StripeRead {
                 location: &self.location,
                 stripe: slices.first().map_or(0, |slice| slice.stripe),
                 slices,
+                check,
             };
             let stripe = read_stripe(shared, &read).await?;
             all.slices.extend(stripe.slices);
@@ -148,15 +157,23 @@ impl BlobRead {
         shared: &SharedEngine,
         memory: Option<Reservation>,
     ) -> Result<Vec<Bytes>, ReadError> {
-        let stored = self.fetch(shared).await?.slices;
-        let Some(decryptor) = self.decryptor() else {
+        let Some((key, _)) = &self.location.decryption else {
+            let stored = self.fetch(shared).await?.slices;
             return Ok(attach(
                 memory,
                 stored,
                 self.slices.iter().map(|slice| slice.frames_len),
             ));
         };
-        let plain = decrypt(decryptor, stored).await?;
+        let read = |check| async move {
+            let stored = self.fetch_with(shared, check).await?.slices;
+            decrypt(Decryptor::new(key, self.runs.iter().cloned()), stored).await
+        };
+        // The tags detect any damage, so hashing is only needed to find out which cell has it.
+        let plain = match read(FrameCheck::Tags).await {
+            Err(ReadError::Decrypt(_)) => Box::pin(read(FrameCheck::Hashes)).await?,
+            plain => plain?,
+        };
         let packages_len = |bytes: &Bytes| {
             bytes.len() + bytes.len().div_ceil(PACKAGE_PLAIN_LEN) * PACKAGE_OVERHEAD
         };
@@ -171,8 +188,8 @@ fn share_a_stripe(first: &CellSlice, second: &CellSlice) -> bool {
     first.stripe == second.stripe
 }
 
-/// Decrypts on the thread that has just verified the frames, and so has them in its cache. That is the same work
-/// as TLS does on these threads. On the CPU pool, downloads would wait for the hashing of uploads.
+/// Decrypts on the thread that has received the frames. That is the same work as TLS does on these threads.
+/// On the CPU pool, downloads would wait for the hashing of uploads.
 async fn decrypt(mut decryptor: Decryptor, stored: Vec<Bytes>) -> Result<Vec<Bytes>, ReadError> {
     let (mut plain, mut step_len) = (Vec::new(), 0);
     for buffer in stored {

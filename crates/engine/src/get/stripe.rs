@@ -62,6 +62,16 @@ pub(super) struct StripeRead<'a> {
     pub(super) stripe: u32,
     /// Byte ranges to read, in order. There is at most one per data cell.
     pub(super) slices: &'a [CellSlice],
+    pub(super) check: FrameCheck,
+}
+
+/// Means by which damage between a storage node and this process is detected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FrameCheck {
+    /// The read verifies the frame hashes, and reconstructs cells that fail.
+    Hashes,
+    /// The caller verifies the tags of all packages before it uses a byte.
+    Tags,
 }
 
 /// Consecutive frames of a cell.
@@ -644,15 +654,17 @@ async fn read_frames(
         if !is_next || usize::try_from(message.cell_len) != Ok(cell_len) {
             return Err(malformed("the disk sent frames that were not requested"));
         }
-        verify_frames(
-            location.blob,
-            read.stripe,
-            shard,
-            message.first_frame,
-            &message.data,
-            &message.frame_hashes,
-        )
-        .map_err(|error| fail(ShardErrorKind::Damaged, &error.to_string()))?;
+        if read.check == FrameCheck::Hashes {
+            verify_frames(
+                location.blob,
+                read.stripe,
+                shard,
+                message.first_frame,
+                &message.data,
+                &message.frame_hashes,
+            )
+            .map_err(|error| fail(ShardErrorKind::Damaged, &error.to_string()))?;
+        }
         len += message.data.len();
         pieces.push(message.data);
     }

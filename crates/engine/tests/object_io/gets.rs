@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_engine::ReadError;
+use cairn_types::encryption::EncryptionMode;
 use cairn_types::object::Content;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
@@ -86,8 +87,16 @@ async fn range_beyond_the_end_is_rejected() {
 
 #[tokio::test]
 async fn m_lost_or_damaged_shards_are_decoded_from_the_others() {
-    for skips_verification in [false, true] {
-        let cluster = Cluster::start(Setup::default()).await;
+    for (skips_verification, encryption) in [
+        (false, None),
+        (true, None),
+        (true, Some(EncryptionMode::S3)),
+    ] {
+        let cluster = Cluster::start(Setup {
+            encryption,
+            ..Setup::default()
+        })
+        .await;
         let bytes = pattern(1_000_000);
         cluster.put("key", &bytes).await.unwrap();
         let (blob, _) = cluster.blob_of("key").await;

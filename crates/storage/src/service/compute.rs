@@ -289,7 +289,7 @@ fn decryption(
             "packages need a data key, and must match the stored bytes",
         ));
     };
-    let array_len = runs.iter().map(PackageRun::wanted_len).sum();
+    let array_len = runs.iter().map(PackageRun::requested_len).sum();
     Ok((Some(Decryptor::new(key, runs)), array_len))
 }
 
