@@ -25,6 +25,8 @@ def corrected(value: Any, field: str = "") -> Any:
     if isinstance(value, dict):
         if "ObjectParts" in value:
             return corrected_attributes(value)
+        if value.get("StorageClass") == "GLACIER":
+            value = value | {"Restore": 'ongoing-request="false"'}
         if "upload" in value and value["key"] in UPLOADS_WITHOUT_ALGORITHM:
             value = value | {"parts": [without(part, "ChecksumCRC32") for part in value["parts"]]}
         return {name: corrected(item, name) for name, item in without(value, "DisplayName").items()}

@@ -8,7 +8,7 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::fixture::{MIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{MIB, STORED_MIB, TIMEOUT, create_buckets, first_client, runtime};
 
 #[test]
 fn upload_survives_downloads_that_are_aborted_while_its_storage_node_is_busy() {
@@ -25,7 +25,7 @@ fn upload_survives_downloads_that_are_aborted_while_its_storage_node_is_busy() {
     ];
     let cluster = Cluster::start("aborted-downloads", &arguments);
     let bucket = create_buckets(&runtime, &cluster, "aborted", 1).remove(0);
-    let body = Pattern::of("key", 0, 8 * MIB).bytes();
+    let body = Pattern::of("key", 0, 8 * STORED_MIB).bytes();
     let put = runtime.block_on(first_client(&cluster).put(&bucket, "old", body.clone()));
     assert_eq!(put.unwrap().status, 200);
     let description = cluster.description();

@@ -1,5 +1,7 @@
 //! Cluster settings and helpers that most tests share.
 
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use cairn_cluster_tests::cluster::Cluster;
@@ -8,6 +10,8 @@ use tokio::runtime::Runtime;
 
 pub(crate) const KIB: u64 = 1024;
 pub(crate) const MIB: u64 = 1024 * KIB;
+/// Number of object bytes that take 1 MiB when they are encrypted: 16 packages add 32 bytes each.
+pub(crate) const STORED_MIB: u64 = MIB - 16 * 32;
 
 /// Number of storage nodes that may be unavailable with the profile of [`STANDARD_CLUSTER`].
 pub(crate) const PARITY: usize = 2;
@@ -63,4 +67,18 @@ pub(crate) fn create_buckets(
 /// Creates a client for the first gateway.
 pub(crate) fn first_client(cluster: &Cluster) -> S3Client {
     cluster.clients().swap_remove(0)
+}
+
+/// Compiles a C file of the tests into a library for `LD_PRELOAD`, and returns its path in `directory`.
+pub(crate) fn compile_library(source: &str, directory: &Path) -> PathBuf {
+    let library = directory.join("preloaded.so");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests")
+        .join(source);
+    let mut compiler = Command::new("cc");
+    compiler
+        .args(["-shared", "-fPIC", "-o"])
+        .args([&library, &source]);
+    assert!(compiler.status().unwrap().success());
+    library
 }

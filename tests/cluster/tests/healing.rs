@@ -11,7 +11,7 @@ use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::wait;
 use serde_json::Value;
 
-use crate::fixture::{KIB, MIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{KIB, MIB, STORED_MIB, TIMEOUT, create_buckets, first_client, runtime};
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const OBJECTS: u64 = 40;
@@ -134,7 +134,7 @@ fn blob_that_is_committed_after_its_move_is_on_the_new_disk() {
     let cluster = start("late-commit", 1, &small_blobs);
     let (runtime, client) = (runtime(), first_client(&cluster));
     let bucket = create_buckets(&runtime, &cluster, "late-commit", 1).remove(0);
-    let body = Pattern::of("late", 0, MIB + 2).bytes();
+    let body = Pattern::of("late", 0, STORED_MIB + 2).bytes();
     let request = Request::key("PUT", &bucket, "late").body(body.clone());
     let request = request.unsigned().signed(client.signer(), client.host());
     let mut connection = Connection::try_connect(client.host().parse().unwrap(), TIMEOUT).unwrap();

@@ -1,8 +1,6 @@
 //! Metadata nodes that are removed, lose a vote, fail, reach only some of their peers, or have slow disks.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
 use bytes::Bytes;
 use cairn_cluster_tests::cluster::Cluster;
@@ -11,7 +9,7 @@ use cairn_cluster_tests::namespace::{Namespace, mark_connections, separate, writ
 use cairn_dev_tests::wait;
 
 use crate::disks::assert_refused;
-use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{TIMEOUT, compile_library, create_buckets, first_client, runtime};
 use crate::sdk_user::SdkUser;
 
 const DATA_GROUPS: usize = 2;
@@ -178,15 +176,8 @@ fn majority_replaces_a_leader_that_reaches_only_one_follower() {
 fn with_slow_disks(settings: &[&str]) -> (Cluster, Vec<String>) {
     let arguments = [&arguments("3"), settings].concat();
     let cluster = Cluster::start_with_environment("slow-disks", &arguments, |scratch| {
-        let library = scratch.join("slow_sync.so");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/slow_sync.c");
-        let mut compiler = Command::new("cc");
-        compiler
-            .args(["-shared", "-fPIC", "-o"])
-            .args([&library, &source]);
-        assert!(compiler.status().unwrap().success());
         let variables = [
-            ("LD_PRELOAD", library),
+            ("LD_PRELOAD", compile_library("slow_sync.c", scratch)),
             ("SLOW_SYNC_SWITCH", scratch.join("slow")),
         ];
         variables
