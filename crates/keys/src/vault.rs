@@ -173,7 +173,7 @@ impl KeyProvider for Vault {
     }
 }
 
-/// Returns the body of a successful response. Vault has no error codes, so failures are told apart by their texts.
+/// Returns the body of a successful response. Vault has no error codes, so failures are classified by their texts.
 fn parse(name: &str, status: StatusCode, body: &[u8]) -> Result<Value, KeyError> {
     let reply: Value = serde_json::from_slice(body).unwrap_or_default();
     if status.is_success() {

@@ -47,7 +47,7 @@ pub struct Work {
 /// Work on a version that moves its bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Transfer {
-    /// Id of the version.
+    /// Version whose bytes move; the null version has an id too.
     pub version: VersionId,
     /// Whether the version is the null version.
     pub is_null: bool,

@@ -53,7 +53,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Meta {
     dir: PathBuf,
     data_groups: u16,
-    node: Arc<Node>,
+    pub(crate) node: Arc<Node>,
     raft: Handle,
     tasks: Tasks,
     /// Locked while the node closes.
@@ -550,7 +550,5 @@ fn is_same_region(recorded: &str, configured: &str) -> bool {
     recorded.is_empty() || recorded.eq_ignore_ascii_case(configured)
 }
 
-#[cfg(test)]
-mod activation_tests;
 #[cfg(test)]
 mod tests;

@@ -93,3 +93,6 @@ fn check_caller(
 fn caller(metadata: &MetadataMap) -> Option<(Role, NodeId)> {
     Some((claimed_role(metadata)?, claimed_node(metadata)?))
 }
+
+#[cfg(test)]
+mod activation_tests;

@@ -39,7 +39,7 @@ pub(super) type BucketKey = (BucketId, ObjectKey);
 pub(super) enum Lane {
     /// Restores of versions of this class.
     Restore(StorageClass),
-    /// Transitions to this class.
+    /// Moves to the pool or tier of one class, so that a dead tier delays no other class.
     Transition(StorageClass),
     /// Keys with more versions or actions than one request takes.
     LongHistory,

@@ -14,7 +14,7 @@ use cairn_types::namespace::{APPLY_VERSION, DataMutation, Mutation, MutationRequ
 use futures::future::{join_all, try_join_all};
 use tempfile::TempDir;
 
-use super::Meta;
+use crate::Meta;
 use crate::config::MetaConfig;
 use crate::service::members;
 
