@@ -34,8 +34,8 @@ use lanes::{Lane, TransferSlots};
 use pacer::Pacer;
 
 /// Maximum number of keys, and of actions, in one command. Requests of clients wait while a group applies a
-/// command, so this number bounds their additional latency.
-const BATCH_LEN: u32 = 64;
+/// command, so this number bounds their additional latency. With 256, their p99 nearly doubles.
+const BATCH_LEN: u32 = 128;
 
 /// Shortest and longest interval of checks for due keys. Between them, it is a tenth of a day.
 const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));

@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const STALL_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Number of expirations by which the worker's metric can lag: those of one command.
-const METRIC_LAG: u64 = 64;
+const METRIC_LAG: u64 = 128;
 
 /// Options of `cairn-bench expiry`.
 #[derive(Debug, clap::Args)]

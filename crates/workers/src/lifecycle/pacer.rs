@@ -5,11 +5,11 @@ use std::time::Duration;
 use cairn_runtime::SharedClock;
 use tokio::sync::Mutex;
 
-/// Longest pause after a request, so that a timeout does not count as load.
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// Longest duration of a request that counts as load. A longer one has waited for something else.
+const LOAD_MAX: Duration = Duration::from_millis(250);
 
-/// Gate that admits one request at a time, in the order of arrival, and then pauses for as long as the request
-/// took. Requests take longer when clients keep the metadata busy, so the worker slows down by itself.
+/// Gate that admits one request at a time, in the order of arrival, and then pauses for half of the request's
+/// time. Requests take longer when clients keep the metadata busy, so the worker slows down by itself.
 pub(super) struct Pacer {
     clock: SharedClock,
     /// End of the pause, on the monotonic clock.
@@ -33,7 +33,7 @@ impl Pacer {
         let start = self.clock.monotonic();
         let result = request.await;
         let end = self.clock.monotonic();
-        *resume_at = end + end.saturating_sub(start).min(PAUSE_MAX);
+        *resume_at = end + end.saturating_sub(start).min(LOAD_MAX) / 2;
         result
     }
 }
