@@ -87,10 +87,11 @@ async fn range_beyond_the_end_is_rejected() {
 
 #[tokio::test]
 async fn m_lost_or_damaged_shards_are_decoded_from_the_others() {
-    for (skips_verification, encryption) in [
-        (false, None),
-        (true, None),
-        (true, Some(EncryptionMode::S3)),
+    // An encrypted stripe is read twice, and the first attempt decodes the lost cell too.
+    for (skips_verification, encryption, decoded_cells) in [
+        (false, None, 8),
+        (true, None, 8),
+        (true, Some(EncryptionMode::S3), 12),
     ] {
         let cluster = Cluster::start(Setup {
             encryption,
@@ -109,7 +110,10 @@ async fn m_lost_or_damaged_shards_are_decoded_from_the_others() {
         cluster.disks.lose(disk(2), blob);
         assert!(cluster.get("key").await.unwrap() == bytes);
         // Each of the four stripes lacks two data cells.
-        assert_eq!(cluster.counter("cairn_engine_degraded_reads_total"), 8);
+        assert_eq!(
+            cluster.counter("cairn_engine_degraded_reads_total"),
+            decoded_cells
+        );
     }
 }
 
