@@ -9,6 +9,7 @@ mod complete;
 mod context;
 mod data_keys;
 mod directory;
+mod identity;
 mod key_versions;
 mod lifecycle;
 mod limits;
@@ -17,6 +18,7 @@ mod meta_node;
 mod object;
 mod object_checksum;
 mod object_settings;
+mod owner_quota;
 mod quota;
 mod repair;
 mod request;
@@ -215,7 +217,9 @@ fn mutate<S: Store>(
             mutate_root(context, mutation).map(Reply::Root)
         }
         Mutation::Data(mutation) if context.group() != GroupId::ROOT => {
-            mutate_data(context, mutation).map(Reply::Data)
+            let reply = mutate_data(context, mutation)?;
+            owner_quota::charge(context)?;
+            Ok(Reply::Data(reply))
         }
         Mutation::Root(_) | Mutation::Data(_) => {
             Err(limits::malformed("the mutation is for another kind of group").into())
@@ -304,10 +308,16 @@ fn mutate_root<S: Store>(
         RootMutation::MapStorageClass { class, target } => {
             topology::map_storage_class(context, *class, target.as_ref())
         }
+        RootMutation::PutLedger(ledger) => owner_quota::put_ledger(context, ledger),
         RootMutation::PutClusterKey(key) => cluster_keys::put(context, key),
+RootMutation::Identity(transaction) => identity::commit(context, transaction),
     }
 }
 
+#[expect(
+    clippy::too_many_lines,
+    reason = "a flat match with one arm per mutation"
+)]
 fn mutate_data<S: Store>(
     context: &mut CommandContext<'_, S>,
     mutation: &DataMutation,
@@ -380,6 +390,7 @@ fn mutate_data<S: Store>(
         DataMutation::MarkRepaired { blobs } => repair::mark_repaired(context, blobs),
         DataMutation::ReplaceBlob { old, new } => repair::replace(context, *old, new),
         DataMutation::ResealDataKeys(keys) => data_keys::reseal(context, keys),
+        DataMutation::SetAllowance(change) => owner_quota::set_allowance(context, change),
         DataMutation::Lifecycle(mutation) => lifecycle::change(context, mutation),
     }
 }

@@ -4,8 +4,10 @@
 //! rows once and looks up the rows that each row refers to, so it needs little memory.
 
 mod data;
+mod identity;
 mod lifecycle;
 mod maintenance;
+mod quota;
 mod root;
 
 use bytes::Bytes;
@@ -14,6 +16,7 @@ use cairn_types::time::Timestamp;
 use self::data::DataTally;
 use crate::key::{self, ParsedKey, RowKey};
 use crate::record::group::{GroupRow, RequestRow, StateHashRow};
+use crate::record::quota::QuotasRow;
 use crate::record::{self, Record};
 use crate::store::{Cursor, Store, StoreError};
 
@@ -76,7 +79,13 @@ pub fn audit<S: Store>(store: &S) -> Result<Vec<Inconsistency>, StoreError> {
             ParsedKey::Data(key) => data::check(&mut row, &mut tally, &key)?,
             ParsedKey::Lifecycle(key) => lifecycle::check(&mut row, &tally.copies, &key)?,
             ParsedKey::Root(key) => root::check(&mut row, &key)?,
-            ParsedKey::External => {}
+            ParsedKey::Share(owner) => quota::check_share(&mut row, &owner)?,
+            ParsedKey::Quotas => {
+                row.decode::<QuotasRow>()?;
+            }
+            ParsedKey::Ledger(owner) => quota::check_ledger(&mut row, &owner)?,
+            ParsedKey::Identity(key) => identity::check(&mut row, &key)?,
+ParsedKey::External => {}
         }
         cursor.next()?;
     }

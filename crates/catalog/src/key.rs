@@ -40,6 +40,7 @@
 //! | 2b | scans | bucket u64 | `ScanRow` | |
 //! | 2c | unreferenced copies | copy u128 | `CopyRow` | reserved and freed copies in cold tiers |
 //! | 2d | referenced copies | copy u128 | – | a copy in use cannot be reserved again; separate from 2c, which is listed |
+//! | 30 | shares | owner | `Share` | outlives its buckets, so that a delayed allowance is refused |
 //! | 40 | cluster | – | `ClusterRow` | constants, id counters, topology epoch, targets of storage classes |
 //! | 41 | nodes | node u64 | `NodeRow` | |
 //! | 42 | disks | disk u128 | `DiskRow` | |
@@ -61,11 +62,20 @@
 //! | 56 | controls | – | `Controls` | |
 //! | 57 | work records | name | `WorkRow` | |
 //! | 58 | cluster keys | name | `ClusterKeyRow` | |
+//! | 60 | quotas | – | `QuotasRow` | epoch of the quotas in 61 |
+//! | 61 | ledgers | owner | `Ledger` | |
+//! | 70 | identity totals | – | `IdentityTotalsRow` | latest revision and total length of the identity records |
+//! | 71 | identity records | owner text, name | `RevisionRow` | place of the value in 72; the records of an owner are contiguous |
+//! | 72 | record changes | revision u64 | `RecordChange` | current values and recent deletions; the changes after a revision are one range |
+//! | 73 | record deletions | slot u64 | `RevisionRow` | ring that limits the deletions in 72 |
+//! | 74 | account changes | slot u64 | `AccountChangeRow` | ring by epoch, so that gateways need not read all of 51 after each change |
 //!
 //! The catalog never uses tags from [`FIRST_FREE_TAG`] on: the owner of the store may store its own rows
 //! there.
 pub(crate) mod data;
+pub(crate) mod identity;
 pub(crate) mod lifecycle;
+pub(crate) mod quota;
 pub(crate) mod root;
 pub(crate) mod text;
 
@@ -175,6 +185,10 @@ pub(crate) enum ParsedKey {
     Data(data::DataKey),
     Lifecycle(lifecycle::LifecycleKey),
     Root(root::RootKey),
+    Identity(identity::IdentityKey),
+    Share(String),
+    Quotas,
+    Ledger(String),
     /// Key of a row that does not belong to the catalog: its tag is `FIRST_FREE_TAG` or higher.
     External,
 }
@@ -191,6 +205,7 @@ impl ParsedKey {
         if let Some(key) = root::RootKey::parse(key)? {
             return Ok(Self::Root(key));
         }
+if let Some(key) = identity::IdentityKey::parse(key)? { return Ok(Self::Identity(key)); }
         let table = key.first().copied().unwrap_or_default();
         let rest = key.get(1..).unwrap_or_default();
         let mut reader = KeyReader { table, rest };
@@ -206,6 +221,9 @@ impl ParsedKey {
                 let id = reader.read().map(u128::from_be_bytes)?;
                 Self::RequestExpiry(Timestamp::from_millis(until), RequestId::new(id))
             }
+            quota::SHARES => return reader.read_rest().map(Self::Share),
+            quota::QUOTAS => Self::Quotas,
+            quota::LEDGERS => return reader.read_rest().map(Self::Ledger),
             FIRST_FREE_TAG.. => return Ok(Self::External),
             _ => return Err(reader.error()),
         };

@@ -7,9 +7,11 @@ mod bucket;
 mod cluster_keys;
 mod data_keys;
 pub(crate) mod directory;
+pub(crate) mod identity;
 pub(crate) mod lifecycle;
 mod listing;
 pub(crate) mod object;
+pub(crate) mod quota;
 pub(crate) mod settings;
 mod topology;
 mod upload;
@@ -98,7 +100,10 @@ fn query_root<S: Store>(store: &S, query: &RootQuery) -> Result<RootView, Error>
             limit,
         } => accounts::identities(store, *known, after.as_ref(), *limit),
         RootQuery::WorkRecords { prefix } => topology::work_records(store, prefix),
+        RootQuery::Ledger(owner) => quota::ledger_view(store, owner),
+        RootQuery::OwnerQuotas { known } => quota::all(store, *known),
         RootQuery::ClusterKeys { from, limit } => cluster_keys::page(store, from, *limit),
+RootQuery::IdentityChanges { after } => identity::changes(store, *after),
     }
 }
 
@@ -139,6 +144,7 @@ fn query_data<S: Store>(store: &S, query: &DataQuery) -> Result<DataView, Error>
         DataQuery::BlobsById { blobs } => blob_entries::by_id(store, blobs),
         DataQuery::DegradedBlobs { after, limit } => blob_entries::degraded(store, *after, *limit),
         DataQuery::DataKeys { bucket, from } => data_keys::page(store, *bucket, from),
+        DataQuery::Share(owner) => Ok(DataView::Share(quota::share(store, owner)?)),
         DataQuery::Lifecycle(query) => lifecycle::view(store, query).map(DataView::Lifecycle),
     }
 }

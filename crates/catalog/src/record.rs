@@ -10,9 +10,11 @@ pub(crate) mod bucket;
 pub(crate) mod cluster;
 pub(crate) mod directory;
 pub(crate) mod group;
+pub(crate) mod identity;
 pub(crate) mod lifecycle;
 pub(crate) mod maintenance;
 pub(crate) mod object;
+pub(crate) mod quota;
 pub(crate) mod settings;
 pub(crate) mod upload;
 

@@ -4,6 +4,8 @@
 //! the bucket directory agree with the data groups, and move every counter beyond that history. They use the
 //! current time for this, because the lost values are unknown but have grown more slowly than time.
 
+pub(crate) mod quota;
+
 use std::collections::BTreeMap;
 
 use cairn_types::cluster::MetaNode;
@@ -104,6 +106,8 @@ pub fn restore_root<T: Txn>(
     cluster.last_placement_group = PlacementGroupId::new(last_group.max(seconds));
     cluster.info.apply_version = cluster.info.apply_version.max(MAINTENANCE_VERSION);
     put(txn, key::root::cluster(), &cluster);
+    raise_identity_version(txn, now)?;
+    quota::restore_ledgers(txn, raised)?;
 
     // Disks refuse writes below the epoch at which a later move has fenced them.
     for (_, mut row) in all::<_, PlacementGroupRow>(txn, &key::root::placement_groups())? {
@@ -117,6 +121,21 @@ pub fn restore_root<T: Txn>(
     }
     put(txn, key::root::meta_node(node.id), &MetaNodeRow(node));
     Ok(restored)
+}
+
+/// Makes every copy of the identities start over. The counters advance to the time in microseconds, because
+/// one command can take a thousand revisions.
+fn raise_identity_version<T: Txn>(txn: &mut T, now: Timestamp) -> Result<(), StoreError> {
+    let micros = now.as_millis().saturating_mul(1_000);
+    let raised = |value: u64| value.saturating_add(1).max(micros);
+    let mut accounts = record::get(txn, &key::root::identities())?.unwrap_or_default();
+    accounts.epoch = Epoch::new(raised(accounts.epoch.get()));
+    put(txn, key::root::identities(), &accounts);
+    let mut totals = record::get(txn, &key::identity::totals())?.unwrap_or_default();
+    totals.revision = raised(totals.revision);
+    totals.forgotten_through = totals.revision;
+    put(txn, key::identity::totals(), &totals);
+    Ok(())
 }
 
 fn reconcile_buckets<T: Txn>(

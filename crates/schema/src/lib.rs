@@ -21,9 +21,11 @@ mod account;
 mod archive;
 mod cluster;
 mod encryption;
+mod identity;
 mod maintenance;
 mod namespace;
 mod object;
+mod quota;
 mod settings;
 
 pub use account::{access_key_id, canonical_id};

@@ -20,8 +20,10 @@ impl From<&Mutation> for proto::Mutation {
             (Mutation::Data(data), 1) => mutation::Kind::Data(data.into()),
             (Mutation::Root(root), 2..=5) => mutation::Kind::RootV2(root.into()),
             (Mutation::Data(data), 2..=5) => mutation::Kind::DataV2(data.into()),
-            (Mutation::Root(root), _) => mutation::Kind::RootV6(root.into()),
-            (Mutation::Data(data), _) => mutation::Kind::DataV6(data.into()),
+            (Mutation::Root(root), 6) => mutation::Kind::RootV6(root.into()),
+            (Mutation::Data(data), 6) => mutation::Kind::DataV6(data.into()),
+            (Mutation::Root(root), _) => mutation::Kind::RootV7(root.into()),
+(Mutation::Data(data), _) => mutation::Kind::DataV7(data.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -34,10 +36,11 @@ impl TryFrom<proto::Mutation> for Mutation {
         match Field::new("Mutation", "kind").required(message.kind)? {
             mutation::Kind::Root(root)
             | mutation::Kind::RootV2(root)
-            | mutation::Kind::RootV6(root) => Ok(Self::Root(root.try_into()?)),
+            | mutation::Kind::RootV6(root) | mutation::Kind::RootV7(root) => Ok(Self::Root(root.try_into()?)),
             mutation::Kind::Data(data)
             | mutation::Kind::DataV2(data)
-            | mutation::Kind::DataV6(data) => Ok(Self::Data(data.try_into()?)),
+            | mutation::Kind::DataV6(data)
+            | mutation::Kind::DataV7(data) => Ok(Self::Data(data.try_into()?)),
         }
     }
 }

@@ -243,6 +243,7 @@ pub fn initial_settings_message(initial: &InitialSettings) -> Option<proto::Init
         tags: initial.tags.as_ref().map(text),
         public_access_block: initial.public_access_block.as_ref().map(text),
         is_lock_enabled: initial.is_lock_enabled,
+        quota_owner: canonical_id_text(initial.quota_owner.as_ref()),
     })
 }
 
@@ -266,18 +267,30 @@ pub fn initial_settings(
         tags: optional("tags", message.tags)?,
         public_access_block: optional("public_access_block", message.public_access_block)?,
         is_lock_enabled: message.is_lock_enabled,
+        quota_owner: optional_canonical_id(
+            Field::new("InitialSettings", "quota_owner"),
+            message.quota_owner.as_deref(),
+        )?,
     })
 }
 
 impl From<Quota> for proto::Quota {
-    fn from(Quota { bytes, objects }: Quota) -> Self {
-        Self { bytes, objects }
+    fn from(quota: Quota) -> Self {
+        Self {
+            bytes: quota.bytes,
+            objects: quota.objects,
+            requests_per_second: quota.requests_per_second.map_or(0, NonZeroU32::get),
+        }
     }
 }
 
 impl From<proto::Quota> for Quota {
-    fn from(proto::Quota { bytes, objects }: proto::Quota) -> Self {
-        Self { bytes, objects }
+    fn from(message: proto::Quota) -> Self {
+        Self {
+            bytes: message.bytes,
+            objects: message.objects,
+            requests_per_second: NonZeroU32::new(message.requests_per_second),
+        }
     }
 }
 

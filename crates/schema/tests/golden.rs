@@ -5,10 +5,14 @@
 //! hexadecimal. A new apply version adds a file; released files never change. A command without a line fails
 //! the test, which prints the line to add.
 
+#[path = "golden/identity.rs"]
+mod identity;
 #[path = "golden/kinds.rs"]
 mod kinds;
 #[path = "golden/maintenance.rs"]
 mod maintenance;
+#[path = "golden/quota.rs"]
+mod quota;
 #[path = "golden/version_6.rs"]
 mod version_6;
 
@@ -55,6 +59,7 @@ const RECORDED: &str = concat!(
     include_str!("golden/commands-v4.txt"),
     include_str!("golden/commands-v5.txt"),
     include_str!("golden/commands-v6.txt"),
+    include_str!("golden/commands-v7.txt"),
 );
 
 const BUCKET: BucketId = BucketId::new(0x0102_0304_0506);
@@ -128,7 +133,7 @@ fn fixtures() -> Vec<(&'static str, Mutation)> {
         .into_iter()
         .chain(membership_fixtures())
         .chain(directory_fixtures())
-        .chain(account_fixtures())
+        .chain(account_fixtures()).chain(identity::fixtures())
         .chain(maintenance::fixtures());
     let root = root.map(|(name, mutation)| (name, Mutation::Root(mutation)));
     let data = life_fixtures()
@@ -139,7 +144,7 @@ fn fixtures() -> Vec<(&'static str, Mutation)> {
         .chain(upload_fixtures())
         .chain(blob_fixtures());
     root.chain(data.map(|(name, mutation)| (name, Mutation::Data(mutation))))
-        .chain(version_6::fixtures())
+        .chain(version_6::fixtures()).chain(quota::fixtures())
         .collect()
 }
 
@@ -277,6 +282,7 @@ fn account_fixtures() -> Vec<(&'static str, RootMutation)> {
         email: Some(EmailAddress::parse("tester@example.com").expect("an address")),
         created: Timestamp::from_millis(1_700_000_000_000),
         is_suspended: true,
+is_account_root: false,
     };
     let issued = IssuedKey {
         id: key.clone(),
@@ -445,7 +451,13 @@ fn settings_fixtures() -> Vec<(&'static str, DataMutation)> {
         text: document(),
         is_owner_locked_out: true,
     };
-    let quota = |bytes, objects| SettingChange::Quota(Quota { bytes, objects });
+    let quota = |bytes, objects| {
+        SettingChange::Quota(Quota {
+            bytes,
+            objects,
+            requests_per_second: None,
+        })
+    };
     let cors = |document| SettingChange::Document {
         kind: DocumentKind::Cors,
         document,

@@ -9,9 +9,11 @@ mod account;
 mod cluster;
 mod data;
 mod encryption;
+mod identity;
 mod lifecycle;
 mod maintenance;
 mod object;
+mod quota;
 mod root;
 mod settings;
 
@@ -151,6 +153,7 @@ pub fn refusal() -> impl Strategy<Value = Refusal> {
         Just(Refusal::UpgradeIncomplete),
         Just(Refusal::MetadataDiskFull),
         Just(Refusal::QuotaExceeded),
+        quota::usage().prop_map(|growth| Refusal::OwnerQuotaExceeded { growth }),
         Just(Refusal::InvalidObjectState),
         account_refusal().prop_map(Refusal::Account),
         text().prop_map(|reason| Refusal::Malformed { reason }),

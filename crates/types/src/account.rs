@@ -173,6 +173,9 @@ pub struct Account {
     pub created: Timestamp,
     /// Whether requests signed with the account's keys are rejected.
     pub is_suspended: bool,
+    /// Whether this is the root of an IAM account, whose number is `id`, and not a standalone user. Never
+    /// changes.
+    pub is_account_root: bool,
 }
 
 /// Error for an account with an invalid field.
@@ -322,6 +325,7 @@ mod tests {
             email: None,
             created: Timestamp::from_millis(0),
             is_suspended: false,
+is_account_root: false,
         };
         assert_eq!(account.check(), Ok(()));
         let tenant = |tenant: &str| Account {

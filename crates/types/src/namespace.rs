@@ -7,7 +7,9 @@
 pub mod account;
 mod apply_version;
 pub mod data;
+pub mod identity;
 pub mod maintenance;
+pub mod quota;
 pub mod refusal;
 pub mod root;
 
@@ -16,7 +18,7 @@ use crate::time::Timestamp;
 
 pub use account::{AccountMutation, AccountRefusal, ResealedKey};
 pub use apply_version::{
-    APPLY_VERSION, ENCRYPTION_VERSION, LIFECYCLE_VERSION, MAINTENANCE_VERSION,
+    APPLY_VERSION, ENCRYPTION_VERSION, IDENTITY_VERSION, LIFECYCLE_VERSION, MAINTENANCE_VERSION,
 };
 pub use data::{DataMutation, DataQuery, DataReply, DataView};
 pub use maintenance::{Control, MaintenanceMutation, WorkRecord};

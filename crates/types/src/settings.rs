@@ -1,6 +1,7 @@
 //! Settings of buckets and object versions.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 use bytes::Bytes;
 
@@ -61,7 +62,7 @@ pub struct BucketPolicy {
     pub is_owner_locked_out: bool,
 }
 
-/// Limits on the contents of a bucket. The default has no limits.
+/// Limits of a bucket, or of an owner with all its buckets. The default has no limits.
 ///
 /// A change is refused only if it raises a count and that count then exceeds its limit. A bucket that is
 /// already above a limit therefore still accepts deletions, and overwrites that do not make it larger.
@@ -72,6 +73,8 @@ pub struct Quota {
     /// Maximum number of current objects; `None` means no limit. Older versions and delete markers do not
     /// count.
     pub objects: Option<u64>,
+    /// Maximum rate of requests through all gateways together; `None` means no limit.
+    pub requests_per_second: Option<NonZeroU32>,
 }
 
 /// Settings of a bucket at one epoch.
@@ -106,6 +109,8 @@ pub struct InitialSettings {
     pub tags: Option<Document>,
     /// Public access block; `None` blocks nothing.
     pub public_access_block: Option<Document>,
+    /// Owner toward whose quota the bucket counts. The root group sets it, and ignores the client's value.
+    pub quota_owner: Option<CanonicalId>,
 }
 
 /// Change of one bucket setting.
@@ -182,6 +187,13 @@ impl DocumentKind {
         Self::Notification,
         Self::Replication,
     ];
+}
+
+impl Quota {
+    /// Whether there is a limit on bytes or objects.
+    pub const fn limits_usage(self) -> bool {
+        self.bytes.is_some() || self.objects.is_some()
+    }
 }
 
 impl BucketSettings {

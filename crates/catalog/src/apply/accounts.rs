@@ -4,13 +4,14 @@ use cairn_types::account::{
     AccessKeyId, Account, AccountEntry, CanonicalId, EmailAddress, IssuedKey,
 };
 use cairn_types::id::Epoch;
-use cairn_types::namespace::{AccountMutation, AccountRefusal, ResealedKey, RootReply};
+use cairn_types::namespace::{AccountMutation, AccountRefusal, IDENTITY_VERSION, ResealedKey, RootReply};
 
 use super::context::CommandContext;
-use super::{limits, topology};
+use super::{limits, owner_quota, topology};
 use crate::error::Error;
 use crate::key;
-use crate::query::directory;
+use crate::query::{directory, identity};
+use crate::record::identity::AccountChangeRow;
 use crate::record::account::{AccountIdRow, AccountRow, IdentitiesRow};
 use crate::store::{Store, StoreError};
 
@@ -41,13 +42,12 @@ fn put<S: Store>(
     account: &Account,
     is_new: bool,
 ) -> Result<(), Error> {
-    let cluster = topology::cluster(context)?.info.cluster;
+    let cluster = topology::cluster(context)?;
     if let Err(error) = account.check() {
         return Err(limits::malformed(&error.to_string()).into());
     }
     let existing = context.get(&key::root::account(&account.id))?;
-    // No account may have the id of the root user, which is the cluster's id written twice.
-    if account.id.as_str() == format!("{cluster}{cluster}") || is_new && existing.is_some() {
+    if cluster.is_root_user(&account.id) || is_new && existing.is_some() {
         return Err(refused(AccountRefusal::Exists));
     }
     let mut account = account.clone();
@@ -66,6 +66,7 @@ fn put<S: Store>(
         put_account(context, row, entry);
         return Ok(());
     };
+if account.is_account_root != entry.account.is_account_root { return Err(refused(AccountRefusal::Exists)); }
     account.created = entry.account.created;
     if entry.account == account {
         return Ok(());
@@ -103,7 +104,7 @@ fn update_email<S: Store>(
     Ok(())
 }
 
-/// Deletes an account with its access keys, unless the account owns buckets.
+/// Deletes an account with its access keys, unless the account owns buckets or identity records.
 fn delete<S: Store>(context: &mut CommandContext<'_, S>, id: &CanonicalId) -> Result<(), Error> {
     let Some(AccountRow(entry)) = context.get(&key::root::account(id))? else {
         return Ok(());
@@ -111,6 +112,7 @@ fn delete<S: Store>(context: &mut CommandContext<'_, S>, id: &CanonicalId) -> Re
     if directory::owns_any(context.rows(), id.as_str())? {
         return Err(refused(AccountRefusal::OwnsBuckets));
     }
+if identity::has_records(context.rows(), id)? { return Err(refused(AccountRefusal::HasRecords)); }
     if let Some(email) = &entry.account.email {
         context.delete(key::root::email(&email.to_lowercase()));
     }
@@ -118,6 +120,7 @@ fn delete<S: Store>(context: &mut CommandContext<'_, S>, id: &CanonicalId) -> Re
         context.delete(key::root::access_key(&key.id));
     }
     context.delete(key::root::account(id));
+    owner_quota::clear(context, id)?;
     let mut row = identities(context)?;
     row.account_count = row
         .account_count
@@ -125,7 +128,7 @@ fn delete<S: Store>(context: &mut CommandContext<'_, S>, id: &CanonicalId) -> Re
         .ok_or(StoreError::Inconsistent {
             reason: "the account count is too low",
         })?;
-    put_identities(context, row);
+    put_identities(context, row, id);
     Ok(())
 }
 
@@ -223,21 +226,24 @@ fn identities<S: Store>(context: &CommandContext<'_, S>) -> Result<IdentitiesRow
     Ok(context.get(&key::root::identities())?.unwrap_or_default())
 }
 
-/// Writes the row of an account, then writes `row` with its epoch incremented.
+/// Writes the row of an account, and `row` with its epoch incremented.
 fn put_account<S: Store>(
     context: &mut CommandContext<'_, S>,
     row: IdentitiesRow,
     entry: AccountEntry,
 ) {
     let row_key = key::root::account(&entry.account.id);
+put_identities(context, row, &entry.account.id);
     context.put(row_key, &AccountRow(entry));
-    put_identities(context, row);
 }
 
-/// Increments the epoch that all accounts share, and writes `row`.
-fn put_identities<S: Store>(context: &mut CommandContext<'_, S>, mut row: IdentitiesRow) {
+/// Increments the epoch that all accounts share, writes `row`, and records which account has changed.
+fn put_identities<S: Store>(context: &mut CommandContext<'_, S>, mut row: IdentitiesRow, changed: &CanonicalId) {
     row.epoch = Epoch::new(row.epoch.get().saturating_add(1));
     context.put(key::root::identities(), &row);
+if context.apply_version() >= IDENTITY_VERSION {
+let change = AccountChangeRow { epoch: row.epoch, account: changed.clone() };
+context.put(key::identity::account_change(row.epoch), &change); }
 }
 
 fn refused(refusal: AccountRefusal) -> Error {

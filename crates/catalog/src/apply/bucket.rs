@@ -63,6 +63,7 @@ pub(super) fn open<S: Store>(
     let range = RangeRow {
         order: Order::new(0),
         counters: Counters::default(),
+        quota_owner: initial.quota_owner.clone(),
     };
     context.put(row_key, &row);
     context.put_range(bucket, &range);

@@ -1,8 +1,12 @@
 //! State that a command reads and changes while it is applied.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, GroupId, VersionId};
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::quota::Usage;
 use cairn_types::namespace::{Command, Refusal};
 use cairn_types::time::Timestamp;
 
@@ -22,6 +26,7 @@ const MAX_PART_REMOVALS: usize = 1_000;
 
 /// Clock, random bits and pending writes of the command being applied. Reads include the pending writes.
 pub(super) struct CommandContext<'a, S> {
+    stored: &'a S,
     rows: Overlay<'a, S>,
     group: GroupId,
     random: u128,
@@ -39,6 +44,8 @@ struct CachedRows {
     /// The row as stored, and a copy with this command's changes; `None` until first used.
     collection: Option<(CollectionRow, CollectionRow)>,
     part_removals_left: usize,
+    /// Owner and latest usage of each changed bucket that counts toward a share.
+    charges: BTreeMap<BucketId, (CanonicalId, Usage)>,
 }
 
 impl<'a, S: Store> CommandContext<'a, S> {
@@ -49,8 +56,10 @@ impl<'a, S: Store> CommandContext<'a, S> {
             group: row,
             collection: None,
             part_removals_left: MAX_PART_REMOVALS,
+            charges: BTreeMap::new(),
         };
         Self {
+            stored: store,
             rows: Overlay::new(store),
             group,
             random: command.random,
@@ -111,6 +120,11 @@ impl<'a, S: Store> CommandContext<'a, S> {
         &self.rows
     }
 
+    /// Returns the rows as they were before the command.
+    pub(super) fn stored(&self) -> &S {
+        self.stored
+    }
+
     pub(super) fn get<R: Record>(&self, key: &RowKey<R>) -> Result<Option<R>, StoreError> {
         record::get(&self.rows, key)
     }
@@ -158,6 +172,15 @@ impl<'a, S: Store> CommandContext<'a, S> {
 
     pub(super) fn put_range(&mut self, bucket: BucketId, row: &RangeRow) {
         self.put(key::data::range(bucket, ""), row);
+        if let Some(owner) = &row.quota_owner {
+            let charge = (owner.clone(), row.counters.into());
+            self.cached.charges.insert(bucket, charge);
+        }
+    }
+
+    /// Returns the owner and the new usage of each changed bucket that counts toward a share.
+    pub(super) fn take_charges(&mut self) -> BTreeMap<BucketId, (CanonicalId, Usage)> {
+        std::mem::take(&mut self.cached.charges)
     }
 
     /// Returns the version or delete marker with this id, which may be the null version.

@@ -10,7 +10,7 @@ use super::context::CommandContext;
 use super::{limits, topology};
 use crate::error::Error;
 use crate::key;
-use crate::query::directory;
+use crate::query::{directory, quota};
 use crate::record::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
 use crate::store::{Cursor, Store};
 
@@ -47,7 +47,10 @@ pub(super) fn reserve<S: Store>(
         created: context.clock(),
         state: BucketState::Creating,
         epoch: Epoch::new(1),
-        initial: initial.clone(),
+        initial: InitialSettings {
+            quota_owner: quota::limited_owner(context.rows(), owner)?,
+            ..initial.clone()
+        },
     };
     let location = RangeLocationRow {
         group: initial_group(bucket, cluster.info.data_group_count),

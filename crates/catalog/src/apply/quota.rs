@@ -2,7 +2,7 @@
 
 use cairn_types::id::BucketId;
 use cairn_types::namespace::Refusal;
-use cairn_types::namespace::data::Counters;
+use cairn_types::namespace::quota::Usage;
 use cairn_types::settings::Quota;
 
 use super::context::CommandContext;
@@ -18,8 +18,8 @@ use crate::store::{Store, StoreError};
 pub(super) struct QuotaCheck {
     bucket: BucketId,
     quota: Quota,
-    /// Counters before the mutation; `None` if the quota has no limits.
-    before: Option<Counters>,
+    /// Usage before the mutation; `None` if the quota has no limits.
+    before: Option<Usage>,
 }
 
 impl QuotaCheck {
@@ -29,11 +29,11 @@ impl QuotaCheck {
         bucket: BucketId,
         quota: Quota,
     ) -> Result<Self, StoreError> {
-        let range = (quota != Quota::default()).then(|| context.range(bucket));
+        let range = quota.limits_usage().then(|| context.range(bucket));
         Ok(Self {
             bucket,
             quota,
-            before: range.transpose()?.map(|range| range.counters),
+            before: range.transpose()?.map(|range| range.counters.into()),
         })
     }
 
@@ -42,13 +42,8 @@ impl QuotaCheck {
         let Some(before) = self.before else {
             return Ok(());
         };
-        let after = context.range(self.bucket)?.counters;
-        let exceeds = |limit: Option<u64>, count: fn(&Counters) -> u64| {
-            limit.is_some_and(|limit| count(&after) > limit.max(count(&before)))
-        };
-        if exceeds(self.quota.bytes, Counters::stored_bytes)
-            || exceeds(self.quota.objects, |counters| counters.objects)
-        {
+        let growth = Usage::from(context.range(self.bucket)?.counters).minus(before);
+        if !before.can_grow(growth, Usage::limit_of(self.quota)) {
             return Err(Refusal::QuotaExceeded.into());
         }
         Ok(())

@@ -4,6 +4,7 @@ use cairn_schema::DecodeError;
 use cairn_schema::field::Field;
 use cairn_schema::proto;
 use cairn_schema::proto::bucket_record;
+use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, Epoch, Order};
 use cairn_types::lock::BucketLock;
 use cairn_types::name::BucketName;
@@ -125,6 +126,8 @@ pub(crate) struct RangeRow {
     pub(crate) order: Order,
     /// Exact counts of the range's objects, versions, uploads and parts.
     pub(crate) counters: Counters,
+    /// Owner whose share includes the counters; `None` until that owner has a quota.
+    pub(crate) quota_owner: Option<CanonicalId>,
 }
 
 impl Record for RangeRow {
@@ -135,6 +138,7 @@ impl Record for RangeRow {
         proto::RangeRecord {
             order: self.order.get(),
             counters: Some((&self.counters).into()),
+            quota_owner: cairn_schema::canonical_id_text(self.quota_owner.as_ref()),
         }
     }
 
@@ -143,6 +147,10 @@ impl Record for RangeRow {
         Ok(Self {
             order: Order::new(message.order),
             counters: at.required(message.counters)?.into(),
+            quota_owner: cairn_schema::optional_canonical_id(
+                Field::new(Self::KIND, "quota_owner"),
+                message.quota_owner.as_deref(),
+            )?,
         })
     }
 }

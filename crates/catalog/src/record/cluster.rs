@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cairn_schema::DecodeError;
 use cairn_schema::field::Field;
 use cairn_schema::proto;
+use cairn_types::account::CanonicalId;
 use cairn_types::cluster::{Disk, MetaNode, PlacementGroup, Pool, StorageNode};
 use cairn_types::encryption::ClusterKey;
 use cairn_types::id::{BucketId, Epoch, PlacementGroupId, PoolId};
@@ -27,6 +28,13 @@ pub(crate) struct ClusterRow {
     pub(crate) write_pool: PoolId,
     pub(crate) storage_classes: BTreeMap<StorageClass, ClassTarget>,
     pub(crate) cluster_key_count: u32,
+}
+
+impl ClusterRow {
+    /// Whether `id` is that of the root user, which is the cluster's id written twice.
+    pub(crate) fn is_root_user(&self, id: &CanonicalId) -> bool {
+        id.as_str() == self.info.cluster.to_string().repeat(2)
+    }
 }
 
 impl Record for ClusterRow {

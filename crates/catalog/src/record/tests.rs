@@ -4,6 +4,8 @@
 //! in hexadecimal. A new apply version adds a file; released files never change. A row without a line fails
 //! the test, which prints the line to add.
 
+mod identity;
+mod quota;
 mod version_6;
 
 use std::collections::BTreeMap;
@@ -59,6 +61,7 @@ const GOLDEN_FILE: &str = concat!(
     include_str!("../../tests/golden/rows-v3.txt"),
     include_str!("../../tests/golden/rows-v5.txt"),
     include_str!("../../tests/golden/rows-v6.txt"),
+    include_str!("../../tests/golden/rows-v7.txt"),
 );
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);
@@ -118,6 +121,8 @@ fn golden_rows_are_encoded_and_decoded_unchanged() {
     account_rows(&mut golden);
     maintenance_rows(&mut golden);
     version_6::rows(&mut golden);
+identity::rows(&mut golden);
+quota::rows(&mut golden);
     assert!(
         golden.to_add.is_empty(),
         "missing from the golden file:\n{}",
@@ -189,6 +194,7 @@ fn bucket_rows(golden: &mut Golden) {
         quota: Quota {
             bytes: Some(1 << 40),
             objects: Some(0),
+            requests_per_second: None,
         },
         ..bucket.clone()
     };
@@ -237,6 +243,7 @@ fn bucket_rows(golden: &mut Golden) {
             parts: 6,
             part_bytes: 7,
         },
+        quota_owner: None,
     };
     golden.row("range", &key::data::range(BUCKET, "m\0n"), &range);
 }
@@ -459,6 +466,7 @@ fn account_rows(golden: &mut Golden) {
             email: Some(email),
             created: TIME,
             is_suspended: true,
+is_account_root: false,
         },
         keys: vec![IssuedKey {
             id: key.clone(),

@@ -21,7 +21,7 @@ use proptest::prelude::{ProptestConfig, Strategy, any, prop_oneof, proptest};
 use crate::group::{Group, malformed};
 use crate::root::root;
 
-fn id(text: &str) -> CanonicalId {
+pub(crate) fn id(text: &str) -> CanonicalId {
     CanonicalId::parse(text).unwrap()
 }
 
@@ -29,7 +29,7 @@ fn key_id(text: &str) -> AccessKeyId {
     AccessKeyId::parse(text).unwrap()
 }
 
-fn account(name: &str, email: Option<&str>) -> Account {
+pub(crate) fn account(name: &str, email: Option<&str>) -> Account {
     Account {
         id: id(name),
         tenant: String::new(),
@@ -37,6 +37,7 @@ fn account(name: &str, email: Option<&str>) -> Account {
         email: email.map(|email| EmailAddress::parse(email).unwrap()),
         created: Timestamp::from_millis(0),
         is_suspended: false,
+is_account_root: false,
     }
 }
 

@@ -58,3 +58,9 @@ fn logs_of_apply_version_6_give_recorded_state_hashes() {
     replay(GroupId::ROOT, include_str!("../golden/log-v6-root.txt"));
     replay(GROUP, include_str!("../golden/log-v6-data.txt"));
 }
+
+#[test]
+fn logs_of_apply_version_7_give_recorded_state_hashes() {
+    replay(GroupId::ROOT, include_str!("../golden/log-v7-root.txt"));
+    replay(GROUP, include_str!("../golden/log-v7-data.txt"));
+}

@@ -18,6 +18,7 @@ mod encryption;
 mod expiration;
 mod golden_log;
 mod group;
+mod identity;
 mod lifecycle_steps;
 mod limits;
 mod listing;

@@ -20,7 +20,14 @@ fn change(group: &mut Group, change: SettingChange) {
 }
 
 fn set_quota(group: &mut Group, bytes: Option<u64>, objects: Option<u64>) {
-    change(group, SettingChange::Quota(Quota { bytes, objects }));
+    change(
+        group,
+        SettingChange::Quota(Quota {
+            bytes,
+            objects,
+            requests_per_second: None,
+        }),
+    );
 }
 
 #[test]

@@ -57,6 +57,15 @@ fn stored(bucket: BucketId, text: &str, epoch: u64, is_fenced: bool) -> StoredBu
     }
 }
 
+pub(crate) fn meta_node() -> MetaNode {MetaNode {
+        id: NodeId::new(9),
+        name: "meta-1".to_owned(),
+        address: "meta-1:7000".to_owned(),
+        admin_address: String::new(),
+        incarnation: 0,
+        is_voter: true,
+    }}
+
 #[test]
 fn buckets_of_a_data_group_are_listed() {
     let listed = stored_buckets(&Group::with_bucket().store, GroupId::new(1)).unwrap();
@@ -77,14 +86,7 @@ fn directory_follows_the_data_groups_and_no_id_is_used_again() {
         stored(BucketId::new(9), "whole", 1, false),
     ];
     bucket(&mut root, "unopened", 1);
-    let node = MetaNode {
-        id: NodeId::new(9),
-        name: "meta-1".to_owned(),
-        address: "meta-1:7000".to_owned(),
-        admin_address: String::new(),
-        incarnation: 0,
-        is_voter: true,
-    };
+    let node = meta_node();
 
     let restored = restore_root(&mut root.store, node.clone(), data, "root", root.now).unwrap();
 

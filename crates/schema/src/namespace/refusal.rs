@@ -67,6 +67,7 @@ impl From<&Refusal> for proto::Refusal {
             Refusal::UpgradeIncomplete => Kind::UpgradeIncomplete(Empty {}),
             Refusal::MetadataDiskFull => Kind::MetadataDiskFull(Empty {}),
             Refusal::QuotaExceeded => Kind::QuotaExceeded(Empty {}),
+            Refusal::OwnerQuotaExceeded { growth } => Kind::OwnerQuotaExceeded((*growth).into()),
             Refusal::InvalidObjectState => Kind::InvalidObjectState(Empty {}),
             Refusal::Account(refusal) => Kind::Account(account_refusal_message(*refusal).into()),
             Refusal::Malformed { reason } => Kind::Malformed(Reason {
@@ -133,6 +134,9 @@ impl TryFrom<proto::Refusal> for Refusal {
                 Kind::UpgradeIncomplete(Empty {}) => Self::UpgradeIncomplete,
                 Kind::MetadataDiskFull(Empty {}) => Self::MetadataDiskFull,
                 Kind::QuotaExceeded(Empty {}) => Self::QuotaExceeded,
+                Kind::OwnerQuotaExceeded(growth) => Self::OwnerQuotaExceeded {
+                    growth: growth.into(),
+                },
                 Kind::InvalidObjectState(Empty {}) => Self::InvalidObjectState,
                 Kind::Account(number) => {
                     Self::Account(account_refusal(Field::new("Refusal", "account"), number)?)

@@ -99,7 +99,9 @@ impl From<&RootMutation> for proto::RootMutation {
             RootMutation::MapStorageClass { class, target } => {
                 Kind::MapStorageClass(class_mapping_message(*class, target.as_ref()))
             }
+            RootMutation::PutLedger(ledger) => Kind::PutLedger(ledger.into()),
             RootMutation::PutClusterKey(key) => Kind::PutClusterKey(key.into()),
+RootMutation::Identity(transaction) => Kind::Identity(transaction.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -215,7 +217,9 @@ impl TryFrom<proto::RootMutation> for RootMutation {
                 Kind::Account(change) => Self::Account(change.try_into()?),
                 Kind::Maintenance(change) => Self::Maintenance(change.try_into()?),
                 Kind::MapStorageClass(mapping) => map_storage_class(mapping)?,
+                Kind::PutLedger(ledger) => Self::PutLedger(ledger.try_into()?),
                 Kind::PutClusterKey(key) => Self::PutClusterKey(key.into()),
+Kind::Identity(transaction) => Self::Identity(transaction.try_into()?),
             },
         )
     }
@@ -260,6 +264,7 @@ impl From<&RootReply> for proto::RootReply {
                 ids: ids.iter().map(|id| id.get()).collect(),
             }),
             RootReply::Bucket(entry) => Kind::Bucket(entry.into()),
+RootReply::Identity(version) => Kind::Identity(version.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -277,6 +282,7 @@ impl TryFrom<proto::RootReply> for RootReply {
                     Self::PlacementGroups(ids.into_iter().map(PlacementGroupId::new).collect())
                 }
                 Kind::Bucket(entry) => Self::Bucket(entry.try_into()?),
+Kind::Identity(version) => Self::Identity(version.into()),
             },
         )
     }
@@ -398,11 +404,14 @@ impl From<&RootQuery> for proto::RootQuery {
             }),
             RootQuery::Cluster => Kind::Cluster(Empty {}),
             RootQuery::WorkRecords { prefix } => Kind::WorkRecordsPrefix(prefix.clone()),
+            RootQuery::Ledger(owner) => Kind::LedgerOwner(owner.as_str().to_owned()),
+            RootQuery::OwnerQuotas { known } => Kind::KnownQuotasEpoch(known.get()),
             RootQuery::ClusterKeys { from, limit } => Kind::ClusterKeys(ClusterKeysQuery {
                 from: from.clone(),
                 limit: *limit,
             }),
-            RootQuery::Identities {
+            RootQuery::IdentityChanges { after } => Kind::IdentityChangesAfter(after.into()),
+RootQuery::Identities {
                 known,
                 after,
                 limit,
@@ -440,11 +449,18 @@ impl TryFrom<proto::RootQuery> for RootQuery {
                 },
                 Kind::Cluster(Empty {}) => Self::Cluster,
                 Kind::WorkRecordsPrefix(prefix) => Self::WorkRecords { prefix },
+                Kind::LedgerOwner(owner) => {
+                    Self::Ledger(Field::new("RootQuery", "ledger_owner").canonical_id(&owner)?)
+                }
+                Kind::KnownQuotasEpoch(known) => Self::OwnerQuotas {
+                    known: Epoch::new(known),
+                },
                 Kind::ClusterKeys(query) => Self::ClusterKeys {
                     from: query.from,
                     limit: query.limit,
                 },
-                Kind::Identities(query) => {
+                Kind::IdentityChangesAfter(after) => Self::IdentityChanges { after: after.into() },
+Kind::Identities(query) => {
                     let at = Field::new("RootQuery.IdentitiesQuery", "after");
                     let after = Some(query.after).filter(|after| !after.is_empty());
                     let after = after.map(|after| canonical_id(at, &after));
@@ -504,8 +520,16 @@ impl From<&RootView> for proto::RootView {
             RootView::Identities(page) => Kind::Identities(root_view::IdentitiesView {
                 page: page.as_ref().map(Into::into),
             }),
-            RootView::WorkRecords(records) => Kind::WorkRecords(root_view::WorkRecordsView {
+            RootView::IdentityChanges(page) => Kind::IdentityChanges(page.into()),
+RootView::WorkRecords(records) => Kind::WorkRecords(root_view::WorkRecordsView {
                 records: encode_all(records),
+            }),
+            RootView::Ledger { ledger, creating } => Kind::Ledger(proto::LedgerView {
+                ledger: Some(ledger.into()),
+                creating: creating.iter().map(|bucket| bucket.get()).collect(),
+            }),
+            RootView::OwnerQuotas(changed) => Kind::OwnerQuotas(proto::OwnerQuotasView {
+                changed: changed.as_ref().map(Into::into),
             }),
             RootView::ClusterKeys(keys) => Kind::ClusterKeys(root_view::ClusterKeysView {
                 keys: encode_all(keys),
@@ -534,7 +558,15 @@ impl TryFrom<proto::RootView> for RootView {
                 Kind::Identities(view) => {
                     Self::Identities(view.page.map(TryInto::try_into).transpose()?)
                 }
-                Kind::ClusterKeys(view) => {
+                Kind::Ledger(view) => Self::Ledger {
+                    ledger: Field::new("LedgerView", "ledger").decode(view.ledger)?,
+                    creating: view.creating.into_iter().map(BucketId::new).collect(),
+                },
+                Kind::OwnerQuotas(view) => {
+                    Self::OwnerQuotas(view.changed.map(TryInto::try_into).transpose()?)
+                }
+                Kind::IdentityChanges(page) => Self::IdentityChanges(page.try_into()?),
+Kind::ClusterKeys(view) => {
                     Self::ClusterKeys(view.keys.into_iter().map(Into::into).collect())
                 }
                 Kind::WorkRecords(view) => {

@@ -2,7 +2,7 @@
 
 use cairn_types::namespace::{AccountMutation, DataMutation, Mutation, RootMutation};
 
-pub(super) const KINDS: [&str; 48] = [
+pub(super) const KINDS: [&str; 51] = [
     "genesis",
     "register_storage",
     "retire_storage",
@@ -51,6 +51,8 @@ pub(super) const KINDS: [&str; 48] = [
     "put_cluster_key",
     "reseal_data_keys",
     "lifecycle",
+    "identity",
+"put_ledger","set_allowance",
 ];
 
 /// Returns the mutation's name as listed in `KINDS`. The match is exhaustive, so adding a kind of mutation
@@ -77,6 +79,8 @@ pub(super) fn kind(mutation: &Mutation) -> &'static str {
             RootMutation::Maintenance(_) => "maintenance",
             RootMutation::MapStorageClass { .. } => "map_storage_class",
             RootMutation::PutClusterKey(_) => "put_cluster_key",
+RootMutation::Identity(_) => "identity",
+RootMutation::PutLedger(_) => "put_ledger",
             RootMutation::Account(change) => match change {
                 AccountMutation::Put { .. } => "put_account",
                 AccountMutation::Delete { .. } => "delete_account",
@@ -110,6 +114,7 @@ pub(super) fn kind(mutation: &Mutation) -> &'static str {
             DataMutation::ReplaceBlob { .. } => "replace_blob",
             DataMutation::ResealDataKeys(_) => "reseal_data_keys",
             DataMutation::Lifecycle(_) => "lifecycle",
+DataMutation::SetAllowance(_) => "set_allowance",
         },
     }
 }

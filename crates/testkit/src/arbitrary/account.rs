@@ -36,15 +36,17 @@ pub fn account() -> impl Strategy<Value = Account> {
         email,
         timestamp(),
         any::<bool>(),
+        any::<bool>(),
     )
         .prop_map(
-            |(id, tenant, display_name, email, created, is_suspended)| Account {
+            |(id, tenant, display_name, email, created, is_suspended, is_account_root)| Account {
                 id,
                 tenant,
                 display_name,
                 email,
                 created,
                 is_suspended,
+is_account_root,
             },
         )
 }
@@ -106,5 +108,7 @@ pub fn account_refusal() -> impl Strategy<Value = AccountRefusal> {
         Just(AccountRefusal::AccessKeyTaken),
         Just(AccountRefusal::OwnsBuckets),
         Just(AccountRefusal::Limit),
+        Just(AccountRefusal::HasRecords),
+        Just(AccountRefusal::RecordsFull),
     ]
 }

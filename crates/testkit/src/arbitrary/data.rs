@@ -15,6 +15,7 @@ use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
 
 use super::encryption::{listed_data_key, resealed_data_key};
 use super::object::{new_content, part_number};
+use super::quota::{allowance_change, share};
 use super::{
     acl, blob_entry, blob_id, bucket_id, bucket_name, bucket_settings, canonical_id, checksum,
     checksum_spec, epoch, etag, extent, initial_settings, legal_hold, lifecycle_mutation,
@@ -53,6 +54,7 @@ pub fn data_mutation() -> impl Strategy<Value = DataMutation> {
         6 => blob_mutation(),
         1 => vec(resealed_data_key(), 0..3).prop_map(DataMutation::ResealDataKeys),
         8 => lifecycle_mutation().prop_map(DataMutation::Lifecycle),
+        1 => allowance_change().prop_map(DataMutation::SetAllowance),
     ]
 }
 
@@ -319,6 +321,7 @@ pub fn data_query() -> impl Strategy<Value = DataQuery> {
         (bucket_id(), text().prop_map(Bytes::from))
             .prop_map(|(bucket, from)| DataQuery::DataKeys { bucket, from }),
         lifecycle_query().prop_map(DataQuery::Lifecycle),
+        canonical_id().prop_map(DataQuery::Share),
     ]
 }
 
@@ -439,6 +442,7 @@ pub fn data_view() -> impl Strategy<Value = DataView> {
         )
             .prop_map(|(entries, next)| DataView::DataKeys { entries, next }),
         lifecycle_view().prop_map(DataView::Lifecycle),
+        share().prop_map(DataView::Share),
     ]
 }
 

@@ -7,6 +7,8 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
+use super::quota::{ledger, quota_view};
+use super::identity::{identity_transaction, identity_version, record_changes};
 use super::{
     account_mutation, bucket_id, bucket_name, canonical_id, class_target, cluster_key, disk,
     disk_id, epoch, group_id, identity_page, initial_settings, maintenance_mutation, meta_node,
@@ -74,6 +76,8 @@ pub fn root_mutation() -> impl Strategy<Value = RootMutation> {
         (storage_class(), option::of(class_target()))
             .prop_map(|(class, target)| RootMutation::MapStorageClass { class, target }),
         cluster_key().prop_map(RootMutation::PutClusterKey),
+        identity_transaction().prop_map(RootMutation::Identity),
+        ledger().prop_map(RootMutation::PutLedger),
     ]
 }
 
@@ -84,6 +88,7 @@ pub fn root_reply() -> impl Strategy<Value = RootReply> {
         Just(RootReply::Done),
         ids.prop_map(RootReply::PlacementGroups),
         bucket_entry().prop_map(RootReply::Bucket),
+        identity_version().prop_map(RootReply::Identity),
     ]
 }
 
@@ -145,6 +150,9 @@ pub fn root_query() -> impl Strategy<Value = RootQuery> {
             }
         ),
         Just(RootQuery::Cluster),
+        identity_version().prop_map(|after| RootQuery::IdentityChanges { after }),
+        canonical_id().prop_map(RootQuery::Ledger),
+        epoch().prop_map(|known| RootQuery::OwnerQuotas { known }),
         text().prop_map(|prefix| RootQuery::WorkRecords { prefix }),
         (text(), any::<u32>()).prop_map(|(from, limit)| RootQuery::ClusterKeys { from, limit }),
         (epoch(), option::of(canonical_id()), any::<u32>()).prop_map(|(known, after, limit)| {
@@ -188,6 +196,8 @@ pub fn root_view() -> impl Strategy<Value = RootView> {
         option::of(identity_page()).prop_map(RootView::Identities),
         vec(work_record(), 0..3).prop_map(RootView::WorkRecords),
         vec(cluster_key(), 0..3).prop_map(RootView::ClusterKeys),
+        record_changes().prop_map(RootView::IdentityChanges),
+        quota_view(),
     ]
 }
 

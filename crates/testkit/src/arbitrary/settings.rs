@@ -96,6 +96,7 @@ pub fn initial_settings() -> impl Strategy<Value = InitialSettings> {
             is_lock_enabled,
             tags,
             public_access_block,
+            quota_owner: None,
         },
     );
     prop_oneof![2 => Just(InitialSettings::default()), 1 => some]
@@ -138,9 +139,13 @@ pub fn bucket_settings() -> impl Strategy<Value = BucketSettings> {
         )
 }
 
-fn quota() -> impl Strategy<Value = Quota> {
+pub(super) fn quota() -> impl Strategy<Value = Quota> {
     let limit = || option::of(prop_oneof![Just(0), any::<u64>()]);
-    (limit(), limit()).prop_map(|(bytes, objects)| Quota { bytes, objects })
+    (limit(), limit(), 0..3_u32).prop_map(|(bytes, objects, rate)| Quota {
+        bytes,
+        objects,
+        requests_per_second: NonZeroU32::new(rate),
+    })
 }
 
 fn retention_mode() -> impl Strategy<Value = RetentionMode> {

@@ -7,15 +7,16 @@ use crate::account::{AccessKeyId, Account, CanonicalId, IssuedKey, SealedSecret}
 /// [`IdentityPage::epoch`]: crate::account::IdentityPage::epoch
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccountMutation {
-    /// Creates or updates an account; access keys are kept. An invalid field is refused with `Malformed`.
+    /// Creates or updates an account; access keys are kept. An invalid field is refused with `Malformed`,
+    /// and a change of `is_account_root` with `Exists`.
     Put {
         /// New data of the account. `created` is ignored.
         account: Account,
         /// Whether to refuse the mutation with `Exists` if the account exists.
         is_new: bool,
     },
-    /// Deletes an account and its keys. Refused with `OwnsBuckets` if the account owns a bucket. No effect if
-    /// the account does not exist.
+    /// Deletes an account and its keys. Refused with `OwnsBuckets` if the account owns a bucket, and with
+    /// `HasRecords` if it has identity records. No effect if the account does not exist.
     Delete {
         /// Account to delete.
         id: CanonicalId,
@@ -78,4 +79,10 @@ pub enum AccountRefusal {
     /// The cluster has 10,000 accounts, or the account has 8 access keys.
     #[error("limit reached: at most 10000 accounts, and 8 access keys per account")]
     Limit,
+    /// The account has identity records.
+    #[error("account has IAM users, groups, roles or policies: delete them first")]
+    HasRecords,
+    /// The identity records would exceed their maximum total length.
+    #[error("limit reached: all users, groups, roles and policies together can take 512 MiB")]
+    RecordsFull,
 }

@@ -2,6 +2,7 @@
 
 use super::data::WriteCondition;
 use super::{AccountMutation, DataMutation, Mutation, RootMutation};
+use crate::account::Account;
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
 use crate::settings::{DocumentKind, SettingChange};
 use crate::storage_class::StorageClass;
@@ -25,10 +26,13 @@ use crate::storage_class::StorageClass;
 /// Version 6 adds encryption with its cluster keys, the schedule for lifecycle rules, classes of disks, the
 /// targets of storage classes, and archived versions.
 ///
+/// Version 7 adds identity records, the roots of accounts, the list of recently changed accounts, the quotas of
+/// owners, and limits on requests per second.
+///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
 /// versions. For example, a stored quota also limits a command of version 2.
-pub const APPLY_VERSION: u32 = 6;
+pub const APPLY_VERSION: u32 = 7;
 
 /// Apply version that introduced the maintenance state. Once it is active, every process supports repair.
 pub const MAINTENANCE_VERSION: u32 = 5;
@@ -39,12 +43,18 @@ pub const ENCRYPTION_VERSION: u32 = 6;
 /// Apply version that introduced lifecycle rules and the targets of storage classes.
 pub const LIFECYCLE_VERSION: u32 = 6;
 
+/// Apply version that introduced identity records.
+pub const IDENTITY_VERSION: u32 = 7;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///
     /// `OpenBucket` needs no check, because its settings come from a `ReserveBucket` that the cluster has
     /// already accepted.
     pub fn min_apply_version(&self) -> u32 {
+        if uses_new_quotas(self) {
+            return IDENTITY_VERSION;
+        }
         if needs_version_6(self) {
             return 6;
         }
@@ -53,6 +63,17 @@ impl Mutation {
                 initial.tags.is_some() || initial.public_access_block.is_some()
             }
             Self::Root(RootMutation::Account(AccountMutation::ResealKeys { .. })) => return 4,
+            Self::Root(
+                RootMutation::Identity(_)
+                | RootMutation::Account(AccountMutation::Put {
+                    account:
+                        Account {
+                            is_account_root: true,
+                            ..
+                        },
+                    ..
+                }),
+            ) => return IDENTITY_VERSION,
             Self::Root(RootMutation::Maintenance(_))
             | Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
                 return MAINTENANCE_VERSION;
@@ -68,6 +89,19 @@ impl Mutation {
             Self::Data(mutation) => needs_version_2(mutation),
         };
         if needs_version_2 { 2 } else { 1 }
+    }
+}
+
+/// Whether a mutation refers to the quota of an owner, or to a limit on requests per second.
+fn uses_new_quotas(mutation: &Mutation) -> bool {
+    match mutation {
+        Mutation::Root(RootMutation::PutLedger(_))
+        | Mutation::Data(DataMutation::SetAllowance(_)) => true,
+        Mutation::Data(DataMutation::ChangeSettings {
+            change: SettingChange::Quota(quota),
+            ..
+        }) => quota.requests_per_second.is_some(),
+        _ => false,
     }
 }
 

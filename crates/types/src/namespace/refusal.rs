@@ -1,6 +1,7 @@
 //! Reasons why a group refuses a mutation or a query.
 
 use super::account::AccountRefusal;
+use super::quota::Usage;
 use crate::id::{BlobId, BucketId, VersionId};
 use crate::time::Timestamp;
 
@@ -135,6 +136,13 @@ pub enum Refusal {
     /// The change would raise the number of bytes or objects in the bucket above the bucket's quota.
     #[error("the request would exceed the quota of the bucket")]
     QuotaExceeded,
+    /// The change needs more than the group's allowance from the quota of the bucket's owner. The client then
+    /// tries to raise the allowance, and passes the refusal on only if the whole quota has no room.
+    #[error("the request would exceed the quota of the bucket's owner")]
+    OwnerQuotaExceeded {
+        /// Net increase that the change would cause.
+        growth: Usage,
+    },
     /// The version is not archived, or its restore is in another state than the request needs.
     #[error("the state of the version in the cold tier does not allow the change")]
     InvalidObjectState,

@@ -1,7 +1,9 @@
 //! Mutations and queries of the root group: topology, accounts and the bucket directory.
 
 use super::account::AccountMutation;
+use super::identity::{IdentityTransaction, IdentityVersion, RecordChanges};
 use super::maintenance::{MaintenanceMutation, WorkRecord};
+use super::quota::{Ledger, OwnerQuotas};
 use crate::account::{CanonicalId, IdentityPage};
 use crate::cluster::{Disk, MetaNode, Profile, StorageNode, Topology};
 use crate::encryption::ClusterKey;
@@ -167,6 +169,11 @@ pub enum RootMutation {
     /// Creates or replaces a cluster key. Refused with `PreconditionFailed` unless its revision is that of
     /// the stored key plus 1, or 1 for a new key. The number of versions must not shrink.
     PutClusterKey(ClusterKey),
+    /// Changes identity records and accounts atomically.
+    Identity(IdentityTransaction),
+    /// Replaces the ledger of an owner. Refused with `PreconditionFailed` unless its revision is that of the
+    /// stored ledger plus 1. A change of the quota is also refused if the owner does not exist.
+    PutLedger(Ledger),
 }
 
 /// Result of a mutation of the root group.
@@ -178,6 +185,8 @@ pub enum RootReply {
     PlacementGroups(Vec<PlacementGroupId>),
     /// Directory entry after the mutation.
     Bucket(BucketEntry),
+    /// Version of the identities after the transaction.
+    Identity(IdentityVersion),
 }
 
 /// Lifecycle state of a bucket in the bucket directory.
@@ -297,6 +306,18 @@ pub enum RootQuery {
         /// Maximum number of keys, 1 to 1,000.
         limit: u32,
     },
+    /// Page of the changes of identity records and accounts.
+    IdentityChanges {
+        /// Version of the caller's copy. For a further page, `records` is the last revision of the previous one.
+        after: IdentityVersion,
+    },
+    /// Returns the ledger of an owner.
+    Ledger(CanonicalId),
+    /// Returns the quotas of all owners, or `None` if their epoch still equals `known`.
+    OwnerQuotas {
+        /// Epoch of the caller's copy; 0 if it has none.
+        known: Epoch,
+    },
 }
 
 /// Constants of the cluster, fixed at genesis, and the apply version.
@@ -336,4 +357,15 @@ pub enum RootView {
     WorkRecords(Vec<WorkRecord>),
     /// Cluster keys in the order of their names.
     ClusterKeys(Vec<ClusterKey>),
+    /// Page of the changes of identity records and accounts.
+    IdentityChanges(RecordChanges),
+    /// Quota of one owner.
+    Ledger {
+        /// Stored ledger, or else an empty one.
+        ledger: Ledger,
+        /// Buckets of the owner in state `Creating`; only if the ledger needs a count.
+        creating: Vec<BucketId>,
+    },
+    /// Quotas of all owners; `None` if the caller's copy is current.
+    OwnerQuotas(Option<OwnerQuotas>),
 }

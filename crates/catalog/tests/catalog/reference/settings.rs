@@ -55,7 +55,7 @@ impl Model {
             let (Some(old), Some(new)) = (self.counters(*id), next.counters(*id)) else {
                 continue;
             };
-            let Quota { bytes, objects } = bucket.settings.quota;
+            let Quota { bytes, objects, .. } = bucket.settings.quota;
             let [old_bytes, new_bytes] = [old, new].map(|all| all.version_bytes + all.part_bytes);
             if new_bytes > old_bytes && bytes.is_some_and(|limit| new_bytes > limit)
                 || new.objects > old.objects && objects.is_some_and(|limit| new.objects > limit)

@@ -158,8 +158,13 @@ pub(crate) fn change() -> BoxedStrategy<SettingChange> {
 /// Generates changes of the quota, with limits that a history can reach.
 pub(crate) fn quota() -> impl Strategy<Value = SettingChange> {
     let bytes = prop_oneof![0_u64..1_000, (1_u64..6).prop_map(|parts| parts * (5 << 20))];
-    (option::of(bytes), option::of(0_u64..6))
-        .prop_map(|(bytes, objects)| SettingChange::Quota(Quota { bytes, objects }))
+    (option::of(bytes), option::of(0_u64..6)).prop_map(|(bytes, objects)| {
+        SettingChange::Quota(Quota {
+            bytes,
+            objects,
+            requests_per_second: None,
+        })
+    })
 }
 
 pub(crate) fn object_settings() -> BoxedStrategy<SettingsPlan> {

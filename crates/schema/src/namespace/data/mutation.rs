@@ -111,6 +111,7 @@ impl From<&DataMutation> for proto::DataMutation {
             DataMutation::ResealDataKeys(keys) => Kind::ResealDataKeys(ResealDataKeys {
                 keys: encode_all(keys),
             }),
+            DataMutation::SetAllowance(change) => Kind::SetAllowance(change.into()),
             DataMutation::Lifecycle(change) => Kind::Lifecycle(change.into()),
         };
         Self { kind: Some(kind) }
@@ -313,6 +314,7 @@ impl TryFrom<proto::DataMutation> for DataMutation {
             }),
             Kind::ReplaceBlob(replace) => replace_blob(replace),
             Kind::ResealDataKeys(reseal) => Ok(Self::ResealDataKeys(decode_all(reseal.keys)?)),
+            Kind::SetAllowance(change) => Ok(Self::SetAllowance(change.try_into()?)),
             Kind::Lifecycle(change) => Ok(Self::Lifecycle(change.try_into()?)),
         }
     }

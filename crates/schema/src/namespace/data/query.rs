@@ -165,6 +165,7 @@ impl From<&DataQuery> for proto::DataQuery {
                 bucket: bucket.get(),
                 from: from.clone(),
             }),
+            DataQuery::Share(owner) => Kind::ShareOwner(owner.as_str().to_owned()),
             DataQuery::Lifecycle(query) => Kind::Lifecycle(query.into()),
         };
         Self { kind: Some(kind) }
@@ -252,6 +253,9 @@ impl TryFrom<proto::DataQuery> for DataQuery {
                     bucket: BucketId::new(bucket),
                     from,
                 },
+                Kind::ShareOwner(owner) => {
+                    Self::Share(Field::new("DataQuery", "share_owner").canonical_id(&owner)?)
+                }
                 Kind::Lifecycle(query) => Self::Lifecycle(query.try_into()?),
             },
         )

@@ -91,6 +91,7 @@ impl From<&DataView> for proto::DataView {
                 entries: encode_all(entries),
                 next: next.clone(),
             }),
+            DataView::Share(share) => Kind::Share(share.into()),
             DataView::Lifecycle(view) => Kind::Lifecycle(view.into()),
         };
         Self { kind: Some(kind) }
@@ -138,6 +139,7 @@ impl TryFrom<proto::DataView> for DataView {
                 entries: decode_all(page.entries)?,
                 next: page.next,
             }),
+            Kind::Share(share) => Ok(Self::Share(share.try_into()?)),
             Kind::Lifecycle(view) => Ok(Self::Lifecycle(view.try_into()?)),
         }
     }

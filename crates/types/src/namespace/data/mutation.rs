@@ -9,6 +9,7 @@ use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Epoch, UploadId, VersionId};
 use crate::lock::{LegalHold, Retention};
 use crate::name::{BucketName, ObjectKey};
+use crate::namespace::quota::AllowanceChange;
 use crate::object::{Extent, NewObject, NewPart, NewUpload};
 use crate::settings::{InitialSettings, SettingChange};
 use crate::tag::Tags;
@@ -138,7 +139,8 @@ pub struct VersionTarget {
 /// `NoSuchBucket`. After either refusal, the caller must read the bucket directory again.
 ///
 /// `PutObject`, `PutPart`, `CompleteUpload` and `DeleteObjects` are refused with `QuotaExceeded` if they
-/// would raise a count above the bucket's [`Quota`](crate::settings::Quota).
+/// would raise a count above the bucket's [`Quota`](crate::settings::Quota), and with `OwnerQuotaExceeded` if
+/// they would exceed the allowance of its owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DataMutation {
     /// Creates the bucket in the data group.
@@ -349,6 +351,8 @@ pub enum DataMutation {
     ResealDataKeys(Vec<ResealedDataKey>),
     /// Changes the schedule of keys, or applies the actions that are due.
     Lifecycle(LifecycleMutation),
+    /// Changes the share of an owner. Refused with `PreconditionFailed` if the share has a newer revision.
+    SetAllowance(AllowanceChange),
 }
 
 /// Committed version, as reported to the client that wrote it.

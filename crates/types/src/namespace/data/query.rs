@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::{FreedBlob, LifecycleQuery, UploadKey};
+use crate::account::CanonicalId;
 use crate::id::{BlobId, BucketId, UploadId};
 use crate::name::ObjectKey;
 use crate::version::NamedVersion;
@@ -130,6 +131,8 @@ pub enum DataQuery {
     },
     /// Reads the schedule of keys.
     Lifecycle(LifecycleQuery),
+    /// Returns the usage and allowance of an owner in this group.
+    Share(CanonicalId),
 }
 
 /// Query for a page of objects.

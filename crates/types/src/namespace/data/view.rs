@@ -8,6 +8,7 @@ use crate::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Order, UploadId, VersionId};
 use crate::name::ObjectKey;
+use crate::namespace::quota::Share;
 use crate::object::{Content, Extent, ObjectHeaders, ObjectVersion};
 use crate::settings::{BucketSettings, ObjectSettings};
 use crate::storage_class::StorageClass;
@@ -306,4 +307,6 @@ pub enum DataView {
     },
     /// Part of the schedule of keys.
     Lifecycle(LifecycleView),
+    /// Usage and allowance of an owner.
+    Share(Share),
 }
