@@ -1,39 +1,17 @@
-//! Client for accounts and their access keys, and the gateway's cache of them.
-//!
-//! A gateway refreshes its cache every second if there are accounts, and never accepts a cached access key
-//! that was last confirmed more than two seconds ago. So a removed key stops working within two seconds, even
-//! if the network fails. An unknown key causes an additional refresh, so a new key works on every gateway
-//! immediately.
+//! Client for accounts, their access keys and identity records.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use cairn_runtime::Tasks;
+use cairn_types::namespace::identity::{AccountChanges, IdentityTransaction, IdentityVersion};
 use cairn_types::account::{
     AccessKeyId, Account, AccountEntry, CanonicalId, IdentityPage, IssuedKey,
 };
 use cairn_types::id::{Epoch, GroupId};
-use cairn_types::namespace::{AccountMutation, RootMutation, RootQuery, RootView};
+use cairn_types::namespace::{AccountMutation, RootMutation, RootQuery, RootReply, RootView};
 
 use crate::meta::{MetaClient, MutateError, QueryError};
-
-/// Interval of background refreshes.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Interval of background refreshes while there are no accounts. It can be long, because the first use of a
-/// new access key triggers a refresh anyway. The only effect of the delay is that a new account's display
-/// name may appear late.
-const EMPTY_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
-
-/// Age above which cached accounts must not be used to authenticate requests.
-const LEASE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Minimum interval between the starts of two refreshes. It limits the load on the root group from requests
-/// signed with unknown keys.
-const MIN_REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Epoch of an empty cache.
 const NO_EPOCH: Epoch = Epoch::new(0);
@@ -43,7 +21,7 @@ const PAGE: u32 = 500;
 
 /// Maximum number of attempts to read a consistent list of accounts. An attempt fails if the accounts change
 /// between two pages.
-const ATTEMPTS: usize = 8;
+pub(crate) const ATTEMPTS: usize = 8;
 
 /// Client that reads and changes the accounts of a cluster. Clones share everything.
 #[derive(Clone)]
@@ -63,10 +41,14 @@ pub struct Identities {
     by_key: HashMap<AccessKeyId, (usize, usize)>,
 }
 
+impl Default for Identities {
+fn default() -> Self { Self::new(NO_EPOCH, Vec::new()) } }
+
 impl Identities {
-    fn new(epoch: Epoch, entries: Vec<AccountEntry>) -> Self {
-        let mut by_id = HashMap::new();
-        let mut by_key = HashMap::new();
+/// Creates a snapshot from accounts that are sorted by id.
+pub fn new(epoch: Epoch, entries: Vec<AccountEntry>) -> Self {
+        let mut by_id = HashMap::with_capacity(entries.len());
+        let mut by_key = HashMap::with_capacity(entries.len());
         for (at, entry) in entries.iter().enumerate() {
             by_id.insert(entry.account.id.clone(), at);
             for (key_at, key) in entry.keys.iter().enumerate() {
@@ -80,6 +62,16 @@ impl Identities {
             by_key,
         }
     }
+
+/// Returns the accounts after `changes`, which lead to `epoch`.
+pub(crate) fn with_changes(&self, epoch: Epoch, changes: AccountChanges) -> Self {
+let written = changes.written.iter().map(|entry| &entry.account.id);
+let outdated: HashSet<_> = written.chain(&changes.deleted).collect();
+let mut entries = self.entries.clone();
+entries.retain(|entry| !outdated.contains(&entry.account.id));
+entries.extend(changes.written);
+entries.sort_by(|left, right| left.account.id.cmp(&right.account.id));
+Self::new(epoch, entries) }
 
     /// Returns the epoch of the snapshot. Every change of an account or key increases it.
     pub const fn epoch(&self) -> Epoch {
@@ -127,156 +119,48 @@ impl Accounts {
         let change = RootMutation::Account(change);
         self.meta.mutate_root(change).await.map(drop)
     }
+
+/// Applies a transaction, and returns the version after it. Gateways may lack the change until a `barrier`.
+///
+/// # Errors
+/// `Refused` with `PreconditionFailed`, `Account` or `UpgradeIncomplete`; see also `MetaClient::mutate`.
+pub async fn commit(&self, transaction: IdentityTransaction) -> Result<IdentityVersion, MutateError> {
+let mutation = RootMutation::Identity(transaction);
+match self.meta.mutate_root(mutation).await? {
+RootReply::Identity(version) => Ok(version),
+_ => Err(MutateError::unexpected_reply(GroupId::ROOT)),
+} }
+
+/// Waits until every gateway decides new requests with all changes that were committed before this call.
+/// That takes a few round trips, or up to 2.1 s if a gateway or the root group does not respond, or the
+/// group has a new leader.
+///
+/// While processes of a release without this barrier run, gateways may still lag by two seconds.
+pub async fn barrier(&self) { self.meta.identity_barrier().await; }
 }
 
-/// Cache of all accounts and access keys. Clones share it.
+/// Cache of all accounts and access keys, for background work. It has no lease, so requests are decided by an
+/// `IdentityFollower` instead. Clones share the cache.
 #[derive(Clone)]
-pub struct IdentityCache {
-    shared: Arc<SharedAccounts>,
-}
-
-struct SharedAccounts {
-    meta: MetaClient,
-    current: ArcSwap<CachedIdentities>,
-    /// Number of refreshes that were started.
-    started: AtomicU64,
-    /// Most recent refresh. The lock is held while a refresh runs, so that concurrent callers share its
-    /// result.
-    last_refresh: tokio::sync::Mutex<Option<Refresh>>,
-}
-
-struct CachedIdentities {
-    identities: Arc<Identities>,
-    /// Start of the refresh that last confirmed the accounts, on the monotonic clock; `None` before the first
-    /// refresh.
-    confirmed_at: Option<Duration>,
-}
-
-/// Record of a completed refresh, with its result.
-struct Refresh {
-    /// Sequence number, starting at 1.
-    number: u64,
-    /// Start time on the monotonic clock.
-    started_at: Duration,
-    result: Result<Arc<Identities>, QueryError>,
-}
+pub struct IdentityCache { meta: MetaClient, known: Arc<ArcSwap<Identities>> }
 
 impl IdentityCache {
-    /// Creates an empty cache.
-    pub fn new(meta: MetaClient) -> Self {
-        Self {
-            shared: Arc::new(SharedAccounts {
-                meta,
-                current: ArcSwap::from_pointee(CachedIdentities {
-                    identities: Arc::new(Identities::new(NO_EPOCH, Vec::new())),
-                    confirmed_at: None,
-                }),
-                started: AtomicU64::new(0),
-                last_refresh: tokio::sync::Mutex::default(),
-            }),
-        }
-    }
+/// Creates an empty cache.
+pub fn new(meta: MetaClient) -> Self { Self { meta, known: Arc::default() } }
 
-    /// Starts the task that refreshes the cache periodically.
-    pub fn watch(&self, tasks: &Tasks) {
-        let cache = self.clone();
-        tasks.spawn_essential("watch identities", async move {
-            loop {
-                // A failure is only logged here. Requests that need fresh identities refresh the cache
-                // themselves and report the error.
-                if let Err(error) = cache.refresh().await {
-                    tracing::debug!(%error, "failed to refresh identities");
-                }
-                let is_empty = cache.last_known().entries().is_empty();
-                let interval = if is_empty {
-                    EMPTY_REFRESH_INTERVAL
-                } else {
-                    REFRESH_INTERVAL
-                };
-                tokio::time::sleep(interval).await;
-            }
-        });
-    }
+/// Returns the result of the last successful refresh. Does not wait.
+pub fn last_known(&self) -> Arc<Identities> { self.known.load_full() }
 
-    /// Returns all accounts if they were confirmed within the last two seconds. Does not wait.
-    pub fn fresh(&self) -> Option<Arc<Identities>> {
-        let cached = self.shared.current.load();
-        let age = self.now().saturating_sub(cached.confirmed_at?);
-        (age <= LEASE_TIMEOUT).then(|| Arc::clone(&cached.identities))
-    }
-
-    /// Returns accounts that were confirmed within the last two seconds, and refreshes the cache only if
-    /// necessary. Unlike `refresh`, it accepts the result of a refresh that is already running. Cancel safe.
-    ///
-    /// # Errors
-    /// When the root group does not reply.
-    pub async fn current(&self) -> Result<Arc<Identities>, QueryError> {
-        if let Some(identities) = self.fresh() {
-            return Ok(identities);
-        }
-        // Taking the lock waits for a running refresh.
-        drop(self.shared.last_refresh.lock().await);
-        match self.fresh() {
-            Some(identities) => Ok(identities),
-            None => self.refresh().await,
-        }
-    }
-
-    /// Returns the last known accounts, however old they are. Use them to display names, never for
-    /// authorization. Does not wait.
-    pub fn last_known(&self) -> Arc<Identities> {
-        Arc::clone(&self.shared.current.load().identities)
-    }
-
-    /// Refreshes the cache and returns the accounts. The result always comes from a refresh that started
-    /// after this call.
-    ///
-    /// Concurrent callers share a refresh, and at most five refreshes start per second. So a caller waits at
-    /// most for two refreshes plus 200 ms. Cancel safe.
-    ///
-    /// # Errors
-    /// When the root group does not reply.
-    pub async fn refresh(&self) -> Result<Arc<Identities>, QueryError> {
-        let shared = &self.shared;
-        let started_before = shared.started.load(Ordering::SeqCst);
-        let mut last = shared.last_refresh.lock().await;
-        if let Some(refresh) = &*last {
-            if refresh.number > started_before {
-                return refresh.result.clone();
-            }
-            let passed = self.now().saturating_sub(refresh.started_at);
-            tokio::time::sleep(MIN_REFRESH_INTERVAL.saturating_sub(passed)).await;
-        }
-        let number = shared.started.fetch_add(1, Ordering::SeqCst) + 1;
-        let started_at = self.now();
-        let result = self.update(started_at).await;
-        *last = Some(Refresh {
-            number,
-            started_at,
-            result: result.clone(),
-        });
-        result
-    }
-
-    async fn update(&self, started_at: Duration) -> Result<Arc<Identities>, QueryError> {
-        let shared = &self.shared;
-        let known = self.last_known();
-        let identities = match fetch_newer(&shared.meta, known.epoch()).await? {
-            Some(identities) => Arc::new(identities),
-            None => known,
-        };
-        shared.current.store(Arc::new(CachedIdentities {
-            identities: Arc::clone(&identities),
-            // Use the time at which the refresh started, because the accounts may have changed while the
-            // reply was in flight.
-            confirmed_at: Some(started_at),
-        }));
-        Ok(identities)
-    }
-
-    fn now(&self) -> Duration {
-        self.shared.meta.clock().monotonic()
-    }
+/// Returns the current accounts, and fetches them only if they have changed. Cancel safe.
+///
+/// # Errors
+/// See `Accounts::fetch`.
+pub async fn refresh(&self) -> Result<Arc<Identities>, QueryError> {
+let known = self.last_known();
+let fetched = fetch_newer(&self.meta, known.epoch()).await?;
+let current = fetched.map_or(known, Arc::new);
+self.known.store(Arc::clone(&current));
+Ok(current) }
 }
 
 impl std::fmt::Debug for IdentityCache {
@@ -287,33 +171,33 @@ impl std::fmt::Debug for IdentityCache {
 
 /// Reads all accounts page by page, and starts over if their epoch changes in between. Returns `None` if
 /// `known` is still the newest epoch.
-async fn fetch_newer(meta: &MetaClient, known: Epoch) -> Result<Option<Identities>, QueryError> {
-    for _ in 0..ATTEMPTS {
-        let Some(first) = query_page(meta, known, None).await? else {
-            return Ok(None);
-        };
-        let epoch = first.epoch;
-        let (mut entries, mut truncated) = (first.entries, first.truncated);
-        while truncated {
-            let after = entries.last().map(|entry| entry.account.id.clone());
-            let next = query_page(meta, NO_EPOCH, after).await?;
-            let next = next.ok_or_else(QueryError::unexpected_view)?;
-            if next.epoch != epoch {
-                break;
-            }
-            entries.extend(next.entries);
-            truncated = next.truncated;
-        }
-        // If pages are still missing here, the accounts changed between two pages: read all pages again.
-        if !truncated {
-            return Ok(Some(Identities::new(epoch, entries)));
-        }
-    }
-    Err(QueryError::Unavailable {
-        group: GroupId::ROOT,
-        reason: "the accounts keep changing".to_owned(),
-    })
+pub(crate) async fn fetch_newer(meta: &MetaClient, known: Epoch) -> Result<Option<Identities>, QueryError> {
+for _ in 0..ATTEMPTS {
+let Some(first) = query_page(meta, known, None).await? else { return Ok(None); };
+let (accounts, last_epoch) = fetch_rest(meta, first).await?;
+if accounts.epoch == last_epoch { return Ok(Some(accounts)); }
 }
+Err(keep_changing()) }
+
+/// Reads all accounts once. The result has the epoch of the first page, and may include some later changes.
+pub(crate) async fn fetch_pages(meta: &MetaClient) -> Result<Identities, QueryError> {
+let first = query_page(meta, NO_EPOCH, None).await?;
+let first = first.ok_or_else(QueryError::unexpected_view)?;
+Ok(fetch_rest(meta, first).await?.0) }
+
+/// Returns the accounts of `page` and of all further pages, and the epoch of the last page.
+async fn fetch_rest(meta: &MetaClient, mut page: IdentityPage) -> Result<(Identities, Epoch), QueryError> {
+let (epoch, mut entries) = (page.epoch, page.entries);
+while page.truncated {
+let after = entries.last().map(|entry| entry.account.id.clone());
+let next = query_page(meta, NO_EPOCH, after).await?;
+page = next.ok_or_else(QueryError::unexpected_view)?;
+entries.extend(page.entries);
+}
+Ok((Identities::new(epoch, entries), page.epoch)) }
+
+pub(crate) fn keep_changing() -> QueryError {
+QueryError::Unavailable { group: GroupId::ROOT, reason: "the accounts keep changing".to_owned() } }
 
 async fn query_page(
     meta: &MetaClient,

@@ -298,7 +298,7 @@ impl Buckets {
                         return Ok(self.store(active));
                     }
                 }
-                Ok(RootReply::Done | RootReply::PlacementGroups(_)) => {
+                Ok(_) => {
                     return Err(MutateError::unexpected_reply(GroupId::ROOT));
                 }
                 // Another creation or deletion of this name is in progress, and this call has had no effect

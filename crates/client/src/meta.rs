@@ -3,7 +3,9 @@
 
 mod attempts;
 mod error;
+mod leases;
 mod nodes;
+mod tokens;
 mod typed;
 
 use std::collections::HashMap;
@@ -30,6 +32,7 @@ use tonic::{Response, Status};
 
 use attempts::Attempts;
 pub use error::{MutateError, QueryError};
+pub(crate) use leases::RegisteredLease;
 pub use nodes::{MetaBackup, MetaDisk, MetaNodeStatus, MetaScrubStatus, NodeError, ReplicaStatus};
 
 type NodeStub = Stub<InterceptedService<Channel, CallerIdentity>>;
@@ -363,12 +366,7 @@ impl MetaClient {
                 Err(status) => attempts.record_failure(status),
             }
         }
-        let reason = attempts.reason();
-        Err(if attempts.has_found_damage() {
-            QueryError::Damaged { group, reason }
-        } else {
-            QueryError::Unavailable { group, reason }
-        })
+        Err(attempts.query_error())
     }
 }
 

@@ -75,14 +75,16 @@ impl Objects {
         let commit = |bucket: Arc<BucketEntry>| async move {
             let group = bucket.group_of(key.as_str());
             check_blob_group(group, &object.content)?;
-            let mutation = DataMutation::PutObject {
+            let mutation = || DataMutation::PutObject {
                 bucket: bucket.bucket,
                 key: key.clone(),
                 object: object.clone(),
                 condition: condition.clone(),
             };
-            let meta = self.buckets.guarded_meta();
-            let reply = meta.mutate_data(group, mutation).await?;
+            let reply = self
+                .buckets
+                .mutate_within_quota(&bucket, group, mutation)
+                .await?;
             reply.try_map(|reply| match reply {
                 DataReply::Committed(committed) => Ok(committed),
                 _ => Err(MutateError::unexpected_reply(group)),
@@ -211,15 +213,17 @@ impl Objects {
         positions: &[usize],
         results: &mut [Deleted],
     ) -> Result<u64, MutateError> {
-        let mutation = DataMutation::DeleteObjects {
+        let mutation = || DataMutation::DeleteObjects {
             bucket: bucket.bucket,
             targets: positions
                 .iter()
                 .filter_map(|position| targets.get(*position).cloned())
                 .collect(),
         };
-        let meta = self.buckets.guarded_meta();
-        let reply = meta.mutate_data(group, mutation).await?;
+        let reply = self
+            .buckets
+            .mutate_within_quota(bucket, group, mutation)
+            .await?;
         match reply.value {
             DataReply::Deleted(deleted) if deleted.len() == positions.len() => {
                 for (position, deleted) in positions.iter().zip(deleted) {

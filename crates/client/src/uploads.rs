@@ -353,8 +353,11 @@ impl Uploads {
         mutation: DataMutation,
     ) -> Result<Indexed<DataReply>, MutateError> {
         let group = bucket.group_of(upload.key.as_str());
-        let meta = self.buckets.guarded_meta();
-        let result = meta.mutate_data(group, mutation.clone()).await;
+        let apply = || {
+            self.buckets
+                .mutate_within_quota(bucket, group, || mutation.clone())
+        };
+        let result = apply().await;
         let is_bucket_missing = result
             .as_ref()
             .is_err_and(|error| error.refusal() == Some(&Refusal::NoSuchBucket));
@@ -368,7 +371,7 @@ impl Uploads {
             return Err(Refusal::NoSuchUpload.into());
         }
         self.buckets.make_writable(&current).await?;
-        meta.mutate_data(group, mutation).await
+        apply().await
     }
 
     async fn query_upload(

@@ -8,11 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::leases::IdentityLeases;
 use crate::state::SharedEffects;
 
 /// Progress of the groups of a cluster whose metadata nodes all run in this process. Each of them needs a clone.
 #[derive(Debug, Clone, Default)]
-pub struct Frontiers(Arc<Mutex<BTreeMap<u16, Arc<Frontier>>>>);
+pub struct Frontiers {
+groups: Arc<Mutex<BTreeMap<u16, Arc<Frontier>>>>,
+/// Leases that any of the nodes has granted.
+pub(crate) leases: IdentityLeases,
+}
 
 /// Highest log index whose effects any replica of a group may show.
 #[derive(Debug, Default)]
@@ -28,7 +33,7 @@ pub(crate) struct Frontier {
 impl Frontiers {
     /// Returns the frontier of a group for one more replica.
     pub(crate) fn of(&self, group: u16) -> Arc<Frontier> {
-        let mut groups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
         let frontier = groups.entry(group).or_default();
         frontier.replicas.fetch_add(1, Ordering::Relaxed);
         Arc::clone(frontier)

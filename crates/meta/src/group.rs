@@ -256,7 +256,7 @@ impl Group {
     /// reads share one round trip to the other nodes; replicas in one process rarely need any (see `frontier`).
     pub(crate) async fn read_barrier(&self) -> Result<(), ReadError> {
         let Some(frontier) = self.tables.frontier() else {
-            return self.confirm_leadership().await;
+            return self.confirm_leadership().await.map(drop);
         };
         if !(self.is_leader() && frontier.is_reached_by(self.tables.applied_index())) {
             Box::pin(self.confirm_leadership()).await?;
@@ -266,12 +266,14 @@ impl Group {
     }
 
     /// Lets a majority confirm that this node leads, and waits until it has applied all committed entries.
-    pub(crate) async fn confirm_leadership(&self) -> Result<(), ReadError> {
+    /// Returns the confirmed term.
+    pub(crate) async fn confirm_leadership(&self) -> Result<u64, ReadError> {
         if self.quorum_loss.is_paused() {
             return Err(ReadError::NoQuorum);
         }
         let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
-        confirmed.map(drop).map_err(|error| match error {
+        let term = confirmed.map(|read| read.committed_leader_id().term);
+term.map_err(|error| match error {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
                 ReadError::NotLeader(leader_of(&forward))
             }

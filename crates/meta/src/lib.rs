@@ -18,6 +18,7 @@
 //! - New data leaves room for deletions, elections and a restart (`space`).
 //! - Damaged files are moved aside, never removed (`recovery`, `damage`, `salvage`).
 //! - Damage is found even if no request reads it (`scrub`).
+//! - A barrier is reached only when no gateway can use older identities (`leases`).
 //! - A backup has only committed changes (`backup`), and a restore reuses no id or epoch (`restore`).
 
 mod backup;
@@ -33,6 +34,7 @@ mod housekeeping;
 mod identify;
 mod keeper;
 mod label;
+mod leases;
 mod log;
 mod meta;
 mod monitor;

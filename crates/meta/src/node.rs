@@ -15,6 +15,7 @@ use crate::damage;
 use crate::failure::FailureCell;
 use crate::group::{Group, ProposeError};
 use crate::label::{ClusterIdentity, Label};
+use crate::leases::IdentityLeases;
 use crate::meta::GenesisError;
 use crate::open::OpenError;
 use crate::service::ScrubStatus;
@@ -60,6 +61,7 @@ pub(crate) struct NodeParts {
     /// Threads for long reads and for encoding snapshots.
     pub(crate) pool: CpuPool,
     pub(crate) space: Arc<Space>,
+    pub(crate) leases: IdentityLeases,
     /// Newest version of the apply rules that the cluster has activated (see `APPLY_VERSION`).
     pub(crate) activated: Arc<AtomicU32>,
     pub(crate) failure: FailureCell,
@@ -313,6 +315,8 @@ impl Node {
             tracing::error!(%dir, reason, "the metadata is damaged and no other copy can take over: requests for the damaged rows fail; keep the directory and see `cairn salvage --help`");
         }
     }
+
+pub(crate) fn leases(&self) -> &IdentityLeases { &self.parts.leases }
 
     pub(crate) fn skew(&self) -> &ClockSkew {
         &self.parts.skew

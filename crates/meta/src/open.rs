@@ -247,10 +247,9 @@ pub(crate) async fn open(
         let recovery = move || recover(&config, &metrics, &failure);
         runtime.handle().spawn_blocking(recovery)
     };
-    let recovered = match recovery.await {
-        Ok(recovered) => recovered?,
-        Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-    };
+    let recovered = recovery
+        .await
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
     let pool = CpuPool::new(POOL_THREADS)
         .map_err(|error| OpenError::Threads(std::io::Error::other(error)))?;
     let activated = Arc::new(AtomicU32::new(1));
@@ -260,7 +259,7 @@ pub(crate) async fn open(
     let starter = GroupStarter::new(StarterParts {
         storage: recovered.storage,
         raft_config: Arc::new(raft_config),
-        frontiers: config.frontiers,
+        frontiers: config.frontiers.clone(),
         heartbeat: config.heartbeat,
         election_max: config.election_max,
         clock: Arc::clone(&clock),
@@ -274,6 +273,7 @@ pub(crate) async fn open(
         name: config.name,
         allows_purge: config.allows_purge,
         started_without_cluster: recovered.label.cluster.is_none(),
+leases: config.frontiers.unwrap_or_default().leases,
         dir: config.dir,
         peers,
         clock,

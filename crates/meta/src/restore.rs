@@ -275,6 +275,13 @@ fn edit_rows(
         };
         while step(stored, drain.clone())? == Reply::Data(DataReply::Drained { more: true }) {}
     }
+    for tables in data {
+        let (view, group) = (tables.latest(), GroupId::new(tables.group()));
+        let mut overlay = Overlay::new(&view);
+        cairn_catalog::restore_shares(&mut overlay, group, &root.latest())
+            .map_err(io::Error::other)?;
+        tables.write(overlay.into_writes(), tables.applied())?;
+    }
     let record = |name: &str, value: String| MaintenanceMutation::PutWorkRecord {
         name: name.to_owned(),
         value: Bytes::from(value),

@@ -9,6 +9,7 @@ pub mod bootstrap;
 
 mod heartbeats;
 mod metadata;
+mod rates;
 mod replication;
 mod reports;
 mod slow_appends;

@@ -4,9 +4,11 @@
 use cairn_rpc::proto::meta::meta_server::Meta;
 use cairn_rpc::proto::meta::{
     ChangeMembersRequest, ChangeMembersResponse, GroupStatus, IdentifyRequest, IdentifyResponse,
-    InviteRequest, InviteResponse, MutateRequest, MutateResponse, QueryRequest, QueryResponse,
-    RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse,
-    TransferLeaderRequest, TransferLeaderResponse, mutate_response, query_response,
+    IdentityBarrierRequest, IdentityBarrierResponse, IdentityLease, InviteRequest, InviteResponse,
+    LeaseIdentitiesResponse, MutateRequest, MutateResponse, QueryRequest, QueryResponse,
+    RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest,
+    TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, WatchIdentitiesRequest,
+    WatchIdentitiesResponse, mutate_response, query_response,
 };
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
@@ -91,6 +93,34 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
             groups: self.0.status().await?,
             ..StatusResponse::default()
         }))
+    }
+
+    async fn lease_identities(
+        &self,
+        _: Request<IdentityLease>,
+    ) -> Result<Response<LeaseIdentitiesResponse>, Status> {
+        Err(unimplemented())
+    }
+
+    async fn watch_identities(
+        &self,
+        _: Request<WatchIdentitiesRequest>,
+    ) -> Result<Response<WatchIdentitiesResponse>, Status> {
+        Err(unimplemented())
+    }
+
+    async fn identity_barrier(
+        &self,
+        _: Request<IdentityBarrierRequest>,
+    ) -> Result<Response<IdentityBarrierResponse>, Status> {
+        Err(unimplemented())
+    }
+
+    async fn take_tokens(
+        &self,
+        _: Request<TakeTokensRequest>,
+    ) -> Result<Response<TakeTokensResponse>, Status> {
+        Err(unimplemented())
     }
 
     async fn identify(

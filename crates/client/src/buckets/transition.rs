@@ -24,7 +24,7 @@ pub(super) enum DeletionResult {
 
 impl Buckets {
     /// Finishes the creation or deletion of a bucket, whichever is in progress.
-    pub(super) async fn finish_transition(&self, bucket: BucketId) -> Result<(), MutateError> {
+    pub(crate) async fn finish_transition(&self, bucket: BucketId) -> Result<(), MutateError> {
         let entry = match self.directory_entry_by_id(bucket).await {
             Ok(entry) => entry,
             Err(QueryError::Refused(Refusal::NoSuchBucket)) => return Ok(()),

@@ -9,7 +9,7 @@ use cairn_runtime::random;
 use cairn_types::id::{GroupId, NodeId};
 use tonic::{Code, Request, Response, Status};
 
-use super::{Node, SharedMetaClient};
+use super::{Node, NodeStub, QueryError, SharedMetaClient};
 
 /// Timeout of the first attempt. It is short, so that a paused leader does not delay a request for long. It
 /// doubles after each attempt that times out, so that a slow leader has time to reply.
@@ -133,9 +133,14 @@ impl<'a> Attempts<'a> {
     }
 
     /// Returns whether a node has reported that the requested rows are damaged.
-    pub(super) fn has_found_damage(&self) -> bool {
+    fn has_found_damage(&self) -> bool {
         (self.last_status.as_ref()).is_some_and(|status| status.code() == Code::DataLoss)
     }
+
+/// Returns the error of a read whose attempts have all failed.
+pub(super) fn query_error(&self) -> QueryError {
+let (group, reason) = (self.group, self.reason());
+if self.has_found_damage() { QueryError::Damaged { group, reason } } else { QueryError::Unavailable { group, reason } } }
 
     /// Returns the last failure as text.
     pub(super) fn reason(&self) -> String {
@@ -179,6 +184,11 @@ impl Attempt<'_> {
         let call = async { self.node.stub.clone().mutate(self.request(message)).await };
         self.reply(Box::pin(call)).await
     }
+
+/// Makes a call other than a query or a mutation.
+pub(super) async fn call<M, T, F: Future<Output = Result<Response<T>, Status>>>(self, message: M, call: impl FnOnce(NodeStub, Request<M>) -> F) -> Result<Response<T>, Status> {
+let call = Box::pin(call(self.node.stub.clone(), self.request(message)));
+self.reply(call).await }
 
     /// Creates a request that carries the timeout of this attempt.
     fn request<T>(&self, message: T) -> Request<T> {

@@ -1,5 +1,6 @@
 //! gRPC service for mutations and queries from gateways, workers and operators.
 
+mod identities;
 mod permissions;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use cairn_types::outcome::Outcome;
 use prost::Message;
 use tonic::{Request, Response, Status};
 
+use super::rates::TokenBuckets;
 use super::{admit, members};
 use crate::group::{Group, ProposeError, ReadError};
 use crate::label::ClusterIdentity;
@@ -37,11 +39,15 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct MetadataService {
     node: Arc<Node>,
+    rates: Arc<TokenBuckets>,
 }
 
 impl MetadataService {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node }
+        Self {
+            node,
+            rates: Arc::default(),
+        }
     }
 
     fn group(&self, group: u32) -> Result<Arc<Group>, Status> {
@@ -98,10 +104,7 @@ impl MetadataService {
         guard: Option<SettingsGuard>,
         query: Query,
     ) -> Result<IndexedResult, Status> {
-        let ready = tokio::time::timeout(DEFAULT_TIMEOUT, group.read_barrier()).await;
-        ready
-            .map_err(|_| Status::deadline_exceeded("the read was not confirmed in time"))?
-            .map_err(|error| not_read(&error))?;
+        confirmed(group.read_barrier()).await?;
         let tables = Arc::clone(group.tables());
         let id = group.id();
         let read = if is_long(&query) {
@@ -177,6 +180,44 @@ impl Meta for MetadataService {
             index,
             result: Some(query_result(&result)),
         }))
+    }
+
+    async fn lease_identities(
+        &self,
+        request: Request<meta::IdentityLease>,
+    ) -> Result<Response<meta::LeaseIdentitiesResponse>, Status> {
+        let version = self.renew_lease(self.admit_serving_role(request)?).await?;
+        let version = Some((&version).into());
+        Ok(Response::new(meta::LeaseIdentitiesResponse { version }))
+    }
+
+    async fn watch_identities(
+        &self,
+        request: Request<meta::WatchIdentitiesRequest>,
+    ) -> Result<Response<meta::WatchIdentitiesResponse>, Status> {
+        let is_outdated = self.watch_lease(self.admit_serving_role(request)?).await?;
+        Ok(Response::new(meta::WatchIdentitiesResponse { is_outdated }))
+    }
+
+    async fn identity_barrier(
+        &self,
+        request: Request<meta::IdentityBarrierRequest>,
+    ) -> Result<Response<meta::IdentityBarrierResponse>, Status> {
+        self.admit_serving_role(request)?;
+        let is_reached = self.wait_for_holders().await?;
+        Ok(Response::new(meta::IdentityBarrierResponse { is_reached }))
+    }
+
+    async fn take_tokens(
+        &self,
+        request: Request<meta::TakeTokensRequest>,
+    ) -> Result<Response<meta::TakeTokensResponse>, Status> {
+        let message = self.admit_serving_role(request)?;
+        // A deposed leader must not hand out tokens beside its successor.
+        let root = self.group(GroupId::ROOT.get().into())?;
+        confirmed(root.read_barrier()).await?;
+        let now = self.node.clock().monotonic();
+        self.rates.take(message, now).map(Response::new)
     }
 
     async fn status(
@@ -332,7 +373,10 @@ fn is_long(query: &Query) -> bool {
             RootQuery::Topology { .. }
             | RootQuery::Buckets { .. }
             | RootQuery::WorkRecords { .. }
+            | RootQuery::Ledger(_)
+            | RootQuery::OwnerQuotas { .. }
             | RootQuery::ClusterKeys { .. }
+            | RootQuery::IdentityChanges { .. }
             | RootQuery::Identities { .. } => true,
             RootQuery::Bucket { .. } | RootQuery::BucketById { .. } | RootQuery::Cluster => false,
         },
@@ -356,6 +400,7 @@ fn is_long(query: &Query) -> bool {
             | DataQuery::Upload { .. }
             | DataQuery::Counters { .. }
             | DataQuery::Versioning { .. }
+            | DataQuery::Share(_)
             | DataQuery::Status => false,
         },
     }
@@ -393,6 +438,14 @@ fn not_proposed(error: &ProposeError) -> Status {
         Outcome::Refused => refused(status),
         Outcome::Unknown => unknown(status),
     }
+}
+
+/// Waits for the confirmation that a read is current.
+async fn confirmed<T>(confirming: impl Future<Output = Result<T, ReadError>>) -> Result<T, Status> {
+    tokio::time::timeout(DEFAULT_TIMEOUT, confirming)
+        .await
+        .map_err(|_| Status::deadline_exceeded("the read was not confirmed in time"))?
+        .map_err(|error| not_read(&error))
 }
 
 fn not_read(error: &ReadError) -> Status {

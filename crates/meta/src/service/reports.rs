@@ -43,7 +43,7 @@ impl ReportService {
             return false;
         };
         let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, root.confirm_leadership()).await;
-        matches!(confirmed, Ok(Ok(())))
+        matches!(confirmed, Ok(Ok(_)))
     }
 }
 

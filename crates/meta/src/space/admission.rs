@@ -77,6 +77,8 @@ pub(crate) fn admit<'a>(
 fn growth(mutation: &Mutation) -> Growth {
     let mutation = match mutation {
         Mutation::Root(RootMutation::ReserveBucket { .. }) => return Growth::Data,
+        // Taking a right away also writes records, so that has to work on a full disk.
+        Mutation::Root(RootMutation::Identity(transaction)) if transaction.accounts.is_empty() => return Growth::Little,
         // These must never be refused, because processes register nodes, pools and users when they start,
         // and repair has to go on. The maintenance state, the work records and the cluster keys are bounded.
         Mutation::Root(_) => return Growth::Essential,
@@ -110,6 +112,7 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::RaiseHorizon { .. }
         | DataMutation::ForgetBlobs { .. }
         | DataMutation::MarkRepaired { .. }
+        | DataMutation::SetAllowance(_)
         | DataMutation::RunCleanup => Growth::Essential,
         DataMutation::Lifecycle(mutation) => lifecycle_growth(mutation),
     }

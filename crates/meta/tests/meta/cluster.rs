@@ -21,10 +21,10 @@ use crate::harness::{
     members, mutate, now, put_request,
 };
 
-struct Cluster {
-    net: Net,
+pub(crate) struct Cluster {
+    pub(crate) net: Net,
     dirs: Vec<TempDir>,
-    nodes: Vec<Running>,
+    pub(crate) nodes: Vec<Running>,
     snapshot_entries: u64,
     frontiers: Option<Frontiers>,
 }
@@ -40,7 +40,7 @@ impl Cluster {
     }
 
     /// Starts a cluster whose nodes share `frontiers`, as in `cairn dev`.
-    async fn start_with(
+    pub(crate) async fn start_with(
         third: &SharedClock,
         snapshot_entries: u64,
         frontiers: Option<Frontiers>,
@@ -94,7 +94,7 @@ impl Cluster {
         self.nodes.iter().find(|node| node.id == id).unwrap()
     }
 
-    fn take(&mut self, id: u64) -> Running {
+    pub(crate) fn take(&mut self, id: u64) -> Running {
         let at = self.nodes.iter().position(|node| node.id == id).unwrap();
         self.nodes.remove(at)
     }

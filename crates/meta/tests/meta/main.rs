@@ -8,5 +8,6 @@
 mod cluster;
 mod damage;
 mod harness;
+mod identities;
 mod single;
 mod sockets;

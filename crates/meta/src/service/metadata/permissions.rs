@@ -91,6 +91,7 @@ fn check_owner(holder: &Holder, topology: &Topology, node: NodeId) -> Result<(),
 mod tests {
     use cairn_types::cluster::{Disk, Location, StorageNode};
     use cairn_types::id::{BucketId, ClusterId, DiskId, Epoch, PoolId};
+use cairn_types::namespace::identity::{IdentityTransaction, IdentityVersion};
     use cairn_types::namespace::{Control, DataQuery, MaintenanceMutation};
 
     use super::*;
@@ -171,6 +172,7 @@ mod tests {
             after: None,
             limit: 1,
         });
+let records = Query::Root(RootQuery::IdentityChanges { after: IdentityVersion::default() });
         let keys = Query::Root(RootQuery::ClusterKeys {
             from: String::new(),
             limit: 1,
@@ -187,9 +189,11 @@ mod tests {
             let pause = MaintenanceMutation::SetControl(Control::RepairPaused(true));
             let pause = RootMutation::Maintenance(pause);
             assert_eq!(permits(&holder, pause).await, serves, "{holder}");
-            for query in [&users, &keys, &Query::Data(DataQuery::Status)] {
+            for query in [&users, &records, &keys, &Query::Data(DataQuery::Status)] {
                 assert_eq!(check_query(&holder, query).is_ok(), serves, "{holder}");
             }
+let commit = RootMutation::Identity(IdentityTransaction::default());
+assert_eq!(permits(&holder, commit).await, serves, "{holder}");
             let retire = RootMutation::RetireMeta { node };
             assert_eq!(permits(&holder, retire).await, serves, "{holder}");
             let activate = RootMutation::ActivateApplyVersion { version: 1 };
