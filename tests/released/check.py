@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from botocore.client import BaseClient
-from store import EXPIRING_BUCKET, LARGE_BUCKET, Json, Server, answer, describe_buckets, serve
+from store import EXPIRING_BUCKET, LARGE_BUCKET, RULES_BUCKET, Json, Server, answer, describe_buckets, serve
 
 # Keys of the unfinished uploads that were created without a checksum algorithm.
 UPLOADS_WITHOUT_ALGORITHM = ("unfinished", "open-plain")
@@ -123,15 +123,33 @@ def check_expiration(s3: BaseClient) -> Iterator[str]:
     }
     rules = [rule | {"Status": "Enabled"} for rule in (tagged, leftovers)]
     s3.put_bucket_lifecycle_configuration(Bucket=EXPIRING_BUCKET, LifecycleConfiguration={"Rules": rules})
+    yield from check_only_untagged_remains(s3, EXPIRING_BUCKET)
 
+
+def check_recorded_rules(s3: BaseClient) -> Iterator[str]:
+    s3.put_object_tagging(Bucket=RULES_BUCKET, Key="to-tag", Tagging={"TagSet": [{"Key": "age", "Value": "old"}]})
+    yield from check_only_untagged_remains(s3, RULES_BUCKET)
+
+
+def check_only_untagged_remains(s3: BaseClient, bucket: str) -> Iterator[str]:
     def remaining() -> list[str]:
-        listed = s3.list_object_versions(Bucket=EXPIRING_BUCKET) | s3.list_multipart_uploads(Bucket=EXPIRING_BUCKET)
+        listed = s3.list_object_versions(Bucket=bucket) | s3.list_multipart_uploads(Bucket=bucket)
         return [row["Key"] for kind in ("Versions", "DeleteMarkers", "Uploads") for row in listed.get(kind, [])]
 
     deadline = time.monotonic() + EXPIRATION_TIMEOUT_SECONDS
     while len(remaining()) > 1 and time.monotonic() < deadline:
         time.sleep(0.1)
     yield from differences(["untagged"], remaining(), "after the expiration")
+
+
+def check_user_policies(server: Server, manifest: Json) -> Iterator[str]:
+    """Gives a policy to each user that was stored before identity policies existed."""
+    iam = server.client(manifest["root"], "iam")
+    denial = json.dumps({"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Action": "s3:*", "Resource": "*"}})
+    for user in (user for user in manifest["users"] if not user.get("suspended")):
+        iam.put_user_policy(UserName=user["id"], PolicyName="denial", PolicyDocument=denial)
+        found = answer(server.client(user).list_buckets).get("error")
+        yield from differences("AccessDenied", found, f"policy of {user['id']}")
 
 
 def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
@@ -150,6 +168,9 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
                 yield from check_encrypted_copies(server.client(root), expected)
                 if EXPIRING_BUCKET in expected:
                     yield from check_expiration(server.client(root))
+                if RULES_BUCKET in expected:
+                    yield from check_recorded_rules(server.client(root))
+                yield from check_user_policies(server, manifest)
 
 
 def main() -> int:

@@ -35,6 +35,8 @@ BUCKET_SETTINGS = [
 LARGE_BUCKET = "many"
 # Bucket that gets lifecycle rules. Its current objects have the tag age=old, except for the key "untagged".
 EXPIRING_BUCKET = "expiring"
+# Bucket with a recorded rule that expires objects with the tag age=old. Its keys are "to-tag" and "untagged".
+RULES_BUCKET = "with-rules"
 
 
 @dataclass
@@ -42,9 +44,9 @@ class Server:
     process: subprocess.Popen[str]
     endpoint: str
 
-    def client(self, user: Json) -> BaseClient:
+    def client(self, user: Json, service: str = "s3") -> BaseClient:
         return boto3.client(
-            "s3",
+            service,
             endpoint_url=self.endpoint,
             aws_access_key_id=user["access_key"],
             aws_secret_access_key=user["secret_key"],
@@ -54,7 +56,9 @@ class Server:
 
 
 @contextlib.contextmanager
-def serve(binary: Path, directories: list[Path], root: Json, master_key: str, **variables: str) -> Iterator[Server]:
+def serve(
+    binary: Path, directories: list[Path], root: Json, master_key: str, *options: str, **variables: str
+) -> Iterator[Server]:
     """Starts a server and waits until it is ready. Its log goes to stderr."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("CAIRN_")} | {
         "CAIRN_ROOT_ACCESS_KEY": root["access_key"],
@@ -63,7 +67,7 @@ def serve(binary: Path, directories: list[Path], root: Json, master_key: str, **
         **variables,
     }
     addresses = ["--address", "127.0.0.1:0", "--console-address", "127.0.0.1:0"]
-    command = ["setpriv", "--pdeathsig", "KILL", "--", binary, "dev", *addresses, *directories]
+    command = ["setpriv", "--pdeathsig", "KILL", "--", binary, "dev", *addresses, *options, *directories]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment, text=True) as process:
         try:
             yield Server(process, wait_for_endpoint(process))
