@@ -1,12 +1,14 @@
 //! Per-bucket metrics for the number of objects and their total size.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_client::{Buckets, QueryError};
 use cairn_runtime::Metrics;
 use cairn_runtime::metrics::gauge_value;
 use cairn_types::name::BucketName;
+
+use crate::quotas;
 
 /// Maximum number of buckets that get metrics. If there are more, the first ones in name order are used.
 const BUCKETS_MAX: u32 = 1_000;
@@ -15,7 +17,7 @@ const BUCKETS_MAX: u32 = 1_000;
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Pause after each bucket, which limits the load on the metadata to 20 queries a second.
-const BUCKET_INTERVAL: Duration = Duration::from_millis(50);
+pub(crate) const BUCKET_INTERVAL: Duration = Duration::from_millis(50);
 
 const GAUGES: [&str; 3] = [
     "cairn_bucket_objects",
@@ -23,13 +25,17 @@ const GAUGES: [&str; 3] = [
     "cairn_bucket_stored_bytes",
 ];
 
-/// Keeps the metrics of buckets up to date, until the future is dropped. A bucket whose data group is
+/// Keeps the metrics of buckets and owners up to date, until the future is dropped. A bucket whose data group is
 /// unavailable keeps its last values.
 pub async fn run(buckets: Buckets, metrics: Metrics) {
     let mut exported = BTreeSet::new();
+    let mut owners = BTreeMap::new();
     loop {
         if let Err(error) = update(&buckets, &metrics, &mut exported).await {
             tracing::debug!(%error, "failed to list the buckets for their metrics");
+        }
+        if let Err(error) = quotas::metrics::update(&buckets, &metrics, &mut owners).await {
+            tracing::debug!(%error, "failed to list the quotas for their metrics");
         }
         tokio::time::sleep(PASS_INTERVAL).await;
     }

@@ -4,6 +4,7 @@ mod canned_policy;
 mod desired;
 mod spec;
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use cairn_client::settings::BucketWithSettings;
@@ -27,8 +28,9 @@ pub use spec::{
 };
 
 use crate::manage::ChangeError;
-use crate::provision::{Conflict, ProvisionError, Tenants};
-use crate::status::{Size, counted, table};
+use crate::provision::{Conflict, Principals, ProvisionError};
+use crate::quotas::LimitsEdit;
+use crate::status::{Size, table};
 
 /// Name by which files and tables refer to the root user, whose canonical id differs between clusters.
 const ROOT_NAME: &str = "root";
@@ -77,7 +79,7 @@ pub struct Bucket {
     pub bytes: u64,
     /// Total size of all versions and of the parts of open uploads. The quota limits this size.
     pub stored_bytes: u64,
-    /// Limits on `stored_bytes` and `objects`.
+    /// Limits on `stored_bytes`, `objects` and the rate of requests.
     pub quota: QuotaLimits,
     /// Number that increases with each change of the bucket's settings.
     pub settings_epoch: u64,
@@ -95,14 +97,17 @@ pub struct QuotaEdit {
     /// New limit on the number of objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects: Option<Limit>,
+    /// New limit on the rate of requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests_per_second: Option<Limit<NonZeroU32>>,
 }
 
-/// New value for one of the two limits of a quota.
+/// New value for one limit of a quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Limit {
+pub struct Limit<T = u64> {
     /// Largest value that is allowed; `None` removes the limit.
-    pub max: Option<u64>,
+    pub max: Option<T>,
 }
 
 /// Result of provisioning a bucket, in the format of `cairn admin provision --json`.
@@ -120,6 +125,10 @@ impl BucketAdmin {
     /// Creates a `BucketAdmin` that sends its requests through `buckets`.
     pub fn new(buckets: Buckets, options: BucketOptions) -> Self {
         Self { buckets, options }
+    }
+
+    pub(crate) const fn client(&self) -> &Buckets {
+        &self.buckets
     }
 
     /// Returns all buckets, sorted by name.
@@ -150,16 +159,28 @@ impl BucketAdmin {
         for _ in 0..ATTEMPTS {
             let current = self.find(&name).await?.ok_or_else(missing)?;
             let before = current.settings.quota;
-            let quota = Quota {
-                bytes: edit.bytes.map_or(before.bytes, |limit| limit.max),
-                objects: edit.objects.map_or(before.objects, |limit| limit.max),
+            let limits = LimitsEdit {
+                bytes: edit.bytes,
+                objects: edit.objects,
+                requests_per_second: edit.requests_per_second,
             };
+            let quota = limits.apply(before);
             if quota != before {
                 if !self.store(&current, &[SettingChange::Quota(quota)]).await? {
                     continue;
                 }
-                let (bytes, objects) = (quota.bytes, quota.objects);
-                tracing::info!(bucket = edit.bucket, bytes, objects, "changed a quota");
+                let Quota {
+                    bytes,
+                    objects,
+                    requests_per_second,
+                } = quota;
+                tracing::info!(
+                    bucket = edit.bucket,
+                    bytes,
+                    objects,
+                    requests_per_second,
+                    "changed a quota"
+                );
             }
             return unless_missing(self.describe(current.bucket).await)?.ok_or_else(missing);
         }
@@ -190,7 +211,7 @@ impl BucketAdmin {
     pub(crate) async fn check(
         &self,
         spec: &BucketSpec,
-        users: &Tenants,
+        users: &Principals,
     ) -> Result<(), ProvisionError> {
         let (desired, owner) = self.resolve(spec, users)?;
         let current = self.find(&desired.name).await?;
@@ -202,7 +223,7 @@ impl BucketAdmin {
     pub(crate) async fn provision(
         &self,
         spec: &BucketSpec,
-        users: &Tenants,
+        users: &Principals,
     ) -> Result<BucketChangeResult, ProvisionError> {
         let (mut desired, owner) = self.resolve(spec, users)?;
         if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy {
@@ -275,19 +296,20 @@ impl BucketAdmin {
     fn resolve<'a>(
         &'a self,
         spec: &'a BucketSpec,
-        users: &Tenants,
+        users: &Principals,
     ) -> Result<(DesiredBucket, Option<&'a str>), Conflict> {
         let BucketOptions {
             root_id, dialect, ..
         } = &self.options;
         let desired = spec.validate(*dialect)?;
-        if !dialect.accepts_lax_policies() {
-            desired.check_principals(users, root_id)?;
+        if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy
+            && !dialect.accepts_lax_policies()
+        {
+            users.check(parsed, root_id)?;
         }
-        let is_user = |id| CanonicalId::parse(id).is_ok_and(|id| users.contains_key(&id));
         let owner = match spec.owner.as_deref() {
             None => None,
-            Some(id) if is_user(id) || id == root_id.as_str() => Some(id),
+            Some(id) if users.get(id).is_some() || id == root_id.as_str() => Some(id),
             Some(ROOT_NAME) => Some(root_id.as_str()),
             Some(id) => {
                 let reason = format!("user {id} does not exist: add the user to the file");
@@ -396,10 +418,7 @@ impl BucketAdmin {
             objects: counters.objects,
             bytes: counters.bytes,
             stored_bytes: counters.version_bytes.saturating_add(counters.part_bytes),
-            quota: QuotaLimits {
-                bytes: settings.quota.bytes,
-                objects: settings.quota.objects,
-            },
+            quota: settings.quota.into(),
             settings_epoch: settings.epoch.get(),
         })
     }
@@ -414,18 +433,13 @@ pub fn buckets_table(buckets: &[Bucket]) -> String {
         } else {
             &bucket.owner
         };
-        let QuotaLimits { bytes, objects } = bucket.quota;
-        let limits = [
-            bytes.map(|bytes| Size(bytes).to_string()),
-            objects.map(|objects| counted(objects, "object")),
-        ];
         [
             bucket.name.clone(),
             owner.to_owned(),
             bucket.objects.to_string(),
             Size(bucket.bytes).to_string(),
             Size(bucket.stored_bytes).to_string(),
-            limits.into_iter().flatten().collect::<Vec<_>>().join(", "),
+            bucket.quota.to_string(),
         ]
     })
 }
@@ -551,7 +565,10 @@ mod tests {
                 ..BucketSpec::default()
             };
             let admin = bucket_admin(FullNode(active_format), &tasks);
-            let error = admin.provision(&spec, &Tenants::new()).await.unwrap_err();
+            let error = admin
+                .provision(&spec, &Principals::default())
+                .await
+                .unwrap_err();
             let case = format!("{action} in format {active_format}");
             assert_eq!(error.to_string(), expected.to_string(), "{case}");
         }

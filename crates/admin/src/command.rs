@@ -22,7 +22,7 @@ use crate::console::{StopStatus, api, stop, users as paths};
 use crate::manage::ChangeResult;
 use crate::provision::{Declaration, Provisioned, Rejection};
 use crate::status::ClusterStatus;
-use crate::users::{User, UserChangeResult, UserEdit, UserSpec};
+use crate::users::{Subject, User, UserChangeResult, UserEdit, UserSpec};
 
 /// Timeout for a request that changes nothing.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -263,17 +263,18 @@ impl AdminClient {
         Ok(serde_json::from_slice(&response)?)
     }
 
-    /// Changes users or access keys. `now` is the time of the signature.
+    /// Changes users, accounts or access keys. `now` is the time of the signature.
     ///
     /// # Errors
     /// See `change`.
     pub async fn change_user(
         &self,
+        subject: Subject,
         change: &UserChange,
         now: Timestamp,
     ) -> Result<UserChangeResult, CommandError> {
-        let response = self.send_change(change.request(), now).await?;
-        Ok(serde_json::from_slice(&response)?)
+        let response = self.send_change(change.request(subject), now).await;
+        Ok(serde_json::from_slice(&response.map_err(explain_old)?)?)
     }
 
     /// Returns all buckets with their usage. `now` is the time of the signature.
@@ -528,13 +529,17 @@ impl ClusterChange {
 
 impl UserChange {
     /// Returns the path and the body of the request.
-    fn request(&self) -> (&'static str, Bytes) {
+    fn request(&self, subject: Subject) -> (&'static str, Bytes) {
+        let path = |of_user, of_account| match subject {
+            Subject::User => of_user,
+            Subject::Account => of_account,
+        };
         match self {
-            Self::Add(spec) => (paths::ADD_USER, json(spec)),
-            Self::Edit(edit) => (paths::EDIT_USER, json(edit)),
+            Self::Add(spec) => (path(paths::ADD_USER, paths::ADD_ACCOUNT), json(spec)),
+            Self::Edit(edit) => (path(paths::EDIT_USER, paths::EDIT_ACCOUNT), json(edit)),
             Self::Remove { id } => {
                 let body = paths::UserReference { id: id.clone() };
-                (paths::REMOVE_USER, json(&body))
+                (path(paths::REMOVE_USER, paths::REMOVE_ACCOUNT), json(&body))
             }
             Self::AddKey {
                 id,
@@ -547,7 +552,7 @@ impl UserChange {
                     access_key: access_key.clone(),
                     secret_key: secret,
                 };
-                (paths::ADD_KEY, json(&body))
+                (path(paths::ADD_KEY, paths::ADD_ACCOUNT_KEY), json(&body))
             }
             Self::RemoveKey { access_key } => {
                 let access_key = access_key.clone();

@@ -29,6 +29,7 @@ pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
 pub use stop::{StopControl, StopState, StopStatus};
 
 use crate::buckets::BucketAdmin;
+use crate::explain::Explainer;
 use crate::manage::ClusterManager;
 use crate::master_key::MasterKeys;
 use crate::monitor::Monitor;
@@ -112,6 +113,8 @@ pub struct Admin {
     pub manager: ClusterManager,
     /// Manages users and access keys.
     pub users: Users,
+    /// Decides requests as a gateway does.
+    pub explainer: Explainer,
     /// Manages buckets and their quotas.
     pub buckets: BucketAdmin,
     /// Manages the cluster keys, and reseals data keys.

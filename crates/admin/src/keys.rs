@@ -2,7 +2,7 @@
 
 pub mod reseal;
 
-use cairn_keys::{DEFAULT_KEY, KeyError, key_name};
+use cairn_keys::{DEFAULT_KEY, IDENTITY_KEY, KeyError, key_name};
 use cairn_types::encryption::{ClusterKey, KeyVersion};
 use cairn_types::namespace::ENCRYPTION_VERSION;
 use serde::{Deserialize, Serialize};
@@ -83,10 +83,16 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<Key>, ChangeError> {
 
 pub(crate) async fn change(admin: &Admin, request: KeyChange) -> Result<Key, ChangeError> {
     admin.manager.require_format(ENCRYPTION_VERSION).await?;
-    let name = key_name(&request.name).ok_or(KeyError::InvalidName)?;
+    let name = match request.name.as_str() {
+        IDENTITY_KEY => IDENTITY_KEY,
+        typed => key_name(typed).ok_or(KeyError::InvalidName)?,
+    };
     let (keys, action) = (admin.keys.cluster_keys(), request.action);
     if let (KeyAction::Create | KeyAction::Rotate, Some(master)) = (action, &admin.master_keys) {
-        master.check(&admin.users.identities().await?, &keys.list().await?)?;
+        master.check(
+            admin.users.directory().await?.accounts(),
+            &keys.list().await?,
+        )?;
     }
     let key = match action {
         KeyAction::Create => keys.create(name).await?,
@@ -104,7 +110,7 @@ pub(crate) async fn change(admin: &Admin, request: KeyChange) -> Result<Key, Cha
 /// Refuses a rotation that could not be completed.
 fn check_rotation(name: &str, keys: &[ClusterKey]) -> Result<(), ChangeError> {
     match keys.iter().find(|key| key.name == name) {
-        None if name != DEFAULT_KEY => Err(ChangeError::NoSuch(format!(
+        None if ![DEFAULT_KEY, IDENTITY_KEY].contains(&name) => Err(ChangeError::NoSuch(format!(
             "key {name:?} does not exist in the cluster: if it is in Vault, rotate it there, and run `cairn admin key reseal`"
         ))),
         Some(key) if !key.is_enabled => Err(KeyError::Disabled(key.name.clone()).into()),
@@ -146,6 +152,7 @@ impl From<KeyError> for ChangeError {
             | KeyError::Damaged
             | KeyError::Exists(_)
             | KeyError::InvalidName
+            | KeyError::Reserved
             | KeyError::BuiltIn => Self::Refused(error.to_string()),
         }
     }

@@ -3,6 +3,7 @@
 //! The console listens on its own address. `/-/live`, `/-/ready`, `/-/writable` and `/metrics` need no
 //! authentication; `/admin/v1/…` requires `SigV4` signatures with the root key for the service `cairn-admin`.
 
+pub mod accounts;
 pub mod backup;
 pub mod bucket_metrics;
 pub mod buckets;
@@ -15,6 +16,7 @@ pub mod console;
 pub mod convert;
 pub mod disks;
 pub mod drain;
+pub mod explain;
 pub mod keys;
 pub mod manage;
 pub mod master_key;
@@ -22,6 +24,7 @@ pub mod meta_scrub;
 mod monitor;
 pub mod move_group;
 pub mod provision;
+pub mod quotas;
 pub mod rebalance;
 pub mod removal;
 pub mod repair;

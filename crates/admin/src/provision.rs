@@ -1,26 +1,29 @@
-//! Makes the users and buckets of a cluster match the entries of a provisioning file.
+//! Makes the accounts, users and buckets of a cluster match the entries of a provisioning file.
 //!
 //! Provisioning has two phases. `Admin::check` compares all entries with the cluster and changes nothing.
 //! `Admin::provision` then applies one entry at a time. A file that conflicts with the cluster therefore has
 //! no effect, unless another client causes the conflict between the two phases.
 
-use std::collections::{BTreeMap, HashSet};
+mod principals;
+
+use std::collections::HashSet;
 use std::fmt::Display;
 
-use cairn_client::Identities;
-use cairn_iam::CanonicalId;
+use cairn_types::namespace::IDENTITY_VERSION;
 use cairn_types::namespace::root::BucketEntry;
 use serde::{Deserialize, Serialize};
 
-use crate::Admin;
+pub(crate) use principals::Principals;
+
 use crate::buckets::{BucketChangeResult, BucketSpec};
 use crate::manage::ChangeError;
-use crate::users::{UserChangeResult, UserForecast, UserSpec};
+use crate::users::{self, Subject, UserChangeResult, UserForecast, UserSpec};
+use crate::{Admin, accounts};
 
-/// Tenant of each user, by the user's id. The text is empty for a user without a tenant.
-pub(crate) type Tenants = BTreeMap<CanonicalId, String>;
+/// Path of the endpoint that responds when all provisioned entries hold on every gateway.
+pub const BARRIER_PATH: &str = "/admin/v1/identity-barrier";
 
-/// Entry of a provisioning file: a user or a bucket that must exist, or must not exist.
+/// Entry of a provisioning file: an account, a user or a bucket that must exist, or must not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Declaration {
@@ -28,6 +31,10 @@ pub enum Declaration {
     AbsentBucket(String),
     /// The user with this id must not exist.
     AbsentUser(String),
+    /// The account with this number must not exist.
+    AbsentAccount(String),
+    /// The account must exist with these attributes, and its root with this access key.
+    Account(UserSpec),
     /// The user must exist with these attributes and this access key.
     User(UserSpec),
     /// The bucket must exist with these settings.
@@ -38,7 +45,7 @@ pub enum Declaration {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Provisioned {
-    /// Result for a user, which has the field `id`.
+    /// Result for a user or an account, which has the field `id`.
     User(UserChangeResult),
     /// Result for a bucket, which has the field `bucket`.
     Bucket(BucketChangeResult),
@@ -80,8 +87,8 @@ impl Declaration {
     pub fn order(&self) -> u8 {
         match self {
             Self::AbsentBucket(_) => 0,
-            Self::AbsentUser(_) => 1,
-            Self::User(_) => 2,
+            Self::AbsentUser(_) | Self::AbsentAccount(_) => 1,
+            Self::User(_) | Self::Account(_) => 2,
             Self::Bucket(_) => 3,
         }
     }
@@ -91,6 +98,8 @@ impl Declaration {
         match self {
             Self::AbsentBucket(name) => format!("bucket {name}"),
             Self::AbsentUser(id) => format!("user {id}"),
+            Self::AbsentAccount(id) => format!("account {id}"),
+            Self::Account(spec) => format!("account {}", spec.id.as_deref().unwrap_or_default()),
             Self::User(spec) => format!("user {}", spec.id.as_deref().unwrap_or_default()),
             Self::Bucket(spec) => format!("bucket {}", spec.name),
         }
@@ -104,6 +113,11 @@ impl Provisioned {
             Self::User(result) => &result.done,
             Self::Bucket(result) => &result.done,
         }
+    }
+
+    /// Whether a user or an account has changed, which holds on all gateways only after the barrier.
+    pub const fn needs_barrier(&self) -> bool {
+        matches!(self, Self::User(UserChangeResult { changed: true, .. }))
     }
 
     /// Logs the result. The log line contains no secret.
@@ -135,18 +149,19 @@ impl Admin {
     /// # Errors
     /// `ChangeError::Unavailable`.
     pub async fn check(&self, entries: &[Declaration]) -> Result<Option<Rejection>, ChangeError> {
-        let identities = self.users.identities().await?;
-        let mut users = UserForecast::new(&self.users, &identities);
+        let directory = self.users.directory().await?;
+        let mut users = UserForecast::new(&self.users, &directory);
         let remaining = self.buckets_that_block_deletions(entries).await?;
         for (index, entry) in entries.iter().enumerate() {
             let checked = match entry {
                 Declaration::AbsentBucket(name) => self.buckets.check_removal(name).await,
-                Declaration::AbsentUser(id) => match check_owns_none(id, &remaining) {
-                    Ok(()) => users.remove(id),
-                    Err(conflict) => Err(conflict.into()),
-                },
-                Declaration::User(spec) => users.provision(spec),
-                Declaration::Bucket(spec) => self.buckets.check(spec, users.tenants()).await,
+                Declaration::AbsentUser(id) => users.remove(Subject::User, id, &remaining),
+                Declaration::AbsentAccount(id) => users.remove(Subject::Account, id, &remaining),
+                Declaration::User(spec) => self.check_owner(&mut users, Subject::User, spec).await,
+                Declaration::Account(spec) => {
+                    self.check_owner(&mut users, Subject::Account, spec).await
+                }
+                Declaration::Bucket(spec) => self.buckets.check(spec, users.principals()).await,
             };
             let conflict = match checked {
                 Ok(()) => continue,
@@ -170,15 +185,36 @@ impl Admin {
             Declaration::AbsentBucket(name) => {
                 Provisioned::Bucket(self.buckets.remove(name).await?)
             }
-            Declaration::AbsentUser(id) => Provisioned::User(self.users.ensure_absent(id).await?),
-            Declaration::User(spec) => Provisioned::User(self.users.provision(spec).await?),
+            Declaration::AbsentUser(id) => {
+                let directory = self.users.directory().await?;
+                absent(id, self.users.remove_stored(&directory, id).await)?
+            }
+            Declaration::AbsentAccount(id) => absent(id, accounts::remove(self, id).await)?,
+            Declaration::Account(spec) => {
+                Provisioned::User(self.provision_owner(Subject::Account, spec).await?)
+            }
+            Declaration::User(spec) => {
+                Provisioned::User(self.provision_owner(Subject::User, spec).await?)
+            }
             Declaration::Bucket(spec) => {
-                let users = tenants(&self.users.identities().await?);
+                let users = Principals::new(&self.users.directory().await?);
                 Provisioned::Bucket(self.buckets.provision(spec, &users).await?)
             }
         };
         done.log();
         Ok(done)
+    }
+
+    async fn check_owner(
+        &self,
+        users: &mut UserForecast<'_>,
+        subject: Subject,
+        spec: &UserSpec,
+    ) -> Result<(), ProvisionError> {
+        if subject == Subject::Account || spec.quota.is_some() {
+            self.manager.require_format(IDENTITY_VERSION).await?;
+        }
+        users.provision(subject, spec)
     }
 
     /// Returns the buckets that could prevent the deletion of a user: all that the entries do not delete.
@@ -187,7 +223,12 @@ impl Admin {
         &self,
         entries: &[Declaration],
     ) -> Result<Vec<BucketEntry>, ChangeError> {
-        let deletes_user = |entry| matches!(entry, &Declaration::AbsentUser(_));
+        let deletes_user = |entry| {
+            matches!(
+                entry,
+                &(Declaration::AbsentUser(_) | Declaration::AbsentAccount(_))
+            )
+        };
         if !entries.iter().any(deletes_user) {
             return Ok(Vec::new());
         }
@@ -211,17 +252,30 @@ impl From<ProvisionError> for ChangeError {
     }
 }
 
-pub(crate) fn tenants(identities: &Identities) -> Tenants {
-    let accounts = identities.entries().iter().map(|entry| &entry.account);
-    accounts
-        .map(|account| (account.id.clone(), account.tenant.clone()))
-        .collect()
+pub(crate) async fn barrier(admin: &Admin) -> Result<(), ChangeError> {
+    admin.users.barrier().await;
+    Ok(())
 }
 
-fn check_owns_none(id: &str, buckets: &[BucketEntry]) -> Result<(), Conflict> {
+/// Converts the result of a deletion, which also succeeds if the user or account does not exist.
+fn absent(
+    id: &str,
+    removed: Result<UserChangeResult, ChangeError>,
+) -> Result<Provisioned, ChangeError> {
+    Ok(Provisioned::User(match removed {
+        Err(ChangeError::NoSuch(text)) => users::done(&id, false, text),
+        removed => removed?,
+    }))
+}
+
+pub(crate) fn check_owns_none(
+    subject: Subject,
+    id: &str,
+    buckets: &[BucketEntry],
+) -> Result<(), Conflict> {
     match buckets.iter().find(|bucket| bucket.owner == id) {
         Some(BucketEntry { name, .. }) => {
-            let reason = format!("the user owns bucket {name}: delete the bucket first");
+            let reason = format!("the {subject} owns bucket {name}: delete the bucket first");
             Err(Conflict::of("absent", reason))
         }
         None => Ok(()),

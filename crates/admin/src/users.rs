@@ -3,24 +3,34 @@
 //! Secrets are encrypted before they are stored. They are returned only once, when a key is created.
 
 mod forecast;
+mod iam;
+mod listing;
+mod subject;
 
-use cairn_client::{Accounts, Identities};
+use std::fmt::Display;
+use std::sync::Arc;
+
+use cairn_client::Identities;
+use cairn_identity::{Directory, IdentityError, IdentityService, UserKind};
 use cairn_kms::{KeyRing, OpenError, Purpose};
 use cairn_runtime::{Secret, random};
 use cairn_types::account::{
-    AccessKeyId, Account, AccountEntry, CanonicalId, EmailAddress, IssuedKey, SealedSecret,
+    AccessKeyId, Account, CanonicalId, EmailAddress, IssuedKey, SealedSecret,
 };
 use cairn_types::namespace::AccountMutation;
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use forecast::UserForecast;
+pub use listing::{Key, User, users_table};
+pub(crate) use listing::{key_ids, state};
+pub use subject::Subject;
 
+use crate::buckets::QuotaLimits;
 use crate::manage::ChangeError;
 use crate::master_key::{ClusterKeyList, MasterKeys};
-use crate::status::table;
 
-/// Description of a user to create or provision. `Debug` omits the secret.
+/// Description of a user or an account to create or provision. `Debug` omits the secret.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserSpec {
@@ -42,6 +52,9 @@ pub struct UserSpec {
     /// Secret of the access key; generated if `None`. Required in provisioning files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<String>,
+    /// Quota, only for provisioning; `None` keeps the current one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<QuotaLimits>,
 }
 
 impl std::fmt::Debug for UserSpec {
@@ -70,36 +83,6 @@ pub struct UserEdit {
     pub suspended: Option<bool>,
 }
 
-/// User, without secrets.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct User {
-    /// Canonical id.
-    pub id: String,
-    /// Tenant that the user belongs to; empty if there is none.
-    pub tenant: String,
-    /// Human-readable name.
-    pub display_name: String,
-    /// E-mail address; empty if the user has none.
-    pub email: String,
-    /// Creation time, in milliseconds since 1970.
-    pub created_ms: u64,
-    /// Whether the user is suspended: requests signed with its keys are rejected.
-    pub suspended: bool,
-    /// Access keys of the user.
-    pub keys: Vec<Key>,
-}
-
-/// Access key, without its secret.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Key {
-    /// Access key id, the public part of the key.
-    pub access_key: String,
-    /// Creation time, in milliseconds since 1970.
-    pub created_ms: u64,
-    /// Whether requests signed with the key are accepted.
-    pub active: bool,
-}
-
 /// Result of a change, in the format of `cairn admin user … --json`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserChangeResult {
@@ -117,72 +100,94 @@ pub struct UserChangeResult {
     pub done: String,
 }
 
-/// Users of a cluster.
+/// Users of a cluster, or the roots of its accounts. A change holds on all gateways after `barrier`, or else
+/// after two seconds.
 #[derive(Clone)]
 pub struct Users {
-    accounts: Accounts,
+    service: IdentityService,
     master_keys: Option<MasterKeys>,
-    root_key: String,
     cluster_keys: ClusterKeyList,
+    subject: Subject,
 }
 
 impl Users {
-    /// Creates a `Users` that manages the users in `accounts`. `root_key` is the access key id of the root
-    /// user; no other user can have it. Without a master key, access keys cannot be created.
+    /// Creates a `Users` that manages the users of `service`. Without a master key, access keys cannot be created.
     pub fn new(
-        accounts: Accounts,
+        service: IdentityService,
         master_keys: Option<MasterKeys>,
-        root_key: String,
         cluster_keys: ClusterKeyList,
     ) -> Self {
         Self {
-            accounts,
+            service,
             master_keys,
-            root_key,
             cluster_keys,
+            subject: Subject::User,
         }
     }
 
-    /// Returns all users, sorted by id.
-    ///
-    /// # Errors
-    /// `ChangeError::Unavailable`.
-    pub async fn list(&self) -> Result<Vec<User>, ChangeError> {
-        let identities = self.identities().await?;
-        Ok(identities.entries().iter().map(User::from).collect())
+    /// Returns the service that holds all identities of the process.
+    pub const fn service(&self) -> &IdentityService {
+        &self.service
+    }
+
+    /// Returns a `Users` whose changes apply to this kind of subject.
+    pub(crate) fn of(&self, subject: Subject) -> Self {
+        Self {
+            subject,
+            ..self.clone()
+        }
+    }
+
+    /// Waits until all earlier changes hold for the next request on every gateway.
+    pub async fn barrier(&self) {
+        self.service.barrier().await;
+    }
+
+    /// Returns the standalone users, sorted by id, and then the IAM users of each account.
+    pub(crate) async fn list(&self) -> Result<Vec<User>, ChangeError> {
+        let directory = self.directory().await?;
+        let standalone = Subject::User.entries(&directory).map(User::from);
+        let iam = directory.all().filter(|user| iam::is_iam(user));
+        Ok(standalone
+            .chain(iam.map(|user| User::of_iam(&directory, user)))
+            .collect())
     }
 
     /// Creates a user with an access key. Missing values are generated. The secret is returned only here.
-    ///
-    /// # Errors
-    /// All kinds of `ChangeError`. Nothing is changed if the id, the e-mail address or the key is in use.
-    pub async fn add(&self, spec: &UserSpec) -> Result<UserChangeResult, ChangeError> {
-        let account = account(spec, random_id)?;
-        let key_pair = self.key(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
-        let identities = self.identities().await?;
-        self.checked_master_key(&identities)?;
-        let id = account.id.clone();
-        if identities.account(&id).is_some() {
-            return Err(refused(format!("user {id} already exists")));
+    /// Nothing is changed if the id, the e-mail address or the key is in use.
+    pub(crate) async fn add(&self, spec: &UserSpec) -> Result<UserChangeResult, ChangeError> {
+        if spec.quota.is_some() {
+            return Err(refused("quota: set it after the creation".to_owned()));
         }
-        check_free(&identities, &key_pair.0)?;
-        let put_key = self.sealed_key(&identities, &id, &key_pair).await?;
+        let account = self.subject.account(spec)?;
+        let key_pair = self.key(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
+        let directory = self.directory().await?;
+        let identities = directory.accounts();
+        self.checked_master_key(identities)?;
+        let id = account.id.clone();
+        if let Some(entry) = identities.account(&id) {
+            return Err(subject::exists(&entry.account));
+        }
+        check_free(&directory, &key_pair.0)?;
+        let put_key = self.sealed_key(identities, &id, &key_pair).await?;
         self.put(account, true).await?;
         self.change(put_key).await?;
-        Ok(with_secret(&id, key_pair, &format!("created user {id}")))
+        Ok(with_secret(
+            &id,
+            key_pair,
+            &format!("created {} {id}", self.subject),
+        ))
     }
 
-    /// Creates a user with an access key, or updates both to match `spec`. Other keys of the user are kept.
-    /// Nothing is written if user and key already match.
-    ///
-    /// # Errors
-    /// All kinds of `ChangeError`. Id, access key and secret are required.
-    pub async fn provision(&self, spec: &UserSpec) -> Result<UserChangeResult, ChangeError> {
+    /// Creates a user with an access key, or updates both to match `spec`, which must have id, access key and
+    /// secret. Other keys of the user are kept. Nothing is written if user and key already match.
+    pub(crate) async fn provision(&self, spec: &UserSpec) -> Result<UserChangeResult, ChangeError> {
         spec.check_complete()?;
-        let account = account(spec, random_id)?;
+        let account = self.subject.account(spec)?;
         let key_pair = self.key(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
-        let identities = self.identities().await?;
-        let ring = &self.checked_master_key(&identities)?.ring;
+        let directory = self.directory().await?;
+        let identities = directory.accounts();
+        let ring = &self.checked_master_key(identities)?.ring;
         let id = account.id.clone();
         let entry = identities.account(&id);
         let desired = Account {
@@ -191,41 +196,32 @@ impl Users {
             ..account
         };
         let is_account_current = entry.is_some_and(|entry| entry.account == desired);
-        let key = identities.key(&key_pair.0);
-        let is_key_current = match key {
+        let is_key_current = match identities.key(&key_pair.0) {
             Some((owner, issued)) if owner.id == id => {
                 issued.is_active && is_secret(ring, &id, issued, &key_pair.1)?
             }
-            Some(_) => return Err(key_in_use(&key_pair.0)),
-            None => false,
+            _ => check_free(&directory, &key_pair.0).map(|()| false)?,
         };
         if !is_account_current {
             self.put(desired, false).await?;
         }
         if !is_key_current {
-            let put_key = self.sealed_key(&identities, &id, &key_pair).await?;
+            let put_key = self.sealed_key(identities, &id, &key_pair).await?;
             self.change(put_key).await?;
         }
-        let changed = !(is_account_current && is_key_current);
-        let text = match (changed, entry) {
-            (true, None) => format!("created user {id}"),
-            (true, Some(_)) => format!("updated user {id}"),
-            (false, _) => format!("user {id} is up to date"),
-        };
-        Ok(done(&id, changed, text))
+        Ok(match entry {
+            None => done(&id, true, format!("created {} {id}", self.subject)),
+            Some(_) => self.updated(&id, !(is_account_current && is_key_current)),
+        })
     }
 
     /// Changes attributes of a user.
-    ///
-    /// # Errors
-    /// All kinds of `ChangeError`.
-    pub async fn edit(&self, edit: &UserEdit) -> Result<UserChangeResult, ChangeError> {
-        let id = parse_id(&edit.id)?;
-        let identities = self.identities().await?;
-        let before = &identities
-            .account(&id)
-            .ok_or_else(|| unknown_user(&id))?
-            .account;
+    pub(crate) async fn edit(&self, edit: &UserEdit) -> Result<UserChangeResult, ChangeError> {
+        let directory = self.directory().await?;
+        if let Some(user) = self.find_iam(&directory, &edit.id) {
+            return self.edit_iam(user, edit).await;
+        }
+        let before = self.subject.find(&directory, &edit.id)?;
         let mut account = before.clone();
         if let Some(name) = &edit.display_name {
             account.display_name.clone_from(name);
@@ -234,95 +230,108 @@ impl Users {
             account.email = parse_email(email)?;
         }
         account.is_suspended = edit.suspended.unwrap_or(account.is_suspended);
-        account
-            .check()
-            .map_err(|error| refused(error.to_string()))?;
+        subject::check_attributes(&account)?;
         let changed = account != *before;
         if changed {
             self.put(account, false).await?;
         }
-        let text = if changed {
-            format!("updated user {id}")
-        } else {
-            format!("user {id} is up to date")
-        };
-        Ok(done(&id, changed, text))
+        Ok(self.updated(&before.id, changed))
     }
 
-    /// Deletes a user with all its access keys.
-    ///
-    /// # Errors
-    /// All kinds of `ChangeError`. A user that owns a bucket cannot be deleted.
-    pub async fn remove(&self, id: &str) -> Result<UserChangeResult, ChangeError> {
-        let id = parse_id(id)?;
-        let identities = self.identities().await?;
-        identities.account(&id).ok_or_else(|| unknown_user(&id))?;
-        let delete = AccountMutation::Delete { id: id.clone() };
-        self.change(delete).await?;
-        Ok(done(
-            &id,
-            true,
-            format!("deleted user {id} and its access keys"),
-        ))
-    }
-
-    /// Like `remove`, but succeeds if the user does not exist.
-    pub(crate) async fn ensure_absent(&self, id: &str) -> Result<UserChangeResult, ChangeError> {
-        match self.remove(id).await {
-            Err(ChangeError::NoSuch(text)) => Ok(done(&parse_id(id)?, false, text)),
-            removed => removed,
+    /// Deletes a user with its access keys, policies and memberships. A user that owns a bucket cannot be
+    /// deleted.
+    pub(crate) async fn remove(&self, name: &str) -> Result<UserChangeResult, ChangeError> {
+        let directory = self.directory().await?;
+        match self.find_iam(&directory, name) {
+            Some(user) => self.remove_iam(user).await,
+            None => self.remove_stored(&directory, name).await,
         }
     }
 
-    /// Returns whether a stored user has this access key.
+    /// Like `remove`, but does not look among the IAM users.
+    pub(crate) async fn remove_stored(
+        &self,
+        directory: &Directory,
+        name: &str,
+    ) -> Result<UserChangeResult, ChangeError> {
+        let id = &self.subject.find(directory, name)?.id;
+        self.change(AccountMutation::Delete { id: id.clone() })
+            .await?;
+        Ok(self.deleted(id))
+    }
+
+    /// Returns whether a stored user of any kind has this access key.
     ///
     /// # Errors
     /// `ChangeError::Unavailable`.
     pub async fn has_key(&self, access_key: &str) -> Result<bool, ChangeError> {
-        let Ok(key) = AccessKeyId::parse(access_key) else {
-            return Ok(false);
-        };
-        Ok(self.identities().await?.key(&key).is_some())
+        Ok(self.directory().await?.key(access_key).is_some())
     }
 
-    /// Adds an access key to a user. Missing values are generated.
-    ///
-    /// # Errors
-    /// All kinds of `ChangeError`. Nothing is changed if the key is in use.
-    pub async fn add_key(
+    /// Adds an access key to a user. Missing values are generated. Nothing is changed if the key is in use.
+    pub(crate) async fn add_key(
         &self,
-        id: &str,
+        name: &str,
         access_key: Option<&str>,
         secret_key: Option<&str>,
     ) -> Result<UserChangeResult, ChangeError> {
-        let id = parse_id(id)?;
         let key_pair = self.key(access_key, secret_key)?;
-        let identities = self.identities().await?;
-        self.checked_master_key(&identities)?;
-        identities.account(&id).ok_or_else(|| unknown_user(&id))?;
-        check_free(&identities, &key_pair.0)?;
-        let put_key = self.sealed_key(&identities, &id, &key_pair).await?;
-        self.change(put_key).await?;
-        Ok(with_secret(
-            &id,
-            key_pair,
-            &format!("added an access key to user {id}"),
-        ))
+        let directory = self.directory().await?;
+        self.checked_master_key(directory.accounts())?;
+        let id = if let Some(user) = self.find_iam(&directory, name) {
+            self.add_iam_key(user, &key_pair).await?
+        } else {
+            let id = &self.subject.find(&directory, name)?.id;
+            check_free(&directory, &key_pair.0)?;
+            let put_key = self.sealed_key(directory.accounts(), id, &key_pair).await?;
+            self.change(put_key).await?;
+            id.to_string()
+        };
+        let text = format!("added an access key to {} {id}", self.subject);
+        Ok(with_secret(&id, key_pair, &text))
     }
 
-    /// Deletes an access key. After two seconds all gateways reject it.
-    ///
-    /// # Errors
-    /// All kinds of `ChangeError`.
-    pub async fn remove_key(&self, access_key: &str) -> Result<UserChangeResult, ChangeError> {
+    /// Deletes an access key, whatever the kind of its holder.
+    pub(crate) async fn remove_key(
+        &self,
+        access_key: &str,
+    ) -> Result<UserChangeResult, ChangeError> {
         let key = parse_key(access_key)?;
-        let identities = self.identities().await?;
-        let no_key = || ChangeError::NoSuch(format!("no user has the access key {key}"));
-        let (owner, _) = identities.key(&key).ok_or_else(no_key)?;
-        let delete = AccountMutation::DeleteKey { id: key.clone() };
-        self.change(delete).await?;
-        let text = format!("deleted access key {key} of user {}", owner.id);
-        Ok(done(&owner.id, true, text))
+        let removing = self.service.change_without_barrier(|transaction| {
+            let directory = transaction.directory();
+            let no_key = || ChangeError::NoSuch(format!("no user has the access key {key}"));
+            let mut user = directory.key(access_key).ok_or_else(no_key)?.0.clone();
+            let (subject, id) = match user.kind() {
+                UserKind::Iam => (Subject::User, directory.arn(&user)),
+                UserKind::Standalone => (Subject::User, user.entity.name.clone()),
+                UserKind::AccountRoot => (Subject::Account, user.entity.name.clone()),
+            };
+            user.keys.retain(|held| held.id != access_key);
+            transaction.put(user)?;
+            Ok(done(
+                &id,
+                true,
+                format!("deleted access key {key} of {subject} {id}"),
+            ))
+        });
+        removing.await
+    }
+
+    pub(crate) fn updated(&self, id: &impl Display, changed: bool) -> UserChangeResult {
+        let text = if changed {
+            format!("updated {} {id}", self.subject)
+        } else {
+            format!("{} {id} is up to date", self.subject)
+        };
+        done(id, changed, text)
+    }
+
+    fn deleted(&self, id: &impl Display) -> UserChangeResult {
+        done(
+            id,
+            true,
+            format!("deleted {} {id} and its access keys", self.subject),
+        )
     }
 
     /// Returns the master keys after checking that the cluster's key is among them.
@@ -352,7 +361,7 @@ impl Users {
             Some(text) => parse_key(text)?,
             None => random_key(),
         };
-        if key.as_str() == self.root_key {
+        if key.as_str() == self.service.config().root_key {
             return Err(refused(format!("{key} is the root user's access key")));
         }
         let secret = match secret_key {
@@ -362,8 +371,9 @@ impl Users {
         Ok((key, Secret::new(secret)))
     }
 
-    pub(crate) async fn identities(&self) -> Result<Identities, ChangeError> {
-        let fetched = self.accounts.fetch().await;
+    /// Returns all identities as they are now.
+    pub(crate) async fn directory(&self) -> Result<Arc<Directory>, ChangeError> {
+        let fetched = self.service.latest().await;
         fetched.map_err(|error| ChangeError::Unavailable(format!("nothing was changed: {error}")))
     }
 
@@ -396,7 +406,26 @@ impl Users {
     }
 
     async fn change(&self, change: AccountMutation) -> Result<(), ChangeError> {
-        Ok(self.accounts.change(change).await?)
+        let changing = self.service.change_without_barrier(|transaction| {
+            if let AccountMutation::Put { account, .. } = &change {
+                let stored = transaction.directory().accounts();
+                let all = stored.entries().iter().map(|entry| &entry.account);
+                subject::check_distinct(account, all, |id| Some(&stored.account(id)?.account))?;
+            }
+            Ok(transaction.change_account(change.clone())?)
+        });
+        changing.await
+    }
+}
+
+impl From<IdentityError> for ChangeError {
+    fn from(error: IdentityError) -> Self {
+        match error {
+            IdentityError::Key(error) => error.into(),
+            IdentityError::Metadata(error) => error.into(),
+            IdentityError::Contended => Self::Unavailable(error.to_string()),
+            _ => Self::Refused(error.to_string()),
+        }
     }
 }
 
@@ -405,9 +434,9 @@ impl UserSpec {
     ///
     /// # Errors
     /// `ChangeError::Refused` for a missing or invalid value.
-    pub fn check(&self) -> Result<(), ChangeError> {
+    pub fn check(&self, subject: Subject) -> Result<(), ChangeError> {
         self.check_complete()?;
-        account(self, random_id)?;
+        subject.account(self)?;
         parse_key(self.access_key.as_deref().unwrap_or_default())?;
         check_secret(self.secret_key.as_deref().unwrap_or_default()).map(drop)
     }
@@ -424,67 +453,6 @@ impl UserSpec {
         }
         Ok(())
     }
-}
-
-impl From<&AccountEntry> for User {
-    fn from(entry: &AccountEntry) -> Self {
-        let account = &entry.account;
-        let keys = entry.keys.iter().map(|key| Key {
-            access_key: key.id.to_string(),
-            created_ms: key.created.as_millis(),
-            active: key.is_active,
-        });
-        let email = account.email.as_ref().map(EmailAddress::to_string);
-        Self {
-            id: account.id.to_string(),
-            tenant: account.tenant.clone(),
-            display_name: account.display_name.clone(),
-            email: email.unwrap_or_default(),
-            created_ms: account.created.as_millis(),
-            suspended: account.is_suspended,
-            keys: keys.collect(),
-        }
-    }
-}
-
-/// Returns the table for `cairn admin user list`.
-pub fn users_table(users: &[User]) -> String {
-    let head = ["USER", "NAME", "E-MAIL", "TENANT", "STATE", "KEYS"];
-    table(head, users, |user| {
-        let state = if user.suspended {
-            "suspended"
-        } else {
-            "active"
-        };
-        let keys = user.keys.iter().map(|key| key.access_key.clone());
-        [
-            user.id.clone(),
-            user.display_name.clone(),
-            user.email.clone(),
-            user.tenant.clone(),
-            state.to_owned(),
-            keys.collect::<Vec<_>>().join(","),
-        ]
-    })
-}
-
-fn account(spec: &UserSpec, make_id: fn() -> CanonicalId) -> Result<Account, ChangeError> {
-    let id = match &spec.id {
-        Some(text) => parse_id(text)?,
-        None => make_id(),
-    };
-    let account = Account {
-        tenant: spec.tenant.clone().unwrap_or_default(),
-        display_name: spec.display_name.clone().unwrap_or_else(|| id.to_string()),
-        email: parse_email(spec.email.as_deref().unwrap_or_default())?,
-        created: Timestamp::from_millis(0),
-        is_suspended: false,
-        id,
-    };
-    account
-        .check()
-        .map_err(|error| refused(error.to_string()))?;
-    Ok(account)
 }
 
 fn parse_id(text: &str) -> Result<CanonicalId, ChangeError> {
@@ -527,8 +495,10 @@ fn random_key() -> AccessKeyId {
     AccessKeyId::parse(&key).expect("two letters and 18 hexadecimal digits")
 }
 
-fn check_free(identities: &Identities, key: &AccessKeyId) -> Result<(), ChangeError> {
-    identities.key(key).map_or(Ok(()), |_| Err(key_in_use(key)))
+fn check_free(directory: &Directory, key: &AccessKeyId) -> Result<(), ChangeError> {
+    directory
+        .key(key.as_str())
+        .map_or(Ok(()), |_| Err(key_in_use(key)))
 }
 
 /// Returns whether an access key has this secret. Returns `false` if the stored secret was encrypted with
@@ -551,7 +521,7 @@ fn is_secret(
     }
 }
 
-fn done(id: &CanonicalId, changed: bool, text: String) -> UserChangeResult {
+pub(crate) fn done(id: &impl Display, changed: bool, text: String) -> UserChangeResult {
     UserChangeResult {
         id: id.to_string(),
         changed,
@@ -563,7 +533,7 @@ fn done(id: &CanonicalId, changed: bool, text: String) -> UserChangeResult {
 
 /// Builds the result for a newly added access key. The result includes the secret.
 fn with_secret(
-    id: &CanonicalId,
+    id: &impl Display,
     (key, secret): (AccessKeyId, Secret<String>),
     text: &str,
 ) -> UserChangeResult {
@@ -578,10 +548,6 @@ fn with_secret(
 
 fn key_in_use(key: &AccessKeyId) -> ChangeError {
     refused(format!("access key {key} is already in use"))
-}
-
-fn unknown_user(id: &CanonicalId) -> ChangeError {
-    ChangeError::NoSuch(format!("user {id} does not exist"))
 }
 
 fn refused(reason: String) -> ChangeError {
@@ -602,12 +568,13 @@ mod tests {
             email: Some("tenant@example.com".to_owned()),
             access_key: Some("HIJKLMNOPQRSTUVWXYZA".to_owned()),
             secret_key: Some("opqrstuvwxyzabcdefgh".to_owned()),
+            quota: None,
         }
     }
 
     #[test]
     fn provisioned_user_requires_id_and_key_with_valid_values() {
-        spec().check().unwrap();
+        spec().check(Subject::User).unwrap();
         let text = |text: &str| Some(text.to_owned());
         for (expected, broken) in [
             ("id is missing", UserSpec { id: None, ..spec() }),
@@ -654,7 +621,7 @@ mod tests {
                 },
             ),
         ] {
-            let error = broken.check().unwrap_err().to_string();
+            let error = broken.check(Subject::User).unwrap_err().to_string();
             assert!(error.starts_with(expected), "{error}");
         }
     }

@@ -11,6 +11,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Args, Parser, Subcommand};
 
 use crate::config::{Environment, ForeignCommand, values};
+use crate::operator::quotas::QuotaArguments;
 
 pub(crate) use foreign::is_program_name;
 
@@ -266,6 +267,11 @@ pub(crate) enum AdminCommand {
     /// Manage users and their access keys.
     #[command(subcommand)]
     User(UserCommand),
+    /// Manage accounts, each of which has its own root, IAM users, roles and buckets.
+    #[command(subcommand)]
+    Account(crate::operator::AccountCommand),
+    /// Show whether a request would be allowed, and which statement decides. Exits with 2 if it would be denied.
+    Explain(crate::operator::ExplainArguments),
     /// Manage the keys that encrypt objects.
     #[command(subcommand)]
     Key(crate::operator::KeyCommand),
@@ -275,12 +281,13 @@ pub(crate) enum AdminCommand {
     /// Show the buckets, and show or set their quotas.
     #[command(subcommand)]
     Bucket(crate::operator::BucketCommand),
-    /// Create or update the users and buckets of a TOML or YAML file. Everything that the file does not mention
-    /// stays as it is.
+    /// Create or update the accounts, users and buckets of a TOML or YAML file. Everything that the file does not
+    /// mention stays as it is.
     ///
     /// Each user (`[[user]]` in TOML, an item of `users:` in YAML) has `id`, `access_key` and `secret_key`, and
     /// optionally `display_name`, `email` and `tenant`. Each bucket (`[[bucket]]`, or an item of `buckets:`) has
-    /// `name`, and optionally `owner`, `versioning`, `lock`, `policy`, `cors`, `tags` and `quota`. An entry with
+    /// `name`, and optionally `owner`, `versioning`, `lock`, `policy`, `cors`, `tags` and `quota`. Each account
+    /// (`[[account]]`) has its number as `id`, the keys of its root, and optionally `name` and `email`. An entry with
     /// `absent = true` is deleted. Applying the same file again changes nothing.
     Provision {
         /// TOML or YAML file with the users and buckets.
@@ -291,8 +298,8 @@ pub(crate) enum AdminCommand {
         #[arg(value_enum, default_value = "status")]
         action: crate::operator::CollectorAction,
     },
-    /// Delete all buckets and objects of a `cairn dev` test server, and restore its initial buckets and fault
-    /// rules.
+    /// Delete all buckets, objects and IAM entities of a `cairn dev` test server, and restore its initial buckets
+    /// and fault rules.
     Reset,
     /// Show, replace or remove the fault rules of a `cairn dev` test server.
     Faults(crate::operator::FaultsArguments),
@@ -327,16 +334,16 @@ pub(crate) enum UserCommand {
         #[command(flatten)]
         key: KeyArguments,
     },
-    /// Show all users.
+    /// Show all users, including the IAM users of all accounts.
     List,
     /// Show one user.
     Show {
-        /// Canonical id of the user.
+        /// Canonical id of the user, or the name or ARN of an IAM user.
         id: String,
     },
     /// Change a user. Only the given options change.
     Set {
-        /// Canonical id of the user.
+        /// Canonical id of the user, or the name or ARN of an IAM user.
         id: String,
 
         /// New display name, shown to people instead of the id.
@@ -349,22 +356,29 @@ pub(crate) enum UserCommand {
         #[arg(long, value_name = "true|false", value_parser = parse_boolean)]
         suspended: Option<bool>,
     },
-    /// Remove a user and its access keys. The user must not own any bucket.
+    /// Remove a user with its access keys and policies. The user must not own any bucket.
     Remove {
-        /// Canonical id of the user.
+        /// Canonical id of the user, or the name or ARN of an IAM user.
         id: String,
     },
     /// Create another access key for a user. The secret key is shown only once.
     KeyAdd {
-        /// Canonical id of the user.
+        /// Canonical id of the user, or the name or ARN of an IAM user.
         id: String,
         #[command(flatten)]
         key: KeyArguments,
     },
-    /// Remove an access key. All gateways reject it within two seconds.
+    /// Remove an access key. All gateways reject it when the command ends.
     KeyRemove {
         /// Access key to remove.
         access_key: String,
+    },
+    /// Show or change the quota of a standalone user, over all its buckets. Only the given limits change.
+    Quota {
+        /// Canonical id of the user.
+        id: String,
+        #[command(flatten)]
+        limits: QuotaArguments,
     },
 }
 
@@ -383,7 +397,7 @@ fn parse_address(typed: &str) -> Result<SocketAddr, String> {
     values::address(text::unquote(typed)).map_err(|expected| format!("must be {expected}"))
 }
 
-fn parse_boolean(typed: &str) -> Result<bool, String> {
+pub(crate) fn parse_boolean(typed: &str) -> Result<bool, String> {
     values::boolean(text::unquote(typed)).map_err(|expected| format!("must be {expected}"))
 }
 

@@ -1,6 +1,5 @@
 //! Clients of the metadata and storage roles, and the engine, gateway, workers and admin API built on them.
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -9,28 +8,23 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::buckets::{BucketAdmin, BucketOptions};
-use cairn_admin::console::Authenticate;
 use cairn_admin::manage::ClusterManager;
 use cairn_admin::master_key::ClusterKeyList;
 use cairn_admin::users::Users;
 use cairn_admin::{Admin, Monitor};
-use cairn_client::{
-    Accounts, Blobs, Buckets, IdentityCache, MetaClient, Peers, ShardClient, TopologyCache,
-};
+use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Dependencies, Engine};
 use cairn_gateway::{DevOptions, Gateway, GatewayConfig, Identities};
-use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
+use cairn_iam::SecretKey;
+use cairn_identity::IdentityService;
 use cairn_keys::Keys;
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, process};
-use cairn_s3::auth::{Authenticator, Caller};
-use cairn_s3::query::Query;
-use cairn_types::account::AccessKeyId;
 use cairn_types::cluster::Profile;
-use cairn_types::id::ClusterId;
 use cairn_workers::{Coordinator, IsResponsible, Planner, UploadExpiry, Workers, WorkersConfig};
 use tokio::net::TcpListener;
 
 use crate::config::{BUDGET_BYTES_MIN, Config, RootCredentials};
+use crate::explain::explainer;
 use crate::master_key::Secrets;
 
 /// Timeout for background tasks to stop.
@@ -51,8 +45,6 @@ pub(crate) struct Clients {
     pub(crate) topology: TopologyCache,
     pub(crate) shards: ShardClient,
     pub(crate) blobs: Blobs,
-    /// Cached users and access keys. The cache is refreshed only while `identities.watch` runs.
-    pub(crate) identities: IdentityCache,
     /// Sealed cluster keys, for the checks of the master key. The monitor refreshes them.
     pub(crate) cluster_keys: ClusterKeyList,
 }
@@ -72,7 +64,6 @@ impl Clients {
         shards.watch(tasks);
         Self {
             blobs: Blobs::new(meta.clone()),
-            identities: IdentityCache::new(meta.clone()),
             cluster_keys: ClusterKeyList::new(meta.clone()),
             meta,
             topology,
@@ -174,12 +165,11 @@ impl Clients {
         &self,
         config: &Config,
         secrets: &Secrets,
-        cluster: ClusterId,
-        keys: Keys,
+        (identities, keys): (IdentityService, Keys),
         monitor: Monitor,
     ) -> Admin {
         let bucket_options = BucketOptions {
-            root_id: root_id(cluster),
+            root_id: identities.config().root.identity.id.clone(),
             dialect: config.s3.dialect.into(),
             blocks_public_access: config.s3.block_public_access,
             is_reserved_name: if config.is_drop_in {
@@ -189,13 +179,13 @@ impl Clients {
             },
         };
         let users = Users::new(
-            Accounts::new(self.meta.clone()),
+            identities.clone(),
             self.master_keys(config, secrets),
-            secrets.root.primary.access_key.clone(),
             self.cluster_keys.clone(),
         );
         Admin {
-            authenticate: self.root_check(config, secrets, cluster),
+            authenticate: self.root_check(config, identities.clone()),
+            explainer: explainer(self.meta.clone(), identities, config.s3.clone()),
             monitor,
             manager: ClusterManager::new(
                 self.meta.clone(),
@@ -206,51 +196,6 @@ impl Clients {
             buckets: BucketAdmin::new(Buckets::new(self.meta.clone()), bucket_options),
             keys,
             master_keys: self.master_keys(config, secrets),
-        }
-    }
-
-    /// Creates the check that an admin request is signed by the root user.
-    fn root_check(&self, config: &Config, secrets: &Secrets, cluster: ClusterId) -> Authenticate {
-        let clock = Arc::clone(self.meta.clock());
-        let authenticator =
-            Authenticator::new(config.s3.region.clone(), true).of_service(cairn_admin::SERVICE);
-        let root_keys = secrets.root.all();
-        let credentials: BTreeMap<String, Credential> = root_keys
-            .map(|pair| (pair.access_key.clone(), root_credential(pair, cluster)))
-            .collect();
-        let (identities, primary_key) = (
-            self.identities.clone(),
-            secrets.root.primary.access_key.clone(),
-        );
-        Arc::new(move |parts| {
-            let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
-            // As in S3 requests, an additional root key stops working when a stored user has the same
-            // key.
-            let look_up = |key: &str| {
-                let is_taken = key != primary_key && is_key_of_user(&identities.last_known(), key);
-                credentials.get(key).filter(|_| !is_taken).cloned()
-            };
-            let verified = authenticator
-                .verify(parts, &query, clock.now(), look_up)
-                .map_err(|error| error.to_string())?;
-            // Presigned URLs are refused: a leaked URL must not grant admin access.
-            match verified.caller() {
-                Caller::Signed(_, identity) if identity.is_root => Ok(()),
-                Caller::Signed(..) | Caller::Presigned(..) | Caller::Anonymous => Err(
-                    "AccessDenied: sign with the root key, in the Authorization header".to_owned(),
-                ),
-            }
-        })
-    }
-
-    /// Returns the root keys and the users with which a gateway authenticates requests.
-    pub(crate) fn gateway_identities(&self, secrets: &Secrets, cluster: ClusterId) -> Identities {
-        Identities {
-            root_key: secrets.root.primary.access_key.clone(),
-            root: root_credential(&secrets.root.primary, cluster),
-            further_root_keys: secrets.root.further.iter().map(key_pair).collect(),
-            users: self.identities.clone(),
-            master_key: secrets.ring().cloned(),
         }
     }
 }
@@ -291,29 +236,6 @@ pub(crate) fn gateway(
 pub(crate) fn key_pair(credentials: &RootCredentials) -> (String, SecretKey) {
     let secret_key = SecretKey::new(credentials.secret_key.expose());
     (credentials.access_key.clone(), secret_key)
-}
-
-pub(crate) fn root_id(cluster: ClusterId) -> CanonicalId {
-    let id = format!("{cluster}{cluster}");
-    CanonicalId::parse(&id).expect("a cluster id has 32 hexadecimal digits")
-}
-
-fn root_credential(credentials: &RootCredentials, cluster: ClusterId) -> Credential {
-    let identity = Arc::new(Identity {
-        id: root_id(cluster),
-        tenant: String::new(),
-        display_name: "root".to_owned(),
-        is_root: true,
-    });
-    Credential {
-        secret: SecretKey::new(credentials.secret_key.expose()),
-        identity,
-    }
-}
-
-/// Whether an access key belongs to a stored user, even if the key is inactive.
-pub(crate) fn is_key_of_user(users: &cairn_client::Identities, access_key: &str) -> bool {
-    AccessKeyId::parse(access_key).is_ok_and(|id| users.key(&id).is_some())
 }
 
 /// Binds a listener. The error names the address and its setting.

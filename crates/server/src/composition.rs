@@ -8,8 +8,9 @@ use anyhow::{Context, Result, bail};
 use cairn_admin::Admin;
 use cairn_census::planning::ensure_pool;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
-use cairn_client::{Accounts, MetaClient, Peers, TopologyCache};
+use cairn_client::{MetaClient, Peers, TopologyCache};
 use cairn_engine::Engine;
+use cairn_federation::Federation;
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
 use cairn_rpc::in_process::{Listener, Services, in_process};
 use cairn_rpc::socket::Dialer;
@@ -39,7 +40,7 @@ pub(crate) struct Roles {
     pub(crate) engine: Engine,
     pub(crate) clients: Clients,
     storage: Storage,
-    client_tasks: Tasks,
+    pub(crate) client_tasks: Tasks,
     server_tasks: Tasks,
 }
 
@@ -107,35 +108,42 @@ impl Roles {
         config: &Config,
         secrets: &Secrets,
         remotes: &Remotes,
+        federation: &Federation,
         context: &ProcessContext,
     ) -> Result<Admin> {
         let clients = &self.clients;
-        let identities = Accounts::new(clients.meta.clone()).fetch().await;
-        let identities = identities.context("read the access keys")?;
+        let keys = clients.keys(config, secrets, remotes, &context.metrics);
+        let identities = clients.identities(
+            config,
+            secrets,
+            self.cluster,
+            keys.clone(),
+            Some(federation),
+        );
+        let directory = identities.latest().await.context("read the access keys")?;
         // An application's environment may hold a user's keys under the name of an alias.
         let root = &secrets.root.primary;
         if let Some(alias) = root.alias()
-            && clients::is_key_of_user(&identities, &root.access_key)
+            && directory.key(&root.access_key).is_some()
         {
             bail!(
                 "{alias} and its access key would make a stored user the root user: unset both, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY"
             );
         }
-        clients.wait_for_encryption().await;
+        clients.wait_for_format().await;
         let cluster_keys = clients.cluster_keys.refresh().await;
         let cluster_keys = cluster_keys.context("read the cluster keys")?;
         let replaces_lost = config.cluster.replace_lost_master_key;
         // The order matters. The key is checked before it is stored, so that a missing key file is never
         // replaced by a wrong key. It is stored before the admin API exists, so that it is durable before it
         // encrypts anything.
-        secrets.check_master_key(&identities, &cluster_keys, replaces_lost)?;
+        secrets.check_master_key(directory.accounts(), &cluster_keys, replaces_lost)?;
         secrets.store_master_key()?;
         let monitor = DEV.monitor(clients, config, secrets, context);
-        let keys = clients.keys(config, secrets, remotes, &context.metrics);
         if replaces_lost {
             clients.renew_lost_keys(&keys, secrets).await;
         }
-        Ok(clients.admin(config, secrets, self.cluster, keys, monitor))
+        Ok(clients.admin(config, secrets, (identities, keys), monitor))
     }
 
     /// Loads the access keys, and starts the tasks that keep them and the master keys up to date and that
@@ -147,11 +155,9 @@ impl Roles {
         context: &ProcessContext,
     ) -> Result<()> {
         let (clients, tasks) = (&self.clients, &self.client_tasks);
-        // Only the first refresh is immediate; later ones are rate-limited. Both tasks refresh the access
-        // keys, so starting them earlier would delay this refresh, and with it the start, by up to 200 ms.
-        let refreshed = clients.identities.refresh().await;
-        refreshed.context("read the access keys")?;
-        clients.identities.watch(tasks);
+        let identities = admin.users.service();
+        identities.latest().await.context("read the access keys")?;
+        identities.watch(tasks);
         if let Some(loaded) = &secrets.master_key {
             loaded.watch(clients.meta.clone(), tasks);
         }

@@ -13,13 +13,16 @@ mod dev;
 mod disk_classes;
 mod encryption;
 mod environment;
+mod federation;
 mod file;
 mod frontend;
+mod iam;
 mod keys;
 mod lifecycle;
 mod limits;
 mod load;
 mod log;
+mod named;
 mod period;
 mod remote_bucket;
 mod settings;
@@ -30,6 +33,7 @@ pub(crate) mod values;
 
 use std::collections::BTreeMap;
 
+use cairn_federation::OidcConfig;
 use serde::{Deserialize, Serialize};
 
 use active_storage::ActiveStorageSection;
@@ -41,8 +45,10 @@ use dev::DevSection;
 pub(crate) use disk_classes::DiskClasses;
 use encryption::{EncryptionSection, VaultSection};
 pub(crate) use environment::Environment;
+use federation::{LdapSection, OutboundSection};
 use frontend::ConsoleSection;
 pub(crate) use frontend::S3Section;
+use iam::IamSection;
 pub(crate) use keys::{RootCredentials, RootKeys};
 use lifecycle::LifecycleSection;
 pub(crate) use load::ConfigError;
@@ -95,6 +101,15 @@ pub(crate) struct Config {
     pub(crate) vault: VaultSection,
     /// Lifecycle rules.
     pub(crate) lifecycle: LifecycleSection,
+    /// Limits of IAM.
+    pub(crate) iam: IamSection,
+    /// Directory for logins with a password.
+    ldap: LdapSection,
+    /// Requests to URLs that users have given.
+    outbound: OutboundSection,
+    /// OIDC providers by name, which the module `federation` reads.
+    #[serde(skip)]
+    oidc: BTreeMap<String, OidcConfig>,
     /// Cold tiers by name, which the module `tiers` reads.
     #[serde(skip)]
     pub(crate) tiers: BTreeMap<String, RemoteBucket>,

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use cairn_admin::master_key::{MasterKeys, is_opened_by};
 use cairn_client::{Buckets, Reports};
-use cairn_keys::{Keys, KeysConfig};
+use cairn_keys::{IDENTITY_KEY, Keys, KeysConfig};
 use cairn_runtime::Metrics;
-use cairn_types::namespace::ENCRYPTION_VERSION;
+use cairn_types::namespace::IDENTITY_VERSION;
 
 use crate::clients::Clients;
 use crate::config::Config;
@@ -24,13 +24,13 @@ const FORMAT_INTERVAL: Duration = Duration::from_millis(10);
 const NEW_CLUSTER_AGE_MS: u64 = 60_000;
 
 impl Clients {
-    /// Waits briefly for the metadata format with encryption, so that the first objects are encrypted too. A new
-    /// cluster and `cairn dev` activate it right after their start. Does not delay a rolling upgrade.
-    pub(crate) async fn wait_for_encryption(&self) {
+    /// Waits briefly for the metadata format with encryption and IAM, so that both work from the first request on.
+    /// A new cluster and `cairn dev` activate it right after their start. Does not delay a rolling upgrade.
+    pub(crate) async fn wait_for_format(&self) {
         let buckets = Buckets::new(self.meta.clone());
         let waiting = async {
             while let Ok(Some(info)) = buckets.cluster().await
-                && info.apply_version < ENCRYPTION_VERSION
+                && info.apply_version < IDENTITY_VERSION
             {
                 let age_ms = self.meta.clock().now().millis_since(info.created);
                 if self.is_cluster() && age_ms >= NEW_CLUSTER_AGE_MS {
@@ -41,8 +41,8 @@ impl Clients {
         };
         if tokio::time::timeout(FORMAT_TIMEOUT, waiting).await.is_err() {
             tracing::info!(
-                format = ENCRYPTION_VERSION,
-                "objects are not encrypted until a newer metadata format is active"
+                format = IDENTITY_VERSION,
+                "IAM, and encryption before format 6, are unavailable until a newer metadata format is active"
             );
         }
     }
@@ -93,7 +93,11 @@ impl Clients {
                 continue;
             }
             let key = key.name.as_str();
-            match keys.check(key).await {
+            let renewed = match key {
+                IDENTITY_KEY => keys.cluster_keys().identity_key().await.map(drop),
+                _ => keys.check(key).await,
+            };
+            match renewed {
                 Ok(()) => tracing::info!(key, "renewed a cluster key whose master key is lost"),
                 Err(error) => tracing::warn!(key, %error, "failed to renew a cluster key"),
             }

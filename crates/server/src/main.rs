@@ -13,6 +13,8 @@ mod dev;
 mod directories;
 mod document;
 mod encryption;
+mod explain;
+mod identity;
 mod manual;
 mod master_key;
 mod monitoring;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use cairn_admin::collect::{Collector, KeyChecks};
 use cairn_admin::command::Keys;
 use cairn_admin::{Monitor, bucket_metrics};
-use cairn_client::Buckets;
 use cairn_client::reports::ProcessReport;
+use cairn_client::{Buckets, IdentityCache};
 use cairn_iam::SecretKey;
 use cairn_runtime::{Metrics, Tasks};
 
@@ -80,7 +80,7 @@ impl<'a> MonitoredProcess<'a> {
             process: self.name.to_owned(),
             serves_s3: self.serves_s3,
             master_key: secrets.ring().cloned(),
-            identities: clients.identities.clone(),
+            identities: IdentityCache::new(clients.meta.clone()),
             cluster_keys: clients.cluster_keys.clone(),
             root: Keys {
                 access_key: secrets.root.primary.access_key.clone(),

@@ -1,5 +1,6 @@
 //! Commands for operators: `cairn healthcheck` and `cairn admin`.
 
+mod accounts;
 mod backup;
 mod buckets;
 mod census;
@@ -8,10 +9,12 @@ mod controls;
 mod convert;
 mod disks;
 mod drain;
+mod explain;
 mod keys;
 mod move_group;
 mod progress;
 mod provision;
+pub(crate) mod quotas;
 mod rebalance;
 mod repair;
 mod restore;
@@ -35,6 +38,7 @@ use cairn_runtime::SystemClock;
 use cairn_types::time::Timestamp;
 use serde::Serialize;
 
+pub(crate) use accounts::AccountCommand;
 pub(crate) use backup::BackupArguments;
 pub(crate) use buckets::BucketCommand;
 pub(crate) use census::{CensusArguments, ForecastCommand, FsckArguments};
@@ -43,6 +47,7 @@ pub(crate) use controls::FaultsArguments;
 pub(crate) use convert::ConvertArguments;
 pub(crate) use disks::{AddDiskArguments, ReplaceDiskArguments};
 pub(crate) use drain::{DrainArguments, RemoveDiskArguments, RemoveNodeArguments};
+pub(crate) use explain::ExplainArguments;
 pub(crate) use keys::KeyCommand;
 pub(crate) use move_group::MoveGroupArguments;
 pub(crate) use rebalance::{RebalanceArguments, WeightArguments};
@@ -135,6 +140,8 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
         AdminCommand::RestoreMetadata(restore) => restore::run(&arguments.target, json, restore)?,
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
         AdminCommand::User(command) => users::run(&target()?, json, command)?,
+        AdminCommand::Account(command) => accounts::run(&target()?, json, command)?,
+        AdminCommand::Explain(question) => return explain::run(&target()?, json, question),
         AdminCommand::Key(command) => return keys::run(&target()?, json, command),
         AdminCommand::StorageClass(command) => storage_classes::run(&target()?, json, command)?,
         AdminCommand::Bucket(command) => buckets::run(&target()?, json, command)?,

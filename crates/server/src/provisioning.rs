@@ -1,4 +1,4 @@
-//! Provisioning: users and buckets that must exist, read from TOML or YAML files.
+//! Provisioning: accounts, users and buckets that must exist, read from TOML or YAML files.
 //!
 //! ```toml
 //! [[user]]
@@ -32,7 +32,7 @@ use cairn_s3::dialect::Dialect;
 use cairn_types::name::BucketName;
 use tokio::sync::{Mutex, MutexGuard};
 
-pub(crate) use bucket::quota_limit;
+pub(crate) use bucket::{quota_limit, rate_limit};
 pub(crate) use plan::Plan;
 pub(crate) use watch::WatchedFile;
 
@@ -143,11 +143,17 @@ impl Provisioner {
 }
 
 impl ProvisionerGuard<'_> {
-    /// Deletes all buckets with their contents, and then applies the files again without reading them anew.
-    /// Returns the number of deleted buckets.
+    /// Deletes all buckets with their contents, all quotas and all IAM entities, and then applies the files again without
+    /// reading them anew. Returns the number of deleted buckets.
     pub(crate) async fn reset(&self, admin: &Admin) -> Result<usize> {
         let purged = retry(ATTEMPTS_WHILE_RUNNING, || admin.buckets.purge_all()).await;
         let count = purged.context("cannot delete all buckets")?;
+        let cleared = retry(ATTEMPTS_WHILE_RUNNING, || admin.clear_quotas()).await;
+        cleared.context("cannot remove all quotas")?;
+        let purged = retry(ATTEMPTS_WHILE_RUNNING, || admin.users.purge_iam()).await;
+        if purged.context("cannot delete all IAM entities")? {
+            admin.users.barrier().await;
+        }
         apply(&self.plan, admin, ATTEMPTS_WHILE_RUNNING).await?;
         Ok(count)
     }
@@ -177,9 +183,14 @@ async fn check(plan: &Plan, admin: &Admin, attempts: u32) -> Result<()> {
 }
 
 async fn apply(plan: &Plan, admin: &Admin, attempts: u32) -> Result<()> {
+    let mut needs_barrier = false;
     for entry in &plan.declarations {
         let done = retry(attempts, || admin.provision(entry)).await;
-        done.with_context(|| format!("cannot provision {}", entry.subject()))?;
+        let done = done.with_context(|| format!("cannot provision {}", entry.subject()))?;
+        needs_barrier |= done.needs_barrier();
+    }
+    if needs_barrier {
+        admin.users.barrier().await;
     }
     Ok(())
 }

@@ -25,6 +25,9 @@ use cairn_admin::console::Probe;
 use cairn_admin::{Admin, Console, Readiness};
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{MetaClient, Peers};
+use cairn_federation::Federation;
+use cairn_identity::IdentityService;
+use cairn_keys::Keys;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{SystemClock, Tasks};
@@ -180,11 +183,26 @@ impl Process {
         Clients::new(meta, topology, peers, &self.context, tasks)
     }
 
+    /// Creates the identity service and the providers of keys, without any request.
+    fn identities(
+        &self,
+        cluster: ClusterId,
+        clients: &Clients,
+        federation: Option<&Federation>,
+    ) -> (IdentityService, Keys) {
+        let (config, secrets) = (&self.config, &self.secrets);
+        let keys = clients.keys(config, secrets, &self.remotes, &self.context.metrics);
+        (
+            clients.identities(config, secrets, cluster, keys.clone(), federation),
+            keys,
+        )
+    }
+
     /// Starts the monitor, and the admin API on the console.
     fn open_admin(
         &self,
         role: Role,
-        cluster: ClusterId,
+        services: (IdentityService, Keys),
         clients: &Clients,
         tasks: &Tasks,
     ) -> Admin {
@@ -192,8 +210,7 @@ impl Process {
         let process = MonitoredProcess::new(role, config);
         let monitor = process.monitor(clients, config, secrets, &self.context);
         process.start_monitor(monitor.clone(), clients, &self.context.metrics, tasks);
-        let keys = clients.keys(config, secrets, &self.remotes, &self.context.metrics);
-        let admin = clients.admin(config, secrets, cluster, keys, monitor);
+        let admin = clients.admin(config, secrets, services, monitor);
         self.console.open(admin.clone());
         admin
     }

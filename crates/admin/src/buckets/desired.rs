@@ -1,6 +1,5 @@
 //! Compares the required settings of a bucket with its current settings.
 
-use cairn_iam::CanonicalId;
 use cairn_iam::policy::Policy;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
 use cairn_types::lock::BucketLock;
@@ -11,7 +10,7 @@ use cairn_types::settings::{
 use cairn_types::version::Versioning;
 
 use super::VersioningSpec;
-use crate::provision::{Conflict, Tenants};
+use crate::provision::Conflict;
 
 /// Validated form of a `BucketSpec`. A setting that is `None` is left as it is.
 #[derive(Clone)]
@@ -47,21 +46,6 @@ impl DesiredBucket {
     pub(super) fn adopt_initial_policy(&mut self) {
         self.policy
             .get_or_insert_with(|| self.initial_policy.clone());
-    }
-
-    /// Checks that each principal of the policy is one of `users` or the root user.
-    pub(super) fn check_principals(
-        &self,
-        users: &Tenants,
-        root_id: &CanonicalId,
-    ) -> Result<(), Conflict> {
-        let Some(DesiredPolicy::Some { parsed, .. }) = &self.policy else {
-            return Ok(());
-        };
-        let users = users.iter().map(|(id, tenant)| (id, tenant.as_str()));
-        parsed
-            .check_principals(users.chain([(root_id, "")]))
-            .map_err(|error| Conflict::of("policy", error))
     }
 
     /// Returns the changes that turn `current` into the required settings, in the order in which they must be

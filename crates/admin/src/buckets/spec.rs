@@ -3,6 +3,7 @@
 //! Each setting is validated by the same functions that the gateway calls for the corresponding S3 request.
 
 use std::fmt::Write;
+use std::num::NonZeroU32;
 
 use cairn_iam::policy::{Attachment, Policy, PolicyError};
 use cairn_runtime::text;
@@ -110,13 +111,16 @@ pub struct CorsRule {
     pub max_age_seconds: Option<u32>,
 }
 
-/// Quota of a bucket. `None` means that there is no limit.
+/// Quota of a bucket or an owner. `None` means that there is no limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaLimits {
     /// Maximum total size of all versions and of the parts of open uploads.
     pub bytes: Option<u64>,
     /// Maximum number of current objects.
     pub objects: Option<u64>,
+    /// Maximum rate of requests through all gateways together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests_per_second: Option<NonZeroU32>,
 }
 
 impl BucketSpec {
@@ -159,9 +163,7 @@ impl BucketSpec {
         Ok(DesiredBucket {
             policy: self.policy.as_ref().map(validate).transpose()?,
             initial_policy: validate(&PolicySpec::Canned(self.initial_policy))?,
-            quota: self
-                .quota
-                .map(|QuotaLimits { bytes, objects }| Quota { bytes, objects }),
+            quota: self.quota.map(Quota::from),
             name,
             versioning,
             lock,

@@ -124,7 +124,7 @@ impl Admin {
         };
         let body = read_signed_body(&parts, body, limit).await?;
         if users::CHANGES.contains(&path) {
-            let done = users::change(&self.users, path, &body).await?;
+            let done = Box::pin(users::change(self, path, &body)).await?;
             // The result's text (`done.done`) may contain a secret, so it is not logged.
             let (id, changed) = (&done.id, done.changed);
             tracing::info!(path, id, changed, "applied a user change");

@@ -39,6 +39,7 @@ macro_rules! routes {
 }
 
 routes! {
+    GET crate::accounts::LIST_PATH => crate::accounts::list,
     GET crate::backup::STATUS_PATH => crate::backup::show,
     POST crate::backup::REQUEST_PATH => crate::backup::request,
     GET crate::collector::PATH => crate::collector::show,
@@ -53,10 +54,13 @@ routes! {
     POST crate::disks::CHECK_ADD_PATH => crate::disks::check_add,
     POST crate::disks::CHECK_REPLACE_PATH => crate::disks::check_replace,
     POST crate::drain::PATH => crate::drain::run,
+    POST crate::explain::PATH => crate::explain::run,
     GET crate::keys::LIST_PATH => crate::keys::list,
     POST crate::keys::CHANGE_PATH => crate::keys::change,
     POST crate::keys::reseal::STEP_PATH => crate::keys::reseal::step,
     POST crate::move_group::PATH => crate::move_group::run,
+    GET crate::provision::BARRIER_PATH => crate::provision::barrier,
+    POST crate::quotas::EDIT_PATH => crate::quotas::edit,
     POST crate::rebalance::PATH => crate::rebalance::run,
     POST crate::rebalance::SET_WEIGHT_PATH => crate::rebalance::set_weight,
     POST crate::removal::CHECK_NODE_PATH => crate::removal::check_node,

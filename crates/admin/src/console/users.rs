@@ -1,9 +1,11 @@
-//! Admin API for users and access keys.
+//! Admin API for users, accounts and access keys.
 
+use cairn_types::namespace::IDENTITY_VERSION;
 use serde::{Deserialize, Serialize};
 
 use super::api::{ErrorResponse, read, status_of};
-use crate::users::{UserChangeResult, UserEdit, UserSpec, Users};
+use crate::users::{Subject, UserChangeResult, UserEdit, UserSpec};
+use crate::{Admin, accounts};
 
 pub(crate) const USERS: &str = "/admin/v1/users";
 
@@ -14,8 +16,17 @@ pub(crate) const REMOVE_USER: &str = "/admin/v1/remove-user";
 pub(crate) const ADD_KEY: &str = "/admin/v1/add-key";
 pub(crate) const REMOVE_KEY: &str = "/admin/v1/remove-key";
 
+pub(crate) const ADD_ACCOUNT: &str = "/admin/v1/add-account";
+pub(crate) const EDIT_ACCOUNT: &str = "/admin/v1/edit-account";
+pub(crate) const REMOVE_ACCOUNT: &str = "/admin/v1/remove-account";
+pub(crate) const ADD_ACCOUNT_KEY: &str = "/admin/v1/add-account-key";
+
 /// Paths that accept changes by POST.
-pub(crate) const CHANGES: [&str; 6] = [
+pub(crate) const CHANGES: [&str; 10] = [
+    ADD_ACCOUNT,
+    EDIT_ACCOUNT,
+    REMOVE_ACCOUNT,
+    ADD_ACCOUNT_KEY,
     ADD_USER,
     EDIT_USER,
     PROVISION_USER,
@@ -49,18 +60,28 @@ pub(crate) struct KeyReference {
     pub(crate) access_key: String,
 }
 
-/// Applies the user or access key change that `path` selects.
+/// Applies the change that `path` selects, and waits until it holds on all gateways. A provisioning run waits only
+/// once, at its end.
 pub(super) async fn change(
-    users: &Users,
+    admin: &Admin,
     path: &str,
     body: &[u8],
 ) -> Result<UserChangeResult, ErrorResponse> {
+    let users = admin.users.of(match path {
+        ADD_ACCOUNT | EDIT_ACCOUNT | ADD_ACCOUNT_KEY => Subject::Account,
+        _ => Subject::User,
+    });
     let done = match path {
+        ADD_ACCOUNT => match admin.manager.require_format(IDENTITY_VERSION).await {
+            Ok(()) => users.add(&read::<UserSpec>(body)?).await,
+            Err(error) => Err(error),
+        },
+        REMOVE_ACCOUNT => accounts::remove(admin, &read::<UserReference>(body)?.id).await,
         ADD_USER => users.add(&read::<UserSpec>(body)?).await,
-        EDIT_USER => users.edit(&read::<UserEdit>(body)?).await,
-        PROVISION_USER => users.provision(&read::<UserSpec>(body)?).await,
+        EDIT_USER | EDIT_ACCOUNT => users.edit(&read::<UserEdit>(body)?).await,
+        PROVISION_USER => admin.provision_owner(Subject::User, &read(body)?).await,
         REMOVE_USER => users.remove(&read::<UserReference>(body)?.id).await,
-        ADD_KEY => {
+        ADD_KEY | ADD_ACCOUNT_KEY => {
             let NewKey {
                 id,
                 access_key,
@@ -75,5 +96,8 @@ pub(super) async fn change(
                 .await
         }
     };
+    if done.is_ok() && path != PROVISION_USER {
+        users.barrier().await;
+    }
     done.map_err(|error| (status_of(&error), error.to_string()))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::MutateError;
-use cairn_keys::{KeyError, ResealedPage, key_name};
+use cairn_keys::{IDENTITY_KEY, KeyError, ResealedPage, key_name};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
 use serde::{Deserialize, Serialize};
@@ -58,6 +58,10 @@ pub struct Position {
 
 pub(crate) async fn step(admin: &Admin, state: Resealing) -> Result<Resealing, ChangeError> {
     admin.manager.require_format(ENCRYPTION_VERSION).await?;
+    // No object has its data key sealed by this key.
+    if state.name == IDENTITY_KEY {
+        return Ok(state);
+    }
     let name = key_name(&state.name)
         .ok_or(KeyError::InvalidName)?
         .to_owned();

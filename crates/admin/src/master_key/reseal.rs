@@ -129,6 +129,7 @@ mod tests {
             email: None,
             created: Timestamp::default(),
             is_suspended: false,
+            is_account_root: false,
         };
         let issue = |(id, master): &(&str, &MasterKey)| {
             let id = AccessKeyId::parse(id).unwrap();

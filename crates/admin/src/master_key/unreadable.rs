@@ -3,6 +3,7 @@
 use std::fmt;
 
 use cairn_client::Identities;
+use cairn_keys::IDENTITY_KEY;
 use cairn_kms::{KeyId, KeyRing};
 use cairn_types::encryption::ClusterKey;
 
@@ -20,6 +21,8 @@ pub struct UnreadableKeys {
     access_keys: Option<String>,
     /// Number and first names of the cluster keys with an unreadable version; `None` if there are none.
     cluster_keys: Option<String>,
+    /// Whether the key that seals the secrets of IAM users has an unreadable version.
+    has_identity_key: bool,
     /// Id of the master key that encrypted the first unreadable key.
     needed: KeyId,
 }
@@ -43,7 +46,11 @@ impl UnreadableKeys {
         });
         let cluster_keys: Vec<_> = cluster_keys.collect();
         let (_, needed) = *access_keys.first().or(cluster_keys.first())?;
+        let (identity_key, cluster_keys): (Vec<_>, Vec<_>) = cluster_keys
+            .into_iter()
+            .partition(|(name, _)| *name == IDENTITY_KEY);
         Some(Self {
+            has_identity_key: !identity_key.is_empty(),
             access_keys: describe("access key", &access_keys),
             cluster_keys: describe("cluster key", &cluster_keys),
             needed,
@@ -67,6 +74,9 @@ impl UnreadableKeys {
     /// Returns the action to take if the master key is lost for good.
     pub(crate) fn remedy(&self) -> &'static str {
         match (&self.access_keys, &self.cluster_keys) {
+            _ if self.has_identity_key => {
+                "rotate these cluster keys, and then replace these access keys"
+            }
             (_, None) => "replace these access keys",
             (None, Some(_)) => "rotate these cluster keys",
             (Some(_), Some(_)) => "replace these access keys, and rotate these cluster keys",
@@ -78,7 +88,16 @@ impl fmt::Display for UnreadableKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let objects = self.cluster_keys.iter();
         let objects = objects.map(|keys| format!("the objects of {keys}"));
-        let parts: Vec<String> = self.access_keys.iter().cloned().chain(objects).collect();
+        let iam = self
+            .has_identity_key
+            .then(|| format!("the access keys of IAM users (cluster key {IDENTITY_KEY})"));
+        let parts: Vec<String> = self
+            .access_keys
+            .iter()
+            .cloned()
+            .chain(iam)
+            .chain(objects)
+            .collect();
         write!(
             f,
             "cannot decrypt {}, because it does not have master key {}",

@@ -1,28 +1,32 @@
 //! Predicts the effect of a provisioning file on the users, without changing the cluster.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
-use cairn_client::Identities;
+use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_types::account::{AccessKeyId, CanonicalId, EmailAddress};
+use cairn_types::namespace::root::BucketEntry;
 
-use super::{UserSpec, Users, account, key_in_use, parse_id, random_id};
-use crate::provision::{Conflict, ProvisionError, Tenants, tenants};
+use super::iam::is_iam;
+use super::subject::check_distinct;
+use super::{Subject, UserSpec, Users, key_in_use, parse_id};
+use crate::provision::{Conflict, Principals, ProvisionError, check_owns_none};
 
-/// Users as they will be after the entries that have been checked so far.
+/// Users and accounts as they will be after the entries that have been checked so far.
 pub(crate) struct UserForecast<'a> {
     users: &'a Users,
-    /// Users as they are now.
-    identities: &'a Identities,
-    tenants: Tenants,
+    /// Identities as they are now.
+    directory: &'a Directory,
+    principals: Principals,
     key_owners: HashMap<AccessKeyId, CanonicalId>,
     /// Owner of each e-mail address. The addresses are in lowercase.
     email_owners: HashMap<String, CanonicalId>,
 }
 
 impl<'a> UserForecast<'a> {
-    pub(crate) fn new(users: &'a Users, identities: &'a Identities) -> Self {
+    pub(crate) fn new(users: &'a Users, directory: &'a Arc<Directory>) -> Self {
         let (mut key_owners, mut email_owners) = (HashMap::new(), HashMap::new());
-        for entry in identities.entries() {
+        for entry in directory.accounts().entries() {
             let id = &entry.account.id;
             key_owners.extend(entry.keys.iter().map(|key| (key.id.clone(), id.clone())));
             if let Some(email) = &entry.account.email {
@@ -31,29 +35,37 @@ impl<'a> UserForecast<'a> {
         }
         Self {
             users,
-            identities,
-            tenants: tenants(identities),
+            directory,
+            principals: Principals::new(directory),
             key_owners,
             email_owners,
         }
     }
 
     /// Returns the users that will exist.
-    pub(crate) fn tenants(&self) -> &Tenants {
-        &self.tenants
+    pub(crate) fn principals(&self) -> &Principals {
+        &self.principals
     }
 
     /// Checks that `Users::provision` would succeed, and records its effect.
-    pub(crate) fn provision(&mut self, spec: &UserSpec) -> Result<(), ProvisionError> {
-        spec.check()?;
-        self.users.checked_master_key(self.identities)?;
-        let account = account(spec, random_id)?;
-        let id = account.id;
+    pub(crate) fn provision(
+        &mut self,
+        subject: Subject,
+        spec: &UserSpec,
+    ) -> Result<(), ProvisionError> {
+        spec.check(subject)?;
+        self.users.checked_master_key(self.directory.accounts())?;
+        let account = subject.account(spec)?;
+        let (id, stored) = (account.id.clone(), &self.principals.stored);
+        check_distinct(&account, stored.values(), |id| stored.get(id))?;
+        let named = self.directory.check_standalone_name(&account);
+        named.map_err(|error| Conflict::of("id", format!("IAM {error}")))?;
         let key_pair = self
             .users
             .key(spec.access_key.as_deref(), spec.secret_key.as_deref());
         let (key, _) = key_pair.map_err(|error| Conflict::of("access_key", error))?;
-        if self.key_owners.get(&key).is_some_and(|owner| *owner != id) {
+        if self.key_owners.get(&key).is_some_and(|owner| *owner != id) || self.is_of_iam_user(&key)
+        {
             return Err(Conflict::of("access_key", key_in_use(&key)).into());
         }
         self.key_owners.insert(key, id.clone());
@@ -64,22 +76,39 @@ impl<'a> UserForecast<'a> {
             let reason = format!("the e-mail address belongs to user {owner}");
             return Err(Conflict::of("email", reason).into());
         }
-        self.tenants.insert(id, account.tenant);
+        self.principals.stored.insert(id, account);
         Ok(())
     }
 
-    /// Records the deletion of a user with its access keys.
-    pub(crate) fn remove(&mut self, id: &str) -> Result<(), ProvisionError> {
+    /// Checks that a user or an account owns none of `buckets`, and records its deletion with its access keys.
+    pub(crate) fn remove(
+        &mut self,
+        subject: Subject,
+        id: &str,
+        buckets: &[BucketEntry],
+    ) -> Result<(), ProvisionError> {
         let id = parse_id(id)?;
-        self.tenants.remove(&id);
+        if self.principals.stored.get(&id).map(Subject::of) != Some(subject) {
+            return Ok(());
+        }
+        check_owns_none(subject, id.as_str(), buckets)?;
+        self.principals.stored.remove(&id);
         self.key_owners.retain(|_, owner| *owner != id);
         self.release_email(&id);
         Ok(())
     }
 
+    /// Whether an IAM user of a remaining account has the key.
+    fn is_of_iam_user(&self, key: &AccessKeyId) -> bool {
+        self.directory.key(key.as_str()).is_some_and(|(user, _)| {
+            let account = &user.entity.account;
+            is_iam(user) && (account == DEFAULT_ACCOUNT || self.principals.get(account).is_some())
+        })
+    }
+
     /// Makes the e-mail address that a user has now available to other users.
     fn release_email(&mut self, id: &CanonicalId) {
-        let entry = self.identities.account(id);
+        let entry = self.directory.accounts().account(id);
         if let Some(email) = entry.and_then(|entry| entry.account.email.as_ref()) {
             self.email_owners.remove(&email.to_lowercase());
         }

@@ -117,7 +117,15 @@ impl Aliases {
     /// Logs the names of the `MINIO_` and `RUSTFS_` variables that have no effect.
     pub(crate) fn log_unknown(&self) {
         for name in self.values.keys().filter(|name| !is_known(name)) {
-            tracing::debug!(name, "ignored a variable of another S3 server");
+            if name.contains("_IDENTITY_") && self.get(name).is_some() {
+                tracing::warn!(
+                    name,
+                    "ignored a variable of another S3 server: configure single sign-on with CAIRN_OIDC_<NAME>_<KEY> or \
+                     CAIRN_LDAP_<KEY>, and grant access through roles"
+                );
+            } else {
+                tracing::debug!(name, "ignored a variable of another S3 server");
+            }
         }
     }
 

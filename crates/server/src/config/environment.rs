@@ -2,9 +2,11 @@
 
 use cairn_runtime::text;
 
+use super::federation::OIDC;
 use super::load::{Assignment, Origin};
+use super::named::{NamedAssignment, NamedSetting};
 use super::settings::{RawValue, SETTINGS, Setting};
-use super::tiers::{TierAssignment, TierSetting};
+use super::tiers::TIERS;
 use super::{ConfigError, values};
 use crate::toml_file;
 
@@ -44,7 +46,7 @@ const SYNONYMS: [(&[&str], &str); 7] = [
 /// Classification of an environment variable by its name.
 enum Meaning {
     Setting(&'static Setting),
-    Tier(TierSetting),
+    Named(NamedSetting),
     /// A valid variable that is not a setting: it holds a root key or the master key, or it belongs to
     /// Kubernetes or to the development tools.
     Known,
@@ -106,7 +108,7 @@ impl Environment {
             .map(|(_, value)| value.as_str())
     }
 
-    /// Checks all variables, and returns the settings other than those of tiers.
+    /// Checks all variables, and returns the settings other than those of named sections.
     ///
     /// # Errors
     /// When a value is invalid, or the name of a variable is mistyped.
@@ -115,7 +117,7 @@ impl Environment {
         for (name, typed) in &self.0 {
             let setting = match Meaning::of(name, typed) {
                 Meaning::Setting(setting) => Some(setting),
-                Meaning::Tier(_) => None,
+                Meaning::Named(_) => None,
                 Meaning::Known | Meaning::Foreign => continue,
                 Meaning::Mistyped(advice) => {
                     return Err(ConfigError::named(
@@ -148,11 +150,11 @@ impl Environment {
         Ok(assignments)
     }
 
-    /// Returns the settings of tiers.
-    pub(super) fn tier_assignments(&self) -> impl Iterator<Item = TierAssignment> {
+    /// Returns the settings of named sections.
+    pub(super) fn named_assignments(&self) -> impl Iterator<Item = NamedAssignment> {
         let variables = self.0.iter();
         variables.filter_map(|(name, typed)| match Meaning::of(name, typed) {
-            Meaning::Tier(setting) => Some(TierAssignment {
+            Meaning::Named(setting) => Some(NamedAssignment {
                 setting,
                 typed: typed.clone(),
                 origin: Origin::Variable(name.clone()),
@@ -186,7 +188,16 @@ impl Meaning {
         } else if is_special(short) || is_service_link(name, value) {
             Self::Known
         } else if let Some(rest) = short.strip_prefix("TIERS_") {
-            TierSetting::of_variable(rest).map_or_else(Self::Mistyped, Self::Tier)
+            TIERS
+                .of_variable(rest)
+                .map_or_else(Self::Mistyped, Self::Named)
+        } else if let Some(rest) = short.strip_prefix("OIDC_") {
+            match OIDC.of_variable(rest) {
+                Ok(setting) => Self::Named(setting),
+                // Earlier releases started with such a variable.
+                Err(_) if advice(short).is_none() => Self::Foreign,
+                Err(advice) => Self::Mistyped(advice),
+            }
         } else {
             advice(&short.to_ascii_uppercase()).map_or(Self::Foreign, Self::Mistyped)
         }
@@ -200,6 +211,10 @@ fn advice(short: &str) -> Option<String> {
     let synonym = SYNONYMS
         .iter()
         .find(|(synonyms, _)| synonyms.iter().any(|word| words.contains(word)));
+    // The users and passwords of these sections have nothing to do with the root keys.
+    if let (Some(_), [section @ ("IAM" | "LDAP"), ..]) = (synonym, words.as_slice()) {
+        return related_variables(section);
+    }
     let meant = toml_file::closest(short, ROOT_KEYS.into_iter().chain([MASTER_KEY]))
         .map(|key| format!("CAIRN_{key}"))
         .or_else(|| {
@@ -215,19 +230,22 @@ fn advice(short: &str) -> Option<String> {
     match *words.first()? {
         "CONFIG" => Some("pass the configuration file with --config".to_owned()),
         // Earlier releases had no such sections, and started with these variables.
-        "BACKUP" | "ENCRYPTION" | "LIFECYCLE" | "VAULT" => None,
+        "BACKUP" | "ENCRYPTION" | "IAM" | "LDAP" | "LIFECYCLE" | "OUTBOUND" | "VAULT" => None,
         "ROOT" | "MASTER" => Some(
             "the keys are CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and CAIRN_MASTER_KEY"
                 .to_owned(),
         ),
-        section => {
-            let settings = SETTINGS
-                .iter()
-                .filter(|setting| setting.section.eq_ignore_ascii_case(section));
-            let variables: Vec<String> = settings.map(Setting::variable).collect();
-            (!variables.is_empty()).then(|| format!("related variables: {}", variables.join(", ")))
-        }
+        section => related_variables(section),
     }
+}
+
+/// Lists the variables of a section; `None` if there is no such section.
+fn related_variables(section: &str) -> Option<String> {
+    let settings = SETTINGS
+        .iter()
+        .filter(|setting| setting.section.eq_ignore_ascii_case(section));
+    let variables: Vec<String> = settings.map(Setting::variable).collect();
+    (!variables.is_empty()).then(|| format!("related variables: {}", variables.join(", ")))
 }
 
 /// Whether earlier releases started with a variable that resembles `setting`, because they did not have that
@@ -237,7 +255,9 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
     let is_newer = match setting.section.as_str() {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
         "active_storage" | "tls" => true,
-        "backup" | "encryption" | "lifecycle" | "vault" => return true,
+        "backup" | "encryption" | "iam" | "ldap" | "lifecycle" | "outbound" | "vault" => {
+            return true;
+        }
         _ => matches!(
             setting.name.as_str(),
             "log.output"
@@ -322,6 +342,8 @@ mod tests {
             "CAIRN_ENABLED",
             "CAIRN_NAMESPACE",
             "CAIRN_VAULT_ROLE",
+            "CAIRN_OIDC_CLIENT_ID",
+            "CAIRN_LDAP_HOST",
         ] {
             let environment = Environment::from_pairs(&[(name, "x")]);
             assert!(environment.assignments().unwrap().is_empty());

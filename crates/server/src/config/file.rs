@@ -7,12 +7,12 @@ use toml::de::{DeTable, DeValue};
 
 use super::ConfigError;
 use super::load::{Assignment, Origin};
+use super::named::{FAMILIES, Family, NamedAssignment};
 use super::settings::{RawValue, SETTINGS, Setting};
-use super::tiers::{self, TierAssignment, TierSetting};
 use crate::toml_file::{self, Entry, Mistake};
 
 /// Reads the settings of a file. Blocks.
-pub(super) fn read(path: &Path) -> Result<(Vec<Assignment>, Vec<TierAssignment>), ConfigError> {
+pub(super) fn read(path: &Path) -> Result<(Vec<Assignment>, Vec<NamedAssignment>), ConfigError> {
     let text =
         text::read_file(path, toml_file::LEN_MAX).map_err(|source| ConfigError::Unreadable {
             path: path.to_owned(),
@@ -24,16 +24,16 @@ pub(super) fn read(path: &Path) -> Result<(Vec<Assignment>, Vec<TierAssignment>)
     })
 }
 
-fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<TierAssignment>), Mistake> {
+fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<NamedAssignment>), Mistake> {
     let keys: Vec<&str> = SETTINGS
         .iter()
         .map(|setting| setting.key.as_str())
         .collect();
     let document = toml_file::parse(text, &keys)?;
-    let (mut assignments, mut of_tiers) = (Vec::new(), Vec::new());
+    let (mut assignments, mut named) = (Vec::new(), Vec::new());
     for section in toml_file::entries(&document) {
-        if section.key == tiers::SECTION {
-            of_tiers = parse_tiers(path, text, &section)?;
+        if let Some(family) = FAMILIES.iter().find(|one| one.section == section.key) {
+            named.extend(parse_named(path, text, &section, family)?);
             continue;
         }
         let table =
@@ -62,34 +62,44 @@ fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<TierAssignment
             }
         }
     }
-    Ok((assignments, of_tiers))
+    Ok((assignments, named))
 }
 
-fn parse_tiers<'a>(
+fn parse_named<'a>(
     path: &Path,
     text: &str,
     section: &Entry<'a>,
-) -> Result<Vec<TierAssignment>, Mistake> {
+    family: &Family,
+) -> Result<Vec<NamedAssignment>, Mistake> {
     let entries_of = |entry: &Entry<'a>| match entry.value.get_ref() {
         DeValue::Table(table) => Ok(toml_file::entries(table)),
         _ => Err(Mistake::at(
             text,
             entry.offset,
-            "each tier is a section: write [tiers.NAME] on a line of its own",
+            format!(
+                "each {} is a section: write [{}.NAME] on a line of its own",
+                family.noun, family.section
+            ),
         )),
     };
     let mut assignments = Vec::new();
-    for tier in entries_of(section)? {
-        for entry in entries_of(&tier)? {
+    for named in entries_of(section)? {
+        for entry in entries_of(&named)? {
             let position = Position::of(text, entry.offset);
             let mistake = |reason| Mistake { position, reason };
-            let name = format!("tiers.{}.{}", tier.key, entry.key);
+            let name = [family.section, named.key, entry.key].join(".");
             let name = name.escape_debug();
-            assignments.push(TierAssignment {
-                setting: TierSetting::find(tier.key, entry.key)
+            assignments.push(NamedAssignment {
+                setting: family
+                    .find(named.key, entry.key)
                     .map_err(|advice| mistake(format!("there is no setting {name}: {advice}")))?,
-                typed: scalar_text(entry.value.get_ref())
-                    .ok_or_else(|| mistake(format!("{name} must be a single value")))?,
+                typed: match raw_value(entry.value.get_ref()) {
+                    Some(RawValue::Text(typed)) => typed,
+                    Some(RawValue::List(items)) if family.lists.contains(&entry.key) => {
+                        items.join(",")
+                    }
+                    _ => return Err(mistake(format!("{name} must be a single value"))),
+                },
                 origin: Origin::File(path.to_owned(), position),
             });
         }
@@ -136,11 +146,11 @@ fn section_table<'a>(entry: &Entry<'a>) -> Result<&'a DeTable<'a>, String> {
     sections.dedup();
     let name = entry.key.escape_debug();
     let is_known = sections.contains(&entry.key);
-    sections.push("tiers.NAME");
+    sections.extend(["oidc.NAME", "tiers.NAME"]);
     Err(match entry.value.get_ref() {
         DeValue::Table(table) if is_known => return Ok(table),
         _ if is_known => format!("{name} is a section: write [{name}] on a line of its own"),
-        _ if matches!(entry.key, "user" | "bucket") => {
+        _ if matches!(entry.key, "account" | "user" | "bucket") => {
             format!("{name}s belong in a provisioning file (--provision)")
         }
         _ if entry.key == "fault" => {

@@ -109,6 +109,7 @@ impl Config {
         self.encryption.check()?;
         self.vault.server()?;
         self.lifecycle.check()?;
+        self.ldap.check()?;
         self.check_tiers()?;
         match self.ranges().into_iter().find(|(holds, _, _)| !holds) {
             None => Ok(()),

@@ -37,9 +37,9 @@ pub(crate) enum ConfigError {
         /// Description of the problem, worded to follow the setting's name in the message.
         reason: String,
     },
-    /// Like `Value`, for a setting of a remote bucket, whose section may have any name.
+    /// Like `Value`, for a setting whose section may have any name.
     #[error("invalid configuration: {setting} {reason}")]
-    Bucket { setting: String, reason: String },
+    Named { setting: String, reason: String },
 }
 
 impl ConfigError {
@@ -128,7 +128,7 @@ impl Config {
         environment: &Environment,
         aliases: &Aliases,
     ) -> Result<Self, ConfigError> {
-        let (from_file, tiers_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
+        let (from_file, named_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
         let from_environment = environment.assignments()?;
         // `dev.container` selects the defaults, so it is needed before all other settings.
         let mut assignments = from_file.iter().chain(&from_environment);
@@ -153,10 +153,10 @@ impl Config {
             is_drop_in,
             ..values.expect("each value was checked against its field")
         };
-        config.assign_tiers(
-            tiers_of_file
+        config.assign_named(
+            named_of_file
                 .into_iter()
-                .chain(environment.tier_assignments()),
+                .chain(environment.named_assignments()),
         );
         config.check().map_err(|error| config.locate(error))?;
         Ok(config)
@@ -177,6 +177,10 @@ impl Config {
         }
         for (tier, RemoteBucket { url, endpoint, .. }) in &self.tiers {
             tracing::info!(tier, url, endpoint, "read the settings of a cold tier");
+        }
+        for (provider, settings) in &self.oidc {
+            let audiences = settings.audiences.join(",");
+            tracing::info!(provider, audiences, "read the settings of an OIDC provider");
         }
         environment.log_warnings();
         for warning in &self.warnings {
@@ -211,7 +215,7 @@ impl Config {
     pub(super) fn locate(&self, error: ConfigError) -> ConfigError {
         let (setting, reason) = match &error {
             ConfigError::Value { setting, reason } => (*setting, reason),
-            ConfigError::Bucket { setting, reason } => (setting.as_str(), reason),
+            ConfigError::Named { setting, reason } => (setting.as_str(), reason),
             _ => return error,
         };
         let reason = format!("{setting} {reason}");

@@ -37,7 +37,7 @@ pub(crate) struct BucketAddress {
 impl RemoteBucket {
     /// Checks all settings, and returns the place that they describe.
     pub(crate) fn address(&self) -> Result<BucketAddress, ConfigError> {
-        let invalid = |key: &str, expected: &str, value: &str| ConfigError::Bucket {
+        let invalid = |key: &str, expected: &str, value: &str| ConfigError::Named {
             setting: format!("{}.{key}", self.section),
             reason: must_be(expected, value),
         };

@@ -82,7 +82,9 @@ impl Kind {
             Value::Array(_) if key == "domains" => Self::Domains,
             Value::Array(_) if key.ends_with("_ports") => Self::Ports,
             Value::Array(_) if key.ends_with("_buckets") => Self::Buckets,
-            Value::Array(_) if key.ends_with("_proxies") => Self::Networks,
+            Value::Array(_) if key.ends_with("_proxies") || key.ends_with("_networks") => {
+                Self::Networks
+            }
             Value::Array(_) => Self::Texts,
             Value::String(text) if text.parse::<SocketAddr>().is_ok() => Self::Address,
             _ if key.ends_with("_file") || key.ends_with("directory") => Self::Path,

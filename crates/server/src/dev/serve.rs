@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use cairn_admin::console::Probe;
 use cairn_admin::{Admin, Console, Readiness};
+use cairn_federation::Federation;
 use cairn_gateway::faults::Faults;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener};
 use cairn_gateway::{DevOptions, Gateway, TrustedProxies};
@@ -61,6 +62,9 @@ pub(super) async fn run(plan: Plan) -> Result<()> {
 async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result<()> {
     let mut signals = Signals::handle(&context.tasks).context("install the signal handlers")?;
     let hangups = handle_hangups(&plan.setup).context("install the handler of SIGHUP")?;
+    let federation = plan
+        .config
+        .federation(Arc::clone(&context.clock), context.tasks.clone())?;
     // The ports are bound before any file is created, so that no files are left behind if a port is in use.
     let main_port = ReservedPort::main(&plan.config)?;
     let extra_ports = ReservedPort::extra(&plan.config)?;
@@ -73,13 +77,14 @@ async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result
     plan.secrets = plan.secrets.with_stored_key(&directories)?;
     let slots = connection_limit(&plan.config, &directories, extra_ports.len())?;
     let Some((roles, admin)) =
-        start_unless_stopped(&mut plan, &directories, context, &mut signals).await?
+        start_unless_stopped(&mut plan, &directories, &federation, context, &mut signals).await?
     else {
         return Ok(());
     };
 
     let opening = async {
-        let gateway = frontend.create_gateway(&plan, &roles, &admin, context);
+        let gateway = frontend.create_gateway(&plan, &roles, &admin, federation, context);
+        gateway.watch_limits(&roles.client_tasks);
         for port in [main_port].into_iter().chain(extra_ports) {
             let s3 = &plan.config.s3;
             let proxies = TrustedProxies::new(s3.trusted_proxies(), s3.proxy_protocol);
@@ -157,6 +162,7 @@ impl Frontend {
         plan: &Plan,
         roles: &Roles,
         admin: &Admin,
+        federation: Federation,
         context: &ProcessContext,
     ) -> Arc<Gateway> {
         let Plan {
@@ -186,7 +192,10 @@ impl Frontend {
             faults: self.faults.clone(),
             controls,
         };
-        let identities = roles.clients.gateway_identities(secrets, roles.cluster);
+        let identities =
+            roles
+                .clients
+                .gateway_identities(config, admin.users.service().clone(), federation);
         let extra_ports = config.dev.extra_ports.iter();
         let extra_addresses = extra_ports.map(|port| (self.s3_address.ip(), *port).into());
         clients::gateway(
@@ -285,10 +294,11 @@ fn connection_limit(
 async fn start_unless_stopped(
     plan: &mut Plan,
     directories: &Directories,
+    federation: &Federation,
     context: &ProcessContext,
     signals: &mut Signals,
 ) -> Result<Option<(Roles, Admin)>> {
-    let mut starting = Box::pin(start(plan, directories, context));
+    let mut starting = Box::pin(start(plan, directories, federation, context));
     let stop = tokio::select! {
         started = &mut starting => return started.map(Some),
         stop = signals.stop_requested() => stop,
@@ -310,13 +320,20 @@ async fn start_unless_stopped(
 async fn start(
     plan: &mut Plan,
     directories: &Directories,
+    federation: &Federation,
     context: &ProcessContext,
 ) -> Result<(Roles, Admin)> {
     let roles = Roles::start(&plan.config, directories, &plan.remotes, context).await?;
     plan.config.s3.region = roles.replicas.region(&plan.config);
     let opening = async {
         let admin = roles
-            .open_admin(&plan.config, &plan.secrets, &plan.remotes, context)
+            .open_admin(
+                &plan.config,
+                &plan.secrets,
+                &plan.remotes,
+                federation,
+                context,
+            )
             .await?;
         plan.setup.provisioner.apply(&admin).await?;
         // The gateway must accept the keys of provisioned users from its first request on.

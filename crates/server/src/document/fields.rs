@@ -48,7 +48,10 @@ impl Document {
     ) -> Result<[Vec<&Node>; N], Mistake> {
         let expected = || {
             let names = sections.each_ref().map(|section| self.heading(section));
-            format!("only {} may be at the top level", names.join(" and "))
+            let names = names
+                .join(" and ")
+                .replacen(" and ", ", ", N.saturating_sub(2));
+            format!("only {names} may be at the top level")
         };
         let entries: &[Entry] = match &self.root.value {
             Value::Null => &[],

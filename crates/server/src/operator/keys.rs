@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use cairn_admin::command::AdminClient;
 use cairn_admin::keys::reseal::{Resealing, STEP_PATH, Tally};
 use cairn_admin::keys::{CHANGE_PATH, Key, KeyAction, KeyChange, LIST_PATH, keys_table};
+use cairn_keys::IDENTITY_KEY;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -21,7 +22,7 @@ pub(crate) enum KeyCommand {
     /// Add a version to a key, and seal the data keys of its objects with that version.
     ///
     /// Objects stay readable, and their bytes are not rewritten. If the command is interrupted, finish with
-    /// `cairn admin key reseal`.
+    /// `cairn admin key reseal`. Rotating the key `cairn/identity` ends all sessions of STS.
     Rotate(KeyName),
     /// Seal the data keys of a key's objects with its newest version, for example after a rotation in Vault.
     ///
@@ -103,6 +104,9 @@ fn reseal(
         tally,
     };
     print(json, &report, || match version {
+        Some(version) if name == IDENTITY_KEY => {
+            format!("key {name} has version {version}, which ends all sessions")
+        }
         Some(version) => format!("key {name} has version {version}: {tally}"),
         None => format!("key {name}: {tally}"),
     })?;

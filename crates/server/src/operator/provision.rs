@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::command::{AdminClient, CommandError};
-use cairn_admin::provision::{Declaration, Provisioned};
+use cairn_admin::provision::{BARRIER_PATH, Declaration, Provisioned};
 use cairn_runtime::SystemClock;
 use cairn_s3::dialect::Dialect;
 use http::StatusCode;
@@ -61,6 +61,19 @@ async fn apply(target: &AdminClient, plan: &Plan) -> Result<Vec<Provisioned>> {
     for entry in entries {
         let done = target.provision(entry, clock.now()).await;
         results.push(done.with_context(|| format!("cannot provision {}", entry.subject()))?);
+    }
+    if results.iter().any(Provisioned::needs_barrier) {
+        match target.get(BARRIER_PATH, clock.now()).await {
+            // A server of an earlier release has no barrier.
+            Ok(())
+            | Err(CommandError::Refused {
+                status: StatusCode::NOT_FOUND,
+                ..
+            }) => {}
+            Err(error) => bail!(
+                "all entries are applied, but may take two seconds to reach all gateways: {error}"
+            ),
+        }
     }
     Ok(results)
 }

@@ -16,7 +16,7 @@ use super::{block_on, print};
 use crate::arguments::TargetArguments;
 use crate::config::{Config, Environment, Member};
 use crate::roles::{Role, check_nobody_runs};
-use crate::{backup, clients};
+use crate::{backup, identity};
 
 const NEXT_STEPS: &str = "\
 Next:
@@ -108,7 +108,7 @@ async fn prepare(config: &Config, arguments: &RestoreArguments) -> Result<Restor
         dir: dir.clone(),
         name: config.node.name.clone(),
         address: config.node.advertised(),
-        root_user: |cluster| clients::root_id(cluster).as_str().to_owned(),
+        root_user: |cluster| identity::root_id(cluster).as_str().to_owned(),
         now: clock.now(),
     };
     let unchanged = || {

@@ -3,11 +3,11 @@
 use std::io::{self, Write};
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::command::{AdminClient, CommandError, UserChange};
-use cairn_admin::users::{User, UserChangeResult, UserEdit, UserSpec, users_table};
+use cairn_admin::command::{AdminClient, UserChange};
+use cairn_admin::users::{Subject, User, UserEdit, UserSpec, users_table};
 use cairn_runtime::{Secret, SystemClock, text};
 
-use super::{block_on, print};
+use super::{block_on, print, quotas, request};
 use crate::arguments::{KeyArguments, UserCommand};
 
 /// Maximum length of a secret key file in bytes.
@@ -22,10 +22,13 @@ pub(super) fn run(target: &AdminClient, json: bool, command: &UserCommand) -> Re
         }
         UserCommand::Show { id } => {
             let users = fetch(target)?;
-            let Some(user) = users.into_iter().find(|user| user.id == *id) else {
+            let Some(user) = users.into_iter().find(|user| user.is_named(id)) else {
                 bail!("user {id} does not exist");
             };
             return print(json, &user, || users_table(std::slice::from_ref(&user)));
+        }
+        UserCommand::Quota { id, limits } => {
+            return quotas::run(target, json, Subject::User, id, limits);
         }
         UserCommand::Add {
             id,
@@ -41,6 +44,7 @@ pub(super) fn run(target: &AdminClient, json: bool, command: &UserCommand) -> Re
                 email: email.clone(),
                 access_key: key.access_key.clone(),
                 secret_key: secret(key)?,
+                quota: None,
             };
             UserChange::Add(spec)
         }
@@ -65,8 +69,7 @@ pub(super) fn run(target: &AdminClient, json: bool, command: &UserCommand) -> Re
             access_key: access_key.clone(),
         },
     };
-    let done = change(target, &change_of)?;
-    print(json, &done, || done.done.clone())
+    change(target, json, Subject::User, &change_of)
 }
 
 fn fetch(target: &AdminClient) -> Result<Vec<User>> {
@@ -74,15 +77,20 @@ fn fetch(target: &AdminClient) -> Result<Vec<User>> {
     Ok(block_on(target.fetch_users(now))??)
 }
 
-fn change(target: &AdminClient, change: &UserChange) -> Result<UserChangeResult> {
-    let now = SystemClock::shared().now();
-    let done: Result<UserChangeResult, CommandError> = block_on(target.change_user(change, now))?;
-    Ok(done?)
+/// Changes a user or an account, and prints the result.
+pub(super) fn change(
+    target: &AdminClient,
+    json: bool,
+    subject: Subject,
+    change: &UserChange,
+) -> Result<()> {
+    let done = request(async |now| target.change_user(subject, change, now).await)?;
+    print(json, &done, || done.done.clone())
 }
 
 /// Reads a secret key from a file. Secrets are not accepted as command-line arguments, because other users of
 /// the machine could see them in the process list.
-fn secret(key: &KeyArguments) -> Result<Option<String>> {
+pub(super) fn secret(key: &KeyArguments) -> Result<Option<String>> {
     let Some(path) = &key.secret_key_file else {
         return Ok(None);
     };

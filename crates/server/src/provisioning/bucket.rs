@@ -1,5 +1,7 @@
 //! Reads a bucket of a provisioning file.
 
+use std::num::NonZeroU32;
+
 use cairn_admin::buckets::{
     BucketSpec, CannedPolicy, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec,
     VersioningSpec,
@@ -52,7 +54,7 @@ const CORS_RULE: Schema = Schema {
 
 const QUOTA: Schema = Schema {
     subject: "a quota",
-    keys: &["bytes", "objects"],
+    keys: &["bytes", "objects", "requests_per_second"],
     aliases: &[("size", "bytes")],
 };
 
@@ -93,6 +95,15 @@ pub(super) fn read(fields: &Fields<'_>, dialect: Dialect) -> Result<Declaration,
     spec.check(dialect)
         .map_err(|conflict| mistake(fields, &conflict))?;
     Ok(Declaration::Bucket(Box::new(spec)))
+}
+
+/// Parses a limit on requests per second, like `quota_limit`.
+pub(crate) fn rate_limit(typed: &str) -> Parsed<Option<NonZeroU32>> {
+    let Some(count) = quota_limit(typed, values::count)? else {
+        return Ok(None);
+    };
+    let rate = u32::try_from(count).ok().and_then(NonZeroU32::new);
+    Ok(Some(rate.ok_or("a number from 1 to 4294967295")?))
 }
 
 /// Parses one limit of a quota with `parse`. Returns `None` for a word that means that there is no limit.
@@ -220,18 +231,21 @@ fn tags(field: Field<'_>) -> Result<Vec<(String, String)>, Mistake> {
     }
 }
 
-fn quota(field: Field<'_>) -> Result<QuotaLimits, Mistake> {
+pub(super) fn quota(field: Field<'_>) -> Result<QuotaLimits, Mistake> {
     let bytes = |field: Field<'_>| field.parse(|typed| quota_limit(typed, values::size));
     let objects = |field: Field<'_>| field.parse(|typed| quota_limit(typed, values::count));
     let Value::Table(_) = field.node.value else {
         return Ok(QuotaLimits {
             bytes: bytes(field)?,
-            objects: None,
+            ..QuotaLimits::default()
         });
     };
     let fields = QUOTA.read(field.node)?;
     Ok(QuotaLimits {
         bytes: fields.optional("bytes", bytes)?.flatten(),
         objects: fields.optional("objects", objects)?.flatten(),
+        requests_per_second: fields
+            .optional("requests_per_second", |field| field.parse(rate_limit))?
+            .flatten(),
     })
 }

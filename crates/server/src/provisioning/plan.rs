@@ -7,13 +7,18 @@ use std::sync::Arc;
 use anyhow::Result;
 use cairn_admin::buckets::{BucketSpec, CannedPolicy};
 use cairn_admin::provision::{Declaration, Rejection};
+use cairn_admin::users::Subject;
 use cairn_runtime::text::Position;
 use cairn_s3::dialect::Dialect;
 
 use super::{DefaultBucket, bucket, user};
 use crate::document::{self, Document, Fields, Mistake, Node, Section};
 
-const SECTIONS: [Section; 2] = [
+const SECTIONS: [Section; 3] = [
+    Section {
+        singular: "account",
+        plural: "accounts",
+    },
     Section {
         singular: "user",
         plural: "users",
@@ -103,12 +108,22 @@ impl PlanBuilder {
     ) -> Result<(), Mistake> {
         let keys = [user::SCHEMA.keys, bucket::SCHEMA.keys].concat();
         let document = Document::parse(text, Some(path), &keys)?;
-        let [users, buckets] = document.sections(&SECTIONS)?;
+        let [accounts, users, buckets] = document.sections(&SECTIONS)?;
         let path: Arc<Path> = path.into();
         let mut warnings = Vec::new();
-        for node in users {
-            let fields = user::SCHEMA.read(node)?;
-            self.add(user::read(&fields, &mut warnings)?, &path, node, &fields)?;
+        for (subject, schema, nodes) in [
+            (Subject::Account, user::ACCOUNT_SCHEMA, accounts),
+            (Subject::User, user::SCHEMA, users),
+        ] {
+            for node in nodes {
+                let fields = schema.read(node)?;
+                self.add(
+                    user::read(subject, &fields, &mut warnings)?,
+                    &path,
+                    node,
+                    &fields,
+                )?;
+            }
         }
         for node in buckets {
             let node = bucket::as_table(node);
@@ -186,8 +201,8 @@ fn unique_values(entry: &Declaration) -> Vec<(&'static str, String)> {
     match entry {
         Declaration::AbsentBucket(name) => vec![("bucket", name.clone())],
         Declaration::Bucket(spec) => vec![("bucket", spec.name.clone())],
-        Declaration::AbsentUser(id) => vec![("id", id.clone())],
-        Declaration::User(spec) => {
+        Declaration::AbsentUser(id) | Declaration::AbsentAccount(id) => vec![("id", id.clone())],
+        Declaration::User(spec) | Declaration::Account(spec) => {
             let email = spec.email.as_deref().filter(|email| !email.is_empty());
             let values = [
                 ("id", spec.id.clone()),

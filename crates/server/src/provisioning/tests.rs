@@ -89,7 +89,14 @@ fn both_formats_give_the_same_entries() {
     assert_eq!(user.secret_key.as_deref(), Some("00123456"));
     assert_eq!(photos.versioning, Some(VersioningSpec::Enabled));
     let (bytes, objects) = (Some(1 << 30), Some(10_000));
-    assert_eq!(photos.quota, Some(QuotaLimits { bytes, objects }));
+    assert_eq!(
+        photos.quota,
+        Some(QuotaLimits {
+            bytes,
+            objects,
+            requests_per_second: None
+        })
+    );
     let only_name = BucketSpec {
         name: "logs".to_owned(),
         ..BucketSpec::default()

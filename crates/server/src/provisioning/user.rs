@@ -1,10 +1,11 @@
-//! Reads a user of a provisioning file.
+//! Reads a user or an account of a provisioning file.
 
 use cairn_admin::manage::ChangeError;
 use cairn_admin::provision::Declaration;
-use cairn_admin::users::UserSpec;
+use cairn_admin::users::{Subject, UserSpec};
 use cairn_runtime::text;
 
+use super::bucket::quota;
 use crate::document::{Field, Fields, Mistake, Schema};
 
 pub(super) const SCHEMA: Schema = Schema {
@@ -16,6 +17,21 @@ pub(super) const SCHEMA: Schema = Schema {
         "display_name",
         "email",
         "tenant",
+        "quota",
+        "absent",
+    ],
+    aliases: &[],
+};
+
+pub(super) const ACCOUNT_SCHEMA: Schema = Schema {
+    subject: "an account",
+    keys: &[
+        "id",
+        "name",
+        "access_key",
+        "secret_key",
+        "email",
+        "quota",
         "absent",
     ],
     aliases: &[],
@@ -26,8 +42,10 @@ type Attribute = fn(&mut UserSpec) -> &mut Option<String>;
 
 const ID: Attribute = |user| &mut user.id;
 
-const ATTRIBUTES: [(&str, Attribute); 6] = [
+/// Keys of both schemas.
+const ATTRIBUTES: [(&str, Attribute); 7] = [
     ("id", ID),
+    ("name", |user| &mut user.display_name),
     ("access_key", |user| &mut user.access_key),
     ("secret_key", |user| &mut user.secret_key),
     ("display_name", |user| &mut user.display_name),
@@ -36,31 +54,43 @@ const ATTRIBUTES: [(&str, Attribute); 6] = [
 ];
 
 pub(super) fn read(
+    subject: Subject,
     fields: &Fields<'_>,
     warnings: &mut Vec<Mistake>,
 ) -> Result<Declaration, Mistake> {
     if fields.optional("absent", Field::boolean)? == Some(true) {
-        let id = read_attribute(fields.required("id")?, ID, warnings)?;
-        return Ok(Declaration::AbsentUser(id));
+        let id = read_attribute(subject, fields.required("id")?, ID, warnings)?;
+        return Ok(match subject {
+            Subject::User => Declaration::AbsentUser(id),
+            Subject::Account => Declaration::AbsentAccount(id),
+        });
     }
     let mut user = UserSpec::default();
     for (key, attribute) in ATTRIBUTES {
-        let read = |field| read_attribute(field, attribute, warnings);
-        *attribute(&mut user) = fields.optional(key, read)?;
+        let read = |field| read_attribute(subject, field, attribute, warnings);
+        if let Some(value) = fields.optional(key, read)? {
+            *attribute(&mut user) = Some(value);
+        }
     }
-    user.check()
+    user.quota = fields.optional("quota", quota)?;
+    user.check(subject)
         .map_err(|error| fields.mistake(None, error.to_string()))?;
-    Ok(Declaration::User(user))
+    Ok(match subject {
+        Subject::User => Declaration::User(user),
+        Subject::Account => Declaration::Account(user),
+    })
 }
 
 fn read_attribute(
+    subject: Subject,
     field: Field<'_>,
     attribute: Attribute,
     warnings: &mut Vec<Mistake>,
 ) -> Result<String, Mistake> {
     let typed = field.text()?;
     // A value that is valid as typed is not changed, because a user may already exist with it.
-    let checked = check(attribute, typed).or_else(|_| check(attribute, text::unquote(typed)));
+    let checked = check(subject, attribute, typed)
+        .or_else(|_| check(subject, attribute, text::unquote(typed)));
     let value = checked.map_err(|error| Mistake {
         position: field.position,
         reason: match field.key {
@@ -81,8 +111,8 @@ fn read_attribute(
 }
 
 /// Validates a single attribute by checking a user whose other attributes are all valid.
-fn check(attribute: Attribute, value: &str) -> Result<&str, ChangeError> {
-    let valid = || Some("placeholder".to_owned());
+fn check(subject: Subject, attribute: Attribute, value: &str) -> Result<&str, ChangeError> {
+    let valid = || Some("111122223333".to_owned());
     let mut user = UserSpec {
         id: valid(),
         access_key: valid(),
@@ -90,5 +120,5 @@ fn check(attribute: Attribute, value: &str) -> Result<&str, ChangeError> {
         ..UserSpec::default()
     };
     *attribute(&mut user) = Some(value.to_owned());
-    user.check().map(|()| value)
+    user.check(subject).map(|()| value)
 }

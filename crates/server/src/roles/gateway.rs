@@ -8,6 +8,7 @@ use anyhow::Result;
 use cairn_admin::{Admin, Readiness};
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_gateway::{Gateway, TrustedProxies};
+use cairn_identity::IdentityService;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::{Tasks, random};
 use cairn_types::id::NodeId;
@@ -73,7 +74,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
             (never, ..) = futures::future::select_all(rejecting) => match never {},
         }
     };
-    if let Some((gateway, connected)) = unless_stopped(signals, opening).await? {
+    if let Some((gateway, probe)) = unless_stopped(signals, opening).await? {
         let preparing = process.stop.run(Work::Gateway(Arc::clone(&gateway)), None);
         frontend.spawn_essential("prepare stop", preparing);
         for listener in listeners {
@@ -81,7 +82,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
             let serving = listen::serve(listener, gateway, slots, frontend.clone());
             frontend.spawn_essential_until_done("s3 listener", serving);
         }
-        process.readiness.set(readiness(&process, connected));
+        process.readiness.set(probe);
         let signal = signals.stop_requested().await?;
         tracing::info!(signal, "stopping");
     }
@@ -94,14 +95,17 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     Ok(())
 }
 
-/// Finds the cluster and creates the gateway, with its clients of the other roles.
+/// Finds the cluster and creates the gateway, with its readiness probe.
 async fn open(
     process: &Process,
     s3_address: SocketAddr,
     limit: &ConnectionLimit,
     tasks: &Tasks,
-) -> Result<(Arc<Gateway>, Clients)> {
+) -> Result<(Arc<Gateway>, impl Fn() -> Readiness + use<>)> {
     let context = &process.context;
+    let federation = process
+        .config
+        .federation(Arc::clone(&context.clock), tasks.clone())?;
     let dialer = process.transport.dialer();
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
     let discovered = discovery::find_cluster(&process.config.members()?, &dialer).await?;
@@ -118,15 +122,16 @@ async fn open(
     limit.client_connections(clients.connection_count())?;
     let adjusting = limit.clone().follow(clients.clone());
     tasks.spawn_essential("share out connections", adjusting);
-    load_keys(&clients).await;
-    clients.wait_for_encryption().await;
+    let (identities, keys) = process.identities(cluster, &clients, Some(&federation));
+    load_keys(&clients, &identities).await;
+    clients.wait_for_format().await;
     let replaces_lost = process.config.cluster.replace_lost_master_key;
-    check_master_key(&process.secrets, &clients, replaces_lost)?;
-    clients.identities.watch(tasks);
+    check_master_key(&process.secrets, &clients, &identities, replaces_lost)?;
+    identities.watch(tasks);
     cairn_client::outages::watch_metadata_nodes(&clients.meta, &clients.topology, tasks);
     let engine = clients.engine(&process.config, context, tasks)?;
-    let admin = process.open_admin(super::Role::Gateway, cluster, &clients, tasks);
-    let keys = admin.keys.clone();
+    let services = (identities.clone(), keys.clone());
+    let admin = process.open_admin(super::Role::Gateway, services, &clients, tasks);
     if replaces_lost {
         clients.renew_lost_keys(&keys, &process.secrets).await;
     }
@@ -134,12 +139,13 @@ async fn open(
     let gateway = clients::gateway(
         &process.config,
         vec![s3_address],
-        clients.gateway_identities(&process.secrets, cluster),
+        clients.gateway_identities(&process.config, identities.clone(), federation),
         (engine, keys),
         None,
         context,
     );
-    Ok((gateway, clients))
+    gateway.watch_limits(tasks);
+    Ok((gateway, readiness(process, clients, identities)))
 }
 
 /// Starts applying `cluster.provision_file`, if it is set.
@@ -157,10 +163,10 @@ fn start_provisioning(process: &Process, admin: Admin, tasks: &Tasks) {
 }
 
 /// Loads the access keys and the cluster keys. Waits indefinitely for the root group.
-async fn load_keys(clients: &Clients) {
+async fn load_keys(clients: &Clients, identities: &IdentityService) {
     let load = || async {
-        clients.identities.refresh().await?;
-        clients.cluster_keys.refresh().await
+        identities.latest().await?;
+        anyhow::Ok(clients.cluster_keys.refresh().await?)
     };
     let mut backoff = discovery::Backoff::new();
     while let Err(error) = load().await {
@@ -170,18 +176,27 @@ async fn load_keys(clients: &Clients) {
 }
 
 /// Checks the master key against the keys that were last loaded.
-fn check_master_key(secrets: &Secrets, clients: &Clients, replaces_lost: bool) -> Result<()> {
-    let identities = clients.identities.last_known();
+fn check_master_key(
+    secrets: &Secrets,
+    clients: &Clients,
+    identities: &IdentityService,
+    replaces_lost: bool,
+) -> Result<()> {
+    let directory = identities.last_known();
     let cluster_keys = clients.cluster_keys.last_known();
-    Ok(secrets.check_master_key(&identities, &cluster_keys, replaces_lost)?)
+    Ok(secrets.check_master_key(directory.accounts(), &cluster_keys, replaces_lost)?)
 }
 
 /// Creates the readiness probe of a running gateway. The probe rechecks the master key, because a wrong key
 /// cannot be detected until the cluster has its first user or cluster key.
-fn readiness(process: &Process, clients: Clients) -> impl Fn() -> Readiness + use<> {
+fn readiness(
+    process: &Process,
+    clients: Clients,
+    identities: IdentityService,
+) -> impl Fn() -> Readiness + use<> {
     let secrets = process.secrets.clone();
     let replaces_lost = process.config.cluster.replace_lost_master_key;
-    move || match check_master_key(&secrets, &clients, replaces_lost) {
+    move || match check_master_key(&secrets, &clients, &identities, replaces_lost) {
         Ok(()) => Readiness::Ready,
         Err(_) => Readiness::NotReady("wrong-master-key"),
     }

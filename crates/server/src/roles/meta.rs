@@ -140,7 +140,8 @@ async fn join(
         meta.is_some_and(|meta| meta.leads(group))
     });
     start_workers(process, &clients, is_responsible, tasks)?;
-    process.open_admin(super::Role::Meta, cluster, &clients, tasks);
+    let services = process.identities(cluster, &clients, None);
+    process.open_admin(super::Role::Meta, services, &clients, tasks);
     turns.set_in_service();
     let voters = Neighborhood::Voters(clients.meta);
     let neighbors = Neighbors::new(

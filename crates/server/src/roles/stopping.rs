@@ -264,12 +264,8 @@ pub(super) fn root_check(root: &RootCredentials, region: &str, clock: SharedCloc
     let authenticator =
         Authenticator::new(region.to_owned(), true).of_service(cairn_admin::SERVICE);
     let (access_key, secret) = clients::key_pair(root);
-    let identity = Arc::new(Identity {
-        id: CanonicalId::parse("root").expect("a word is a valid id"),
-        tenant: String::new(),
-        display_name: "root".to_owned(),
-        is_root: true,
-    });
+    let id = CanonicalId::parse("root").expect("a word is a valid id");
+    let identity = Arc::new(Identity::root(id));
     let credential = Credential { secret, identity };
     Arc::new(move |parts| {
         let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;

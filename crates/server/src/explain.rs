@@ -1,0 +1,190 @@
+//! Decides the requests that `cairn admin explain` describes, with the functions that decide real ones.
+
+mod caller;
+mod conditions;
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use cairn_admin::explain::{Explainer, Explanation, Question, Statement};
+use cairn_admin::manage::ChangeError;
+use cairn_client::{Buckets, MetaClient};
+use cairn_iam::authorization::Decision;
+use cairn_iam::context::Context;
+use cairn_iam::{Action, Arn, Identity, Resource};
+use cairn_identity::{Directory, IdentityService, ManagedPolicy};
+use cairn_identity_api::{ApiAction, sts};
+use cairn_s3::code::Code;
+use cairn_types::name::{BucketName, ObjectKey};
+
+use crate::config::S3Section;
+use caller::Caller;
+
+/// Actions that the trust policy of a role decides.
+const TRUST_ACTIONS: [Action; 3] = [
+    Action::new("sts:AssumeRole"),
+    Action::new("sts:TagSession"),
+    Action::new("sts:SetSourceIdentity"),
+];
+
+/// Sources of everything that a decision depends on.
+struct Decider {
+    meta: MetaClient,
+    identities: IdentityService,
+    s3: S3Section,
+}
+
+/// Returns the function that serves `cairn admin explain`.
+pub(crate) fn explainer(meta: MetaClient, identities: IdentityService, s3: S3Section) -> Explainer {
+    let decider = Arc::new(Decider {
+        meta,
+        identities,
+        s3,
+    });
+    Arc::new(move |question| {
+        let decider = Arc::clone(&decider);
+        Box::pin(async move { decider.explain(question).await })
+    })
+}
+
+impl Decider {
+    async fn explain(&self, question: Question) -> Result<Explanation, ChangeError> {
+        let action = parse_action(&question.action)?;
+        let directory = self.identities.latest().await?;
+        let caller = Caller::find(&self.identities, &directory, &question.user)?;
+        let (identity, now) = (caller.identity.as_ref(), self.meta.clock().now());
+        let keys =
+            conditions::complete(question.context, action, identity.is_some(), &self.s3, now)?;
+        let context = conditions::parse(&keys)?;
+        let (decision, resource) = if is_of_s3(action) {
+            self.decide_s3(identity, action, &question.resource, &context)
+                .await?
+        } else {
+            let identity =
+                identity.ok_or_else(|| refused(format!("{action} needs a signed request")))?;
+            let decision = decide_iam(&directory, identity, action, &question.resource, &context)?;
+            (decision, question.resource)
+        };
+        let request = Explanation {
+            principal: identity.map_or("anonymous", Identity::arn).to_owned(),
+            action: action.to_string(),
+            resource,
+            context: keys,
+            ..Explanation::default()
+        };
+        Ok(match caller.rejection {
+            Some(reason) => Explanation {
+                layer: "credentials".to_owned(),
+                reason: format!("denied: {reason}"),
+                ..request
+            },
+            None => Explanation {
+                allowed: decision.is_allowed(),
+                layer: decision.layer().to_owned(),
+                statement: decision.statement().map(|(policy, name)| Statement {
+                    policy: policy.to_owned(),
+                    index: name.index,
+                    sid: name.sid.clone(),
+                }),
+                reason: decision.to_string(),
+                ..request
+            },
+        })
+    }
+
+    /// Returns the decision, and the ARN of the resource.
+    async fn decide_s3(
+        &self,
+        identity: Option<&Identity>,
+        action: Action,
+        typed: &str,
+        context: &Context,
+    ) -> Result<(Decision, String), ChangeError> {
+        let path = ["arn:aws:s3:::", "s3://"]
+            .iter()
+            .find_map(|prefix| typed.strip_prefix(prefix))
+            .unwrap_or(typed);
+        let (name, key) = path.split_once('/').unwrap_or((path, ""));
+        let bucket = (path != "*")
+            .then(|| BucketName::parse(name))
+            .transpose()
+            .map_err(refused)?;
+        let key = (!key.is_empty())
+            .then(|| ObjectKey::parse(key))
+            .transpose()
+            .map_err(refused)?;
+        let resource = match (&bucket, &key) {
+            (None, _) => Resource::Service,
+            (Some(bucket), None) => Resource::Bucket(bucket),
+            (Some(bucket), Some(key)) => Resource::Object(bucket, key),
+        };
+        if !action.applies_to(resource) {
+            return Err(refused(format!(
+                "{action} does not apply to {typed}: give BUCKET/KEY for actions on objects, BUCKET for those on buckets, \
+                 and * for s3:ListAllMyBuckets"
+            )));
+        }
+        let buckets = Buckets::new(self.meta.clone());
+        let decided = cairn_gateway::explain(
+            &buckets,
+            &self.identities,
+            identity,
+            action,
+            resource,
+            context,
+        )
+        .await;
+        let decision = decided.map_err(|error| match error.s3_error.code() {
+            Code::NoSuchBucket => ChangeError::NoSuch(format!("bucket {name} does not exist")),
+            code if code.status().is_client_error() => refused(error.s3_error),
+            _ => {
+                ChangeError::Unavailable(error.cause.unwrap_or_else(|| error.s3_error.to_string()))
+            }
+        })?;
+        Ok((decision, resource.to_string()))
+    }
+}
+
+/// Decides an action of IAM or STS.
+fn decide_iam(
+    directory: &Directory,
+    identity: &Identity,
+    action: Action,
+    resource: &str,
+    context: &Context,
+) -> Result<Decision, ChangeError> {
+    if resource != "*"
+        && Arn::parse(resource).is_none()
+        && directory.by_arn::<ManagedPolicy>(resource).is_none()
+    {
+        return Err(refused(format!(
+            "the resource must be * or an ARN such as arn:aws:iam::000000000000:role/NAME, not {resource:?}"
+        )));
+    }
+    if !TRUST_ACTIONS.contains(&action) {
+        return Ok(cairn_identity_api::explain(
+            directory, identity, action, resource, context,
+        ));
+    }
+    sts::explain_assume_role(directory, identity, action, resource, context)?
+        .ok_or_else(|| ChangeError::NoSuch(format!("role {resource} does not exist")))
+}
+
+fn parse_action(typed: &str) -> Result<Action, ChangeError> {
+    let signed = ApiAction::all().filter(|action| action.needs_signature());
+    let mut others = signed.map(ApiAction::permission).chain(TRUST_ACTIONS);
+    let found = Action::s3(typed)
+        .or_else(|| others.find(|action| action.as_str().eq_ignore_ascii_case(typed)));
+    found.ok_or_else(|| refused(format!(
+        "cannot explain the action {typed:?}: name one that a user can sign, as policies spell it, such as s3:GetObject, \
+         s3:ListBucket, iam:CreateUser or sts:AssumeRole"
+    )))
+}
+
+fn is_of_s3(action: Action) -> bool {
+    action.as_str().starts_with("s3:")
+}
+
+fn refused(reason: impl Display) -> ChangeError {
+    ChangeError::Refused(reason.to_string())
+}

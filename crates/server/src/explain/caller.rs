@@ -1,0 +1,90 @@
+//! Finds the caller that the argument `USER` names.
+
+use cairn_admin::manage::ChangeError;
+use cairn_admin::users::Subject;
+use cairn_iam::{Arn, ArnKind, Identity};
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService, Role, User};
+
+/// Caller of a described request.
+pub(super) struct Caller {
+    /// `None` for an anonymous caller.
+    pub(super) identity: Option<Identity>,
+    /// Reason why the caller's requests are rejected before any policy is read.
+    pub(super) rejection: Option<&'static str>,
+}
+
+impl Caller {
+    /// Takes `typed` for the first of these that exists: `anonymous` or `root`, an ARN, the name of a user, an
+    /// access key, an account.
+    pub(super) fn find(
+        service: &IdentityService,
+        directory: &Directory,
+        typed: &str,
+    ) -> Result<Self, ChangeError> {
+        let config = service.config();
+        let root = || Self::new(directory, Identity::clone(&config.root.identity), None);
+        let of_user = |user: &User, rejection: Option<&'static str>| {
+            let rejection = rejection.or(user.is_suspended.then_some("the user is suspended"));
+            Ok(Self::new(
+                directory,
+                service.user_identity(directory, user)?,
+                rejection,
+            ))
+        };
+        match typed {
+            "anonymous" => {
+                return Ok(Self {
+                    identity: None,
+                    rejection: None,
+                });
+            }
+            "root" => return Ok(root()),
+            _ => {}
+        }
+        if let Some(role) = directory.by_arn::<Role>(typed) {
+            return Ok(Self::new(
+                directory,
+                service.role_identity(directory, role)?,
+                None,
+            ));
+        }
+        if let Some(user) = directory
+            .by_arn(typed)
+            .or_else(|| directory.find(DEFAULT_ACCOUNT, typed))
+        {
+            return of_user(user, None);
+        }
+        if let Some((user, key)) = directory.key(typed).filter(|_| typed != config.root_key) {
+            return of_user(
+                user,
+                (!key.is_active).then_some("the access key is inactive"),
+            );
+        }
+        let root_arn = Arn::parse(typed).filter(|arn| arn.kind == ArnKind::Root);
+        let account = root_arn.as_ref().map_or(typed, |arn| arn.account.as_str());
+        let is_root_key = typed == config.root_key
+            || config.further_root_keys.iter().any(|(key, _)| key == typed);
+        if is_root_key || account == DEFAULT_ACCOUNT {
+            return Ok(root());
+        }
+        let account = Subject::Account.find(directory, account).ok();
+        match account.and_then(|account| directory.stored_user(&account.id)) {
+            Some(user) => of_user(user, None),
+            None => Err(ChangeError::NoSuch(format!(
+                "there is no user, role, account or access key {typed:?}: name a role or a user of another account by its ARN, \
+                 and a session by its role or user"
+            ))),
+        }
+    }
+
+    fn new(directory: &Directory, identity: Identity, rejection: Option<&'static str>) -> Self {
+        let root = directory.account_root(identity.account().as_str());
+        let is_suspended = root.is_some_and(|root| root.is_suspended);
+        Self {
+            identity: Some(identity),
+            rejection: is_suspended
+                .then_some("the account is suspended")
+                .or(rejection),
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! `cairn admin account quota` and `cairn admin user quota`, and the options that they share with buckets.
+
+use std::num::NonZeroU32;
+
+use anyhow::Result;
+use cairn_admin::buckets::Limit;
+use cairn_admin::command::AdminClient;
+use cairn_admin::quotas::{EDIT_PATH, LimitsEdit, OwnerQuota, OwnerQuotaEdit};
+use cairn_admin::users::Subject;
+use cairn_runtime::text;
+use clap::Args;
+
+use super::{print, request};
+use crate::config::values::{self, Parsed};
+use crate::provisioning::{quota_limit, rate_limit};
+
+#[derive(Debug, PartialEq, Eq, Args)]
+pub(crate) struct QuotaArguments {
+    /// Limit on the size of all versions and of the parts of unfinished uploads, such as 10GiB.
+    #[arg(long, value_name = "SIZE|none", value_parser = parse_bytes)]
+    bytes: Option<Limit>,
+    /// Limit on the number of current objects.
+    #[arg(long, value_name = "COUNT|none", value_parser = parse_objects)]
+    objects: Option<Limit>,
+    /// Limit on the requests per second, through all gateways together.
+    #[arg(long, value_name = "COUNT|none", value_parser = parse_rate)]
+    requests_per_second: Option<Limit<NonZeroU32>>,
+    /// Remove all limits.
+    #[arg(long, conflicts_with_all = ["bytes", "objects", "requests_per_second"])]
+    pub(super) clear: bool,
+}
+
+impl QuotaArguments {
+    pub(super) fn edit(&self) -> LimitsEdit {
+        LimitsEdit {
+            bytes: self.or_removal(self.bytes),
+            objects: self.or_removal(self.objects),
+            requests_per_second: self.or_removal(self.requests_per_second),
+        }
+    }
+
+    fn or_removal<T>(&self, limit: Option<Limit<T>>) -> Option<Limit<T>> {
+        limit.or(self.clear.then_some(Limit { max: None }))
+    }
+}
+
+/// Changes the quota of an account or a user, and prints it with the usage.
+pub(super) fn run(
+    target: &AdminClient,
+    json: bool,
+    subject: Subject,
+    name: &str,
+    limits: &QuotaArguments,
+) -> Result<()> {
+    let edit = OwnerQuotaEdit {
+        subject,
+        name: name.to_owned(),
+        limits: limits.edit(),
+    };
+    let quota: OwnerQuota = request(async |now| target.post(EDIT_PATH, &edit, now).await)?;
+    print(json, &quota, || quota.table(name))
+}
+
+fn parse_bytes(typed: &str) -> Result<Limit, String> {
+    limit(quota_limit(text::unquote(typed), values::size))
+}
+
+fn parse_objects(typed: &str) -> Result<Limit, String> {
+    limit(quota_limit(text::unquote(typed), values::count))
+}
+
+fn parse_rate(typed: &str) -> Result<Limit<NonZeroU32>, String> {
+    limit(rate_limit(text::unquote(typed)))
+}
+
+fn limit<T>(parsed: Parsed<Option<T>>) -> Result<Limit<T>, String> {
+    match parsed {
+        Ok(max) => Ok(Limit { max }),
+        Err(expected) => Err(format!("must be none, or {expected}")),
+    }
+}
