@@ -1,6 +1,7 @@
 //! The cluster's own keys, which the root group stores sealed by a master key: their creation and changes.
 
 mod cache;
+mod identity;
 mod latch;
 mod provider;
 
@@ -12,11 +13,12 @@ use cairn_kms::package::sealed_under;
 use cairn_kms::{KeyRing, MasterKey, OpenError, Purpose};
 use cairn_runtime::{Secret, random};
 use cairn_types::encryption::{ClusterKey, KeyVersion};
-use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
+use cairn_types::namespace::{ENCRYPTION_VERSION, IDENTITY_VERSION, Refusal};
 use futures::future::BoxFuture;
 
-use crate::{DEFAULT_KEY, KeyError, is_key_name};
+use crate::{DEFAULT_KEY, IDENTITY_KEY, KeyError, is_key_name};
 use cache::{KeyCache, LEASE_TIMEOUT};
+pub use identity::IdentityKey;
 use latch::Latch;
 
 /// Maximum number of attempts of a change that conflicts with other changes of the same key.
@@ -47,6 +49,8 @@ pub struct ClusterKeys {
     is_default_usable: Latch,
     stored: SealedKeys,
     cache: KeyCache,
+    /// Held while the identity key is read.
+    identity_query: tokio::sync::Mutex<()>,
     master: Option<Arc<dyn MasterKeys>>,
     replaces_lost_master_key: bool,
 }
@@ -64,6 +68,7 @@ impl ClusterKeys {
             has_format: Latch::new(Arc::clone(&clock)),
             is_default_usable: Latch::new(Arc::clone(&clock)),
             cache: KeyCache::new(stored.clone(), clock),
+            identity_query: tokio::sync::Mutex::default(),
             stored,
             master,
             replaces_lost_master_key,
@@ -98,6 +103,10 @@ impl ClusterKeys {
         if !is_key_name(name) {
             return Err(KeyError::InvalidName);
         }
+        self.store_new(name).await
+    }
+
+    async fn store_new(&self, name: &str) -> Result<ClusterKey, KeyError> {
         self.require_format().await?;
         let mut key = ClusterKey {
             name: name.to_owned(),
@@ -131,10 +140,13 @@ impl ClusterKeys {
     /// Enables or disables a key, and waits until the change holds for the next request at each gateway.
     ///
     /// # Errors
-    /// `NotFound`, `BuiltIn`, or a metadata request fails.
+    /// `NotFound`, `BuiltIn`, `Reserved`, or a metadata request fails.
     pub async fn set_enabled(&self, name: &str, is_enabled: bool) -> Result<ClusterKey, KeyError> {
         if name == DEFAULT_KEY && !is_enabled {
             return Err(KeyError::BuiltIn);
+        }
+        if name == IDENTITY_KEY && !is_enabled {
+            return Err(KeyError::Reserved);
         }
         let key = self.change(name, |key| key.is_enabled = is_enabled).await?;
         if !is_enabled {
@@ -225,10 +237,17 @@ impl ClusterKeys {
         ))
     }
 
-    /// Reads a key from the root group. Creates it if it is the built-in key and does not exist yet.
+    /// Reads a key from the root group. Creates it if it is the built-in key or the identity key, and does
+    /// not exist yet.
     async fn fetch_or_create(&self, name: &str) -> Result<Arc<ClusterKey>, KeyError> {
         match self.cache.fetch(name).await {
             Err(KeyError::NotFound(_)) if name == DEFAULT_KEY => {}
+            Err(KeyError::NotFound(_)) if name == IDENTITY_KEY => {
+                // Earlier releases could not seal this key under another master key.
+                if self.meta.apply_version().await? < IDENTITY_VERSION {
+                    return Err(MutateError::Refused(Refusal::UpgradeIncomplete).into());
+                }
+            }
             fetched => return fetched,
         }
         if !self.is_master_key_shared().await? {
@@ -236,7 +255,7 @@ impl ClusterKeys {
                 "the gateways have no common master key".to_owned(),
             ));
         }
-        match self.create(name).await {
+        match self.store_new(name).await {
             Ok(_) | Err(KeyError::Exists(_)) => self.cache.fetch(name).await,
             Err(error) => Err(error),
         }
@@ -260,8 +279,19 @@ impl ClusterKeys {
         version: u32,
         stored: &KeyVersion,
     ) -> Result<Secret<Vec<u8>>, KeyError> {
-        let purpose = Purpose::ClusterKey { name, version };
-        let opened = self.master()?.ring().open(purpose, &stored.sealed);
+        self.open_with_master_key(Purpose::ClusterKey { name, version }, &stored.sealed)
+    }
+
+    /// Decrypts a secret that a master key has sealed.
+    ///
+    /// # Errors
+    /// `NoMasterKey`, `OtherMasterKey` or `Damaged`.
+    pub fn open_with_master_key(
+        &self,
+        purpose: Purpose<'_>,
+        sealed: &[u8],
+    ) -> Result<Secret<Vec<u8>>, KeyError> {
+        let opened = self.master()?.ring().open(purpose, sealed);
         opened.map_err(|error| match error {
             OpenError::OtherKey { sealed_under, .. } => KeyError::OtherMasterKey(sealed_under),
             OpenError::Short { .. } | OpenError::UnknownVersion { .. } | OpenError::Damaged => {
@@ -270,7 +300,11 @@ impl ClusterKeys {
         })
     }
 
-    async fn sealing_key(&self) -> Result<MasterKey, KeyError> {
+    /// Returns the master key for a new secret.
+    ///
+    /// # Errors
+    /// `NoMasterKey`, or `Unavailable` if the keys of the other processes are not known.
+    pub async fn sealing_key(&self) -> Result<MasterKey, KeyError> {
         self.master()?
             .sealing_key()
             .await

@@ -4,6 +4,8 @@ use cairn_client::{MutateError, QueryError};
 use cairn_kms::KeyId;
 use cairn_types::encryption::ClusterKey;
 
+use crate::IDENTITY_KEY;
+
 /// Failure to use or change a key. It never affects a stored object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
@@ -43,6 +45,11 @@ pub enum KeyError {
     /// The built-in key cannot be disabled.
     #[error("the key \"default\" cannot be disabled, because SSE-S3 depends on it")]
     BuiltIn,
+    /// The identity key cannot be disabled.
+    #[error(
+        "the key {IDENTITY_KEY:?} cannot be disabled, because IAM users and sessions depend on it"
+    )]
+    Reserved,
     /// A metadata request failed. Before metadata format 6, the refusal is `UpgradeIncomplete`.
     #[error(transparent)]
     Metadata(#[from] MutateError),

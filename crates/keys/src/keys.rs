@@ -63,6 +63,11 @@ impl Keys {
         }
     }
 
+    /// Returns the id of the key for SSE-KMS requests that name none.
+    pub fn default_kms_key(&self) -> &str {
+        &self.default_kms_key
+    }
+
     /// Returns the cluster's own keys.
     pub fn cluster_keys(&self) -> &ClusterKeys {
         &self.cluster

@@ -13,9 +13,9 @@ mod provider;
 mod reseal;
 mod vault;
 
-pub use cluster::{ClusterKeys, MasterKeys};
+pub use cluster::{ClusterKeys, IdentityKey, MasterKeys};
 pub use error::KeyError;
 pub use keys::{Keys, KeysConfig};
-pub use name::{DEFAULT_KEY, is_key_name, key_name};
+pub use name::{DEFAULT_KEY, IDENTITY_KEY, is_key_name, key_name};
 pub use reseal::ResealedPage;
 pub use vault::VaultConfig;

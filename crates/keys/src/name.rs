@@ -6,6 +6,10 @@ use cairn_types::encryption::ClusterKey;
 /// if neither the request nor the configuration names a key.
 pub const DEFAULT_KEY: &str = "default";
 
+/// Name of the cluster key that seals the secrets of IAM users and session tokens. It is not a valid name, so
+/// no other key has it, and no S3 request can refer to it.
+pub const IDENTITY_KEY: &str = "cairn/identity";
+
 /// Whether `text` is a valid name of a key. Such a name needs no escaping in the path of a URL.
 pub fn is_key_name(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
@@ -59,6 +63,7 @@ mod tests {
             "a b",
             "ä",
             "alias/",
+            IDENTITY_KEY,
             "arn:aws:s3:::key/a",
             &long,
         ] {

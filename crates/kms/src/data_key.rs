@@ -55,17 +55,27 @@ impl WrappingKey {
     /// Each call derives its own AES key from the salt, so the limit of 2³² random nonces per key does not
     /// limit the number of objects.
     pub fn seal(&self, key: &DataKey, associated: &[u8]) -> Vec<u8> {
+        self.seal_secret(key.expose(), associated)
+    }
+
+    /// Like `seal`, for a secret of any length.
+    pub fn seal_secret(&self, plain: &[u8], associated: &[u8]) -> Vec<u8> {
         let salt: [u8; SALT_LEN] = random::bytes();
-        let sealed = self.cipher(&salt).seal(associated, key.expose());
+        let sealed = self.cipher(&salt).seal(associated, plain);
         [&salt, sealed.as_slice()].concat()
     }
 
     /// Decrypts the result of `seal`. Returns `None` if this key, the associated data or any byte differs.
     pub fn open(&self, sealed: &[u8], associated: &[u8]) -> Option<DataKey> {
-        let (salt, sealed) = sealed.split_first_chunk()?;
-        let plain = self.cipher(salt).open(associated, sealed)?;
+        let plain = self.open_secret(sealed, associated)?;
         let bytes = plain.expose().as_slice().try_into().ok()?;
         Some(DataKey::from_bytes(bytes))
+    }
+
+    /// Like `open`, for the result of `seal_secret`.
+    pub fn open_secret(&self, sealed: &[u8], associated: &[u8]) -> Option<Secret<Vec<u8>>> {
+        let (salt, sealed) = sealed.split_first_chunk()?;
+        self.cipher(salt).open(associated, sealed)
     }
 
     fn cipher(&self, salt: &[u8; SALT_LEN]) -> Cipher {

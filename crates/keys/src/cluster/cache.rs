@@ -8,7 +8,7 @@ use cairn_client::SealedKeys;
 use cairn_runtime::SharedClock;
 use cairn_types::encryption::ClusterKey;
 
-use crate::{DEFAULT_KEY, KeyError, is_key_name};
+use crate::{DEFAULT_KEY, IDENTITY_KEY, KeyError, is_key_name};
 
 /// Time for which a copy counts as current, and so the longest time for which a disabled key still works.
 pub(super) const LEASE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -69,7 +69,7 @@ impl KeyCache {
     /// Reads a key from the root group, and caches it.
     pub(super) async fn fetch(&self, name: &str) -> Result<Arc<ClusterKey>, KeyError> {
         let not_found = || KeyError::NotFound(name.to_owned());
-        if !is_key_name(name) {
+        if !is_key_name(name) && name != IDENTITY_KEY {
             return Err(not_found());
         }
         // The lease starts before the query, because the key may change while the reply is in flight.
