@@ -1,0 +1,29 @@
+//! Users, groups, roles and sessions of a cluster, and the permissions that they have.
+//!
+//! The [`IdentityService`] keeps a [`Directory`] of all identities current, changes it by a [`Transaction`],
+//! and finds the [`Signer`] of a request. It authorizes nothing: `cairn_iam` decides.
+
+mod cache;
+mod directory;
+mod error;
+mod key_pair;
+mod limits;
+mod record;
+mod resolve;
+mod service;
+mod token;
+mod transaction;
+
+pub use directory::{AWS_ACCOUNT, DEFAULT_ACCOUNT, Directory, PolicyUsage};
+pub use error::{IdentityError, LookupError};
+pub use key_pair::KeyPair;
+pub use limits::Limits;
+pub use record::{
+    AccessKey, Entity, Group, Kind, LastUse, ManagedPolicy, OidcProvider, Permissions,
+    PolicyHolder, PolicyVersion, Record, Role, Tag, Trust, User, UserKind,
+};
+pub use service::{
+    IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject, Signer,
+};
+pub use token::{FederatedOrigin, SessionDetails};
+pub use transaction::Transaction;

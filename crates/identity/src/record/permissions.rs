@@ -1,0 +1,69 @@
+//! Policies of a user, a group or a role.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::Record;
+
+/// Maximum length of the inline policies after decompression. It exceeds what the limits let through.
+const UNPACKED_LEN_MAX: usize = 16 * 1024 * 1024;
+
+/// Record that policies can be attached to.
+pub trait PolicyHolder: Record {
+    /// Returns the policies.
+    fn permissions(&self) -> &Permissions;
+
+    /// Returns the policies for a change.
+    fn permissions_mut(&mut self) -> &mut Permissions;
+}
+
+/// Inline policies, attached policies and permissions boundary.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Permissions {
+    /// `InlinePolicies` as an LZ4 block after its length; empty if there are none. Documents are most of what
+    /// a gateway keeps in memory, and those of one holder are much alike.
+    #[prost(bytes = "bytes", tag = "1")]
+    packed: Bytes,
+    /// Ids of the attached managed policies.
+    #[prost(string, repeated, tag = "2")]
+    pub attached: Vec<String>,
+    /// Id of the managed policy that is the permissions boundary.
+    #[prost(string, optional, tag = "3")]
+    pub boundary: Option<String>,
+}
+
+#[derive(Message)]
+struct InlinePolicies {
+    #[prost(btree_map = "string, string", tag = "1")]
+    documents: BTreeMap<String, String>,
+}
+
+impl Permissions {
+    /// Returns the documents of the inline policies by name. Cost: decompresses all of them.
+    pub fn inline(&self) -> BTreeMap<String, String> {
+        // A record whose policies cannot be unpacked never enters a directory.
+        self.unpack().unwrap_or_default()
+    }
+
+    /// Replaces all inline policies. The documents must be valid, and without white space between tokens.
+    pub fn set_inline(&mut self, documents: &BTreeMap<String, String>) {
+        self.packed = if documents.is_empty() {
+            Bytes::new()
+        } else {
+            let documents = documents.clone();
+            lz4_flex::block::compress_prepend_size(&InlinePolicies { documents }.encode_to_vec())
+                .into()
+        };
+    }
+
+    pub(super) fn unpack(&self) -> Option<BTreeMap<String, String>> {
+        if self.packed.is_empty() {
+            return Some(BTreeMap::new());
+        }
+        let (len, block) = lz4_flex::block::uncompressed_size(&self.packed).ok()?;
+        let plain = lz4_flex::block::decompress(block, len.min(UNPACKED_LEN_MAX)).ok()?;
+        Some(InlinePolicies::decode(plain.as_slice()).ok()?.documents)
+    }
+}

@@ -1,0 +1,263 @@
+//! Resolution of users, roles and sessions into the identities that `cairn_iam` decides about.
+
+use std::any::Any;
+use std::sync::{Arc, Weak};
+
+use cairn_iam::policy::Policy;
+use cairn_iam::{
+    AccountFacts, AccountNumber, Arn, ArnKind, Identity, NamedPolicy, Provider, Session,
+    SessionKind, Subject, WebIdentity,
+};
+use cairn_types::time::Timestamp;
+
+use crate::cache::PolicyCache;
+use crate::token::Token;
+use crate::{
+    DEFAULT_ACCOUNT, Directory, Entity, Group, IdentityError, ManagedPolicy, PolicyHolder, Record,
+    Role, Tag, User, UserKind,
+};
+
+/// Holder of the permissions of a key or a session.
+#[derive(Clone, Copy)]
+pub(crate) enum Holder<'a> {
+    ClusterRoot,
+    User(&'a User),
+    Role(&'a Role),
+}
+
+/// Record that a resolution has read. The result stays valid while all such records are unchanged.
+pub(crate) struct Dependency {
+    id: Box<str>,
+    /// Each change makes a new allocation. The weak reference keeps the address from being reused.
+    seen: Option<Weak<dyn Any + Send + Sync>>,
+    address_in: fn(&Directory, &str) -> Option<usize>,
+}
+
+impl Dependency {
+    /// Memory of a dependency with its id, estimated.
+    pub(crate) const BYTES: usize = size_of::<Self>() + 32;
+
+    pub(crate) fn is_unchanged(&self, directory: &Directory) -> bool {
+        (self.address_in)(directory, &self.id)
+            == self.seen.as_ref().map(|seen| seen.as_ptr().addr())
+    }
+}
+
+/// One resolution against one directory.
+pub(crate) struct Resolver<'a> {
+    pub(crate) directory: &'a Directory,
+    pub(crate) dependencies: Vec<Dependency>,
+    /// Memory of all policies of the result. Shared ones count too, since the result keeps them alive.
+    pub(crate) policy_bytes: usize,
+    policies: &'a PolicyCache,
+    root: &'a Identity,
+}
+
+impl<'a> Resolver<'a> {
+    pub(crate) const fn new(
+        directory: &'a Directory,
+        policies: &'a PolicyCache,
+        root: &'a Identity,
+    ) -> Self {
+        Self {
+            directory,
+            dependencies: Vec::new(),
+            policy_bytes: 0,
+            policies,
+            root,
+        }
+    }
+
+    /// Returns a record, and notes that the result depends on it, or on its absence.
+    pub(crate) fn read<R: Record>(&mut self, id: &str) -> Option<&'a R> {
+        let record = R::table(self.directory).get(id);
+        self.dependencies.push(Dependency {
+            id: id.into(),
+            seen: record.map(|record| Arc::<R>::downgrade(record) as _),
+            address_in: |directory, id| {
+                R::table(directory)
+                    .get(id)
+                    .map(|record| Arc::as_ptr(record).addr())
+            },
+        });
+        record.map(Arc::as_ref)
+    }
+
+    /// Like `read`, but returns `None` if the record's account is suspended.
+    pub(crate) fn read_active<R: Record>(&mut self, id: &str) -> Option<&'a R> {
+        let record = self.read::<R>(id)?;
+        let account = &record.entity().account;
+        (account == DEFAULT_ACCOUNT || !self.read::<User>(account)?.is_suspended).then_some(record)
+    }
+
+    /// Returns the identity of a holder, or that of its session.
+    pub(crate) fn identity(
+        &mut self,
+        holder: Holder<'_>,
+        token: Option<&Token>,
+    ) -> Result<Identity, IdentityError> {
+        let (subject, permissions) = match holder {
+            Holder::ClusterRoot => (
+                Subject::ClusterRoot(self.root.id.clone()),
+                cairn_iam::Permissions::default(),
+            ),
+            Holder::User(user) => (self.user_subject(user)?, self.user_permissions(user)),
+            Holder::Role(role) => (
+                Subject::Role(self.entity(&role.entity)?),
+                self.permissions(role),
+            ),
+        };
+        let session = token.map(|token| self.session(&subject, token));
+        Ok(Identity::new(
+            subject,
+            permissions,
+            session,
+            self.directory.convention,
+        ))
+    }
+
+    fn user_subject(&self, user: &User) -> Result<Subject, IdentityError> {
+        Ok(match user.kind() {
+            UserKind::Iam => Subject::User(self.entity(&user.entity)?),
+            UserKind::AccountRoot => Subject::AccountRoot(self.account(&user.entity.account)?),
+            UserKind::Standalone => {
+                let id = self.directory.record_key(user)?.owner;
+                let entry = self.directory.accounts().account(&id);
+                let account = &entry
+                    .ok_or_else(|| IdentityError::Unreadable(id.to_string()))?
+                    .account;
+                Subject::Standalone {
+                    id,
+                    tenant: account.tenant.clone(),
+                    display_name: account.display_name.clone(),
+                }
+            }
+        })
+    }
+
+    fn entity(&self, entity: &Entity) -> Result<cairn_iam::Entity, IdentityError> {
+        Ok(cairn_iam::Entity {
+            account: self.account(&entity.account)?,
+            id: entity.id.clone(),
+            path: entity.path.clone(),
+            name: entity.name.clone(),
+        })
+    }
+
+    fn account(&self, account: &str) -> Result<AccountFacts, IdentityError> {
+        let number = AccountNumber::parse(account)
+            .map_err(|_| IdentityError::Unreadable(account.to_owned()))?;
+        let owner = self.directory.owner(account)?;
+        let stored = self.directory.accounts().account(&owner);
+        let display_name = stored
+            .map_or(&self.root.display_name, |entry| &entry.account.display_name)
+            .clone();
+        Ok(AccountFacts {
+            number,
+            owner,
+            display_name,
+        })
+    }
+
+    fn user_permissions(&mut self, user: &User) -> cairn_iam::Permissions {
+        let mut permissions = self.permissions(user);
+        if self.directory.is_unreadable(user) {
+            permissions.policies.push(self.denial(&user.entity.id));
+        }
+        for id in &user.groups {
+            match self.read::<Group>(id) {
+                Some(group) => permissions.policies.extend(self.policies(group)),
+                None => permissions.policies.push(self.denial(id)),
+            }
+        }
+        permissions
+    }
+
+    fn permissions(&mut self, holder: &impl PolicyHolder) -> cairn_iam::Permissions {
+        let boundary = holder.permissions().boundary.as_ref();
+        cairn_iam::Permissions {
+            policies: self.policies(holder),
+            boundary: boundary.map(|id| self.managed(id)),
+            tags: Tag::pairs(&holder.entity().tags),
+        }
+    }
+
+    fn policies<H: PolicyHolder>(&mut self, holder: &H) -> Vec<NamedPolicy> {
+        let (held, mut policies) = (holder.permissions(), Vec::new());
+        for (name, document) in held.inline() {
+            let name = format!("{name} of {} {}", H::KIND, holder.entity().name);
+            policies.push(self.parse(&name, &document));
+        }
+        policies.extend(held.attached.iter().map(|id| self.managed(id)));
+        policies
+    }
+
+    fn session(&mut self, subject: &Subject, token: &Token) -> Session {
+        let details = &token.details;
+        let inline = details
+            .policy
+            .iter()
+            .map(|document| self.parse("inline", document));
+        let mut policies: Vec<NamedPolicy> = inline.collect();
+        policies.extend(details.policy_ids.iter().map(|id| self.managed(id)));
+        let (kind, web) = match subject {
+            Subject::Role(role) => (SessionKind::Role, web_identity(&role.account.number, token)),
+            _ if token.is_federated_user => (SessionKind::Federated, None),
+            _ => (SessionKind::User, None),
+        };
+        Session {
+            kind,
+            name: details.name.clone(),
+            issued: Timestamp::from_millis(token.issued_ms),
+            policies: (!policies.is_empty()).then_some(policies),
+            tags: Tag::pairs(&details.tags),
+            source_identity: details.source_identity.clone(),
+            web,
+        }
+    }
+
+    fn managed(&mut self, id: &str) -> NamedPolicy {
+        if let Some(policy) = self.read::<ManagedPolicy>(id)
+            && let Some(version) = policy.version(policy.default_version)
+        {
+            return self.parse(&self.directory.arn(policy), &version.document);
+        }
+        self.denial(id)
+    }
+
+    fn parse(&mut self, name: &str, document: &str) -> NamedPolicy {
+        self.named(name, self.policies.parse(name, document))
+    }
+
+    /// Returns the substitute for the policies of a missing record, which may have had a denial.
+    fn denial(&mut self, id: &str) -> NamedPolicy {
+        self.named(
+            &format!("{id} (deleted or unreadable)"),
+            Arc::new(Policy::deny_all()),
+        )
+    }
+
+    fn named(&mut self, name: &str, policy: Arc<Policy>) -> NamedPolicy {
+        self.policy_bytes += name.len() + policy.memory_bytes();
+        NamedPolicy {
+            name: name.into(),
+            policy,
+        }
+    }
+}
+
+fn web_identity(account: &AccountNumber, token: &Token) -> Option<WebIdentity> {
+    let origin = token
+        .origin
+        .federation
+        .as_ref()
+        .filter(|_| token.is_login)?;
+    let provider = match origin.provider.as_str() {
+        "ldap" => Provider::Ldap,
+        _ => Provider::Oidc(Arn::new(account, ArnKind::OidcProvider, "/", &origin.name)),
+    };
+    Some(WebIdentity {
+        provider,
+        claims: Tag::pairs(&token.details.claims),
+    })
+}

@@ -1,0 +1,186 @@
+//! The service through which a process reads and changes identities.
+
+mod change;
+mod last_use;
+mod lookup;
+mod origin;
+mod sessions;
+mod signer;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use cairn_client::{IdentityFollower, MetaClient};
+use cairn_iam::{Convention, Credential, Identity, SecretKey};
+use cairn_keys::{ClusterKeys, Keys};
+use cairn_runtime::Tasks;
+use cairn_types::time::Timestamp;
+
+use crate::cache::{PolicyCache, SizedCache};
+use crate::resolve::{Holder, Resolver};
+use crate::{Directory, IdentityError, Limits, Role, User};
+
+use last_use::PendingUses;
+pub use sessions::{IssuedSession, SessionSource, SessionSubject};
+pub use signer::Signer;
+
+/// Memory for signers with their parsed policies.
+const SIGNER_BYTES: usize = 24 * 1024 * 1024;
+
+/// Configuration of the identity service.
+#[derive(Debug, Clone)]
+pub struct IdentityConfig {
+    /// Access key id of the cluster's root user.
+    pub root_key: String,
+    /// Secret and identity of the cluster's root user.
+    pub root: Credential,
+    /// Additional access keys that sign as the root user, unless a stored user has the same id.
+    pub further_root_keys: Vec<(String, SecretKey)>,
+    /// Whether ARNs are printed as Ceph prints them.
+    pub is_ceph: bool,
+    /// Limits of changes.
+    pub limits: Limits,
+    /// Identity providers of the configuration. Sessions from one that is no longer listed are rejected.
+    pub configured_providers: Vec<String>,
+}
+
+/// Access to the identities of a cluster. Clones share everything.
+#[derive(Clone)]
+pub struct IdentityService {
+    shared: Arc<SharedService>,
+}
+
+struct SharedService {
+    meta: MetaClient,
+    keys: Keys,
+    config: IdentityConfig,
+    follower: IdentityFollower<Directory>,
+    root: Arc<Signer>,
+    /// Signers by access key id. Each use checks an entry against the current directory.
+    signers: SizedCache<Signer>,
+    policies: PolicyCache,
+    pending_uses: PendingUses,
+    /// Held by a change that would otherwise conflict with others of this process.
+    change_queue: tokio::sync::Mutex<()>,
+    /// Whether metadata format 7 is known to be active.
+    has_format: AtomicBool,
+}
+
+impl IdentityService {
+    /// Creates the service, without any request.
+    pub fn new(meta: MetaClient, keys: Keys, mut config: IdentityConfig) -> Self {
+        let convention = if config.is_ceph {
+            Convention::Ceph
+        } else {
+            Convention::Aws
+        };
+        let empty = Directory::new(config.root.identity.id.clone(), convention);
+        let subject = cairn_iam::Subject::ClusterRoot(empty.root.clone());
+        // The root user's ARN depends on the dialect.
+        config.root.identity = Arc::new(Identity::new(
+            subject,
+            cairn_iam::Permissions::default(),
+            None,
+            convention,
+        ));
+        let shared = SharedService {
+            follower: IdentityFollower::new(meta.clone(), empty),
+            root: Arc::new(Signer::root(&config.root_key, config.root.clone())),
+            meta,
+            keys,
+            config,
+            signers: SizedCache::new(SIGNER_BYTES),
+            policies: PolicyCache::new(),
+            pending_uses: PendingUses::default(),
+            change_queue: tokio::sync::Mutex::default(),
+            has_format: AtomicBool::new(false),
+        };
+        Self {
+            shared: Arc::new(shared),
+        }
+    }
+
+    /// Starts the tasks of a gateway, which hold the lease of the directory and store last uses.
+    pub fn watch(&self, tasks: &Tasks) {
+        self.shared.follower.watch(tasks);
+        tasks.spawn_essential("store last uses", self.clone().store_uses_forever());
+    }
+
+    /// Returns the configuration.
+    pub fn config(&self) -> &IdentityConfig {
+        &self.shared.config
+    }
+
+    /// Returns the limits of changes.
+    pub fn limits(&self) -> &Limits {
+        &self.config().limits
+    }
+
+    /// Returns the last known directory, however old it is. Use it to display names, never to authorize.
+    pub fn last_known(&self) -> Arc<Directory> {
+        self.shared.follower.last_known()
+    }
+
+    /// Returns a directory with all changes whose barrier has returned. Needs no request while the lease runs.
+    ///
+    /// # Errors
+    /// The root group does not reply.
+    pub async fn current(&self) -> Result<Arc<Directory>, IdentityError> {
+        Ok(self.shared.follower.current().await?)
+    }
+
+    /// Returns a directory with all changes that were committed before the call.
+    ///
+    /// # Errors
+    /// The root group does not reply.
+    pub async fn latest(&self) -> Result<Arc<Directory>, IdentityError> {
+        Ok(self.shared.follower.latest().await?)
+    }
+
+    /// Returns the identity that requests of a user have. A suspension is ignored.
+    ///
+    /// # Errors
+    /// `Unreadable` if the user's account is not in `directory`.
+    pub fn user_identity(
+        &self,
+        directory: &Directory,
+        user: &User,
+    ) -> Result<Identity, IdentityError> {
+        self.resolver(directory).identity(Holder::User(user), None)
+    }
+
+    /// Returns the identity of a role, without the policies and tags of any session.
+    ///
+    /// # Errors
+    /// `Unreadable` if the role's account is not in `directory`.
+    pub fn role_identity(
+        &self,
+        directory: &Directory,
+        role: &Role,
+    ) -> Result<Identity, IdentityError> {
+        self.resolver(directory).identity(Holder::Role(role), None)
+    }
+
+    fn resolver<'a>(&'a self, directory: &'a Directory) -> Resolver<'a> {
+        Resolver::new(
+            directory,
+            &self.shared.policies,
+            &self.config().root.identity,
+        )
+    }
+
+    fn cluster_keys(&self) -> &ClusterKeys {
+        self.shared.keys.cluster_keys()
+    }
+
+    fn now(&self) -> Timestamp {
+        self.shared.meta.clock().now()
+    }
+}
+
+impl fmt::Debug for IdentityService {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("IdentityService").finish_non_exhaustive()
+    }
+}

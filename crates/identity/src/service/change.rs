@@ -1,0 +1,149 @@
+//! Commit of transactions, with retries after conflicts.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use cairn_client::{Accounts, MutateError};
+use cairn_runtime::random;
+use cairn_types::account::CanonicalId;
+use cairn_types::namespace::identity::{IdentityTransaction, TRANSACTION_ITEMS_MAX};
+use cairn_types::namespace::{AccountMutation, AccountRefusal, IDENTITY_VERSION, Refusal};
+
+use super::IdentityService;
+use crate::key_pair::SealingKeys;
+use crate::{IdentityError, Transaction};
+
+/// Time after which a change that keeps conflicting, or waiting for others, is given up.
+const CONFLICT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Longest random pause after a conflict. It does not grow, so that a busy process cannot starve the others.
+const PAUSE_MAX_MS: u64 = 10;
+
+impl IdentityService {
+    /// Runs `prepare` on the latest directory, and commits its transaction unless it fails. After a conflict,
+    /// `prepare` runs again. On success, the change holds for the next request on every gateway.
+    ///
+    /// # Errors
+    /// The error of `prepare`, `Contended`, `Key` or `Metadata`.
+    pub async fn change<T, E: From<IdentityError>>(
+        &self,
+        prepare: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let result = self.change_without_barrier(prepare).await?;
+        // Also if nothing was written: this may be the retry of a change whose outcome was unknown.
+        self.barrier().await;
+        Ok(result)
+    }
+
+    /// Like `change`, but gateways may use the previous state for two more seconds, or until `barrier` returns.
+    ///
+    /// # Errors
+    /// See `change`.
+    pub async fn change_without_barrier<T, E: From<IdentityError>>(
+        &self,
+        mut prepare: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (clock, queue) = (self.shared.meta.clock(), &self.shared.change_queue);
+        let deadline = clock.monotonic() + CONFLICT_TIMEOUT;
+        let (mut sealing_keys, mut place) = (SealingKeys::default(), None);
+        loop {
+            let directory = self.latest().await?;
+            let mut transaction =
+                Transaction::new(&directory, self.config(), &sealing_keys, self.now());
+            let result = prepare(&mut transaction)?;
+            let (unsealed, is_serial) = (transaction.unsealed, transaction.is_serial);
+            let prepared = transaction.finish();
+            if let Some(kind) = unsealed {
+                sealing_keys
+                    .fetch(self.cluster_keys(), kind)
+                    .await
+                    .map_err(IdentityError::from)?;
+                continue;
+            }
+            let Some(prepared) = prepared else {
+                return Ok(result);
+            };
+            if is_serial && place.is_none() {
+                place = queue.try_lock().ok();
+            }
+            // Boxed, because this future is part of that of each action.
+            if (!is_serial || place.is_some()) && Box::pin(self.commit(prepared)).await? {
+                return Ok(result);
+            }
+            let remaining = deadline
+                .checked_sub(clock.monotonic())
+                .ok_or(IdentityError::Contended)?;
+            if place.is_some() {
+                tokio::time::sleep(Duration::from_millis(random::u64() % PAUSE_MAX_MS)).await;
+            } else {
+                let locked = tokio::time::timeout(remaining, queue.lock()).await;
+                place = Some(locked.map_err(|_| IdentityError::Contended)?);
+            }
+        }
+    }
+
+    /// Waits until all committed changes hold on every gateway, which takes at most about two seconds.
+    pub async fn barrier(&self) {
+        self.accounts().barrier().await;
+    }
+
+    /// Deletes all records of an owner, in several transactions and without a barrier.
+    ///
+    /// # Errors
+    /// See `change`. Repeating the call is harmless.
+    pub async fn delete_records(&self, owner: &CanonicalId) -> Result<(), IdentityError> {
+        let delete_batch = |transaction: &mut Transaction<'_>| {
+            let mut keys = transaction.directory().record_keys(owner);
+            for key in keys.by_ref().take(TRANSACTION_ITEMS_MAX) {
+                transaction.remove(key.clone());
+            }
+            Ok::<_, IdentityError>(keys.next().is_some())
+        };
+        while self.change_without_barrier(delete_batch).await? {}
+        Ok(())
+    }
+
+    /// Commits a transaction. Returns `false` after a conflict, which has no effect.
+    async fn commit(&self, transaction: IdentityTransaction) -> Result<bool, IdentityError> {
+        if !self.has_format().await? {
+            return self.commit_before_upgrade(transaction).await.map(|()| true);
+        }
+        match self.accounts().commit(transaction).await {
+            Ok(_) => Ok(true),
+            // `HasRecords` means that the account to delete has got a record since the snapshot.
+            Err(MutateError::Refused(
+                Refusal::PreconditionFailed | Refusal::Account(AccountRefusal::HasRecords),
+            )) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Applies one by one the changes that earlier metadata formats have.
+    async fn commit_before_upgrade(
+        &self,
+        transaction: IdentityTransaction,
+    ) -> Result<(), IdentityError> {
+        let is_of_root = |change: &AccountMutation| matches!(change, AccountMutation::Put { account, .. } if account.is_account_root);
+        if !transaction.writes.is_empty() || transaction.accounts.iter().any(is_of_root) {
+            return Err(MutateError::Refused(Refusal::UpgradeIncomplete).into());
+        }
+        for change in transaction.accounts {
+            self.accounts().change(change).await?;
+        }
+        Ok(())
+    }
+
+    async fn has_format(&self) -> Result<bool, IdentityError> {
+        let known = &self.shared.has_format;
+        if !known.load(Ordering::Relaxed)
+            && self.shared.meta.apply_version().await? >= IDENTITY_VERSION
+        {
+            known.store(true, Ordering::Relaxed);
+        }
+        Ok(known.load(Ordering::Relaxed))
+    }
+
+    fn accounts(&self) -> Accounts {
+        Accounts::new(self.shared.meta.clone())
+    }
+}

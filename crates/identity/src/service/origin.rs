@@ -1,0 +1,117 @@
+//! Revocation: a credential works only while everything that it has come from exists and is active.
+
+use cairn_iam::SecretKey;
+use sha2::{Digest, Sha256};
+
+use super::IdentityService;
+use crate::resolve::{Holder, Resolver};
+use crate::token::{KeyOrigin, Origin};
+use crate::{AccessKey, Directory, IdentityError, OidcProvider, User, UserKind, key_pair};
+
+impl IdentityService {
+    /// Returns the holder of a credential's permissions; `None` if any part of its origin is revoked.
+    pub(super) fn holder<'a>(
+        &self,
+        resolver: &mut Resolver<'a>,
+        origin: &Origin,
+    ) -> Result<Option<Holder<'a>>, IdentityError> {
+        let mut holder = None;
+        let is_source_valid = match (&origin.key, &origin.federation) {
+            (Some(key), None) => {
+                holder = self.key_holder(resolver, key)?;
+                holder.is_some()
+            }
+            (None, Some(login)) => {
+                self.config().configured_providers.contains(&login.provider)
+                    || resolver
+                        .read_active::<OidcProvider>(&login.provider)
+                        .is_some()
+            }
+            _ => false,
+        };
+        for id in &origin.roles {
+            holder = resolver.read_active(id).map(Holder::Role);
+            if holder.is_none() {
+                break;
+            }
+        }
+        Ok(holder.filter(|_| is_source_valid))
+    }
+
+    /// Describes a stored access key as the origin of credentials.
+    pub(super) fn key_origin(
+        &self,
+        user: &User,
+        key: &AccessKey,
+    ) -> Result<KeyOrigin, IdentityError> {
+        // The sealed form of an IAM user's secret never changes; the others change with the master key.
+        let fingerprint = if user.kind() == UserKind::Iam {
+            fingerprint(key.created_ms, &key.sealed)
+        } else {
+            let secret = key_pair::open_of_account(self.cluster_keys(), user, key)?;
+            fingerprint(key.created_ms, secret.expose().as_bytes())
+        };
+        Ok(KeyOrigin {
+            access_key: key.id.clone(),
+            user_id: Some(user.entity.id.clone()),
+            fingerprint,
+        })
+    }
+
+    /// Returns the secret with which an access key signs as the cluster's root user. A further root key never
+    /// does while a stored user has its id, even if that key is inactive.
+    pub(super) fn root_secret(
+        &self,
+        directory: &Directory,
+        access_key: &str,
+    ) -> Option<&SecretKey> {
+        let config = self.config();
+        if access_key == config.root_key {
+            return Some(&config.root.secret);
+        }
+        let (_, secret) = config
+            .further_root_keys
+            .iter()
+            .find(|(id, _)| id == access_key)?;
+        directory.key(access_key).is_none().then_some(secret)
+    }
+
+    fn key_holder<'a>(
+        &self,
+        resolver: &mut Resolver<'a>,
+        origin: &KeyOrigin,
+    ) -> Result<Option<Holder<'a>>, IdentityError> {
+        let access_key = &origin.access_key;
+        let Some(user_id) = &origin.user_id else {
+            let secret = self.root_secret(resolver.directory, access_key);
+            let is_same = secret.is_some_and(|secret| of_root_key(access_key, secret) == *origin);
+            return Ok(is_same.then_some(Holder::ClusterRoot));
+        };
+        if let Some(user) = resolver.read_active::<User>(user_id)
+            && let Some(key) = user.key(access_key)
+            && !user.is_suspended
+            && key.is_active
+            && self.key_origin(user, key)? == *origin
+        {
+            return Ok(Some(Holder::User(user)));
+        }
+        Ok(None)
+    }
+}
+
+/// Describes a configured key of the cluster's root user as the origin of credentials.
+pub(super) fn of_root_key(access_key: &str, secret: &SecretKey) -> KeyOrigin {
+    KeyOrigin {
+        access_key: access_key.to_owned(),
+        user_id: None,
+        fingerprint: fingerprint(0, secret.expose().as_bytes()),
+    }
+}
+
+fn fingerprint(created_ms: u64, secret: &[u8]) -> u64 {
+    let hash = Sha256::new()
+        .chain_update(created_ms.to_be_bytes())
+        .chain_update(secret);
+    let hash: [u8; 32] = hash.finalize().into();
+    u64::from_be_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
+}

@@ -1,0 +1,299 @@
+//! Changes of identities, collected against one snapshot and applied atomically.
+//!
+//! A transaction has a condition on each record that it writes. If it changes anything that the checks of
+//! other changes read (the existence and names of entities, attachments, memberships), it also rewrites the
+//! head record of the account. So such changes of one account are serial, and all others are concurrent.
+
+mod accounts;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cairn_types::namespace::AccountMutation;
+use cairn_types::namespace::identity::{IdentityTransaction, RecordKey, VALUE_LEN_MAX};
+use cairn_types::time::Timestamp;
+use prost::Message;
+
+use crate::key_pair::SealingKeys;
+use crate::record::{AccountHead, LastUses, RecordName, id};
+use crate::{
+    AccessKey, DEFAULT_ACCOUNT, Directory, Entity, IdentityConfig, IdentityError, KeyPair, Record,
+    User, UserKind, limits,
+};
+
+/// Change that is being prepared. Its reads and checks do not see its own writes, so it should put each
+/// record once, and create at most one entity of a kind.
+pub struct Transaction<'a> {
+    directory: &'a Directory,
+    config: &'a IdentityConfig,
+    sealing_keys: &'a SealingKeys,
+    now: Timestamp,
+    /// Records that must not have changed since the snapshot.
+    conditions: BTreeSet<RecordKey>,
+    writes: BTreeMap<RecordKey, Option<Bytes>>,
+    accounts: Vec<AccountMutation>,
+    /// Whether the change depends on a head record or on the stored accounts.
+    pub(crate) is_serial: bool,
+    /// Kind of user whose secret could not be sealed. The change must be prepared again with that sealing key.
+    pub(crate) unsealed: Option<UserKind>,
+}
+
+impl<'a> Transaction<'a> {
+    pub(crate) const fn new(
+        directory: &'a Directory,
+        config: &'a IdentityConfig,
+        sealing_keys: &'a SealingKeys,
+        now: Timestamp,
+    ) -> Self {
+        Self {
+            directory,
+            config,
+            sealing_keys,
+            now,
+            conditions: BTreeSet::new(),
+            writes: BTreeMap::new(),
+            accounts: Vec::new(),
+            is_serial: false,
+            unsealed: None,
+        }
+    }
+
+    /// Returns the snapshot that the change is based on.
+    pub const fn directory(&self) -> &'a Directory {
+        self.directory
+    }
+
+    /// Returns the time of the change.
+    pub const fn now(&self) -> Timestamp {
+        self.now
+    }
+
+    /// Returns an empty record with a new id, for `put`.
+    pub fn create<R: Record>(&self, account: &str, name: &str, path: &str) -> R {
+        let mut record = R::default();
+        *record.entity_mut() = Entity {
+            id: id::for_entity(R::KIND),
+            account: account.to_owned(),
+            name: name.to_owned(),
+            path: path.to_owned(),
+            created_ms: self.now.as_millis(),
+            tags: Vec::new(),
+        };
+        record
+    }
+
+    /// Stores a new or changed record. The groups and policies that it refers to must be in the snapshot.
+    ///
+    /// # Errors
+    /// `NameTaken`, `LimitExceeded`, `Unmodifiable` or `Unreadable`.
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "a later edit of the record would be lost"
+    )]
+    pub fn put<R: Record>(&mut self, record: R) -> Result<(), IdentityError> {
+        let (entity, limits) = (record.entity(), &self.config.limits);
+        let old = self.directory.get::<R>(&entity.id);
+        if old == Some(&record) {
+            return Ok(());
+        }
+        limits.check_growth(old.unwrap_or(&R::default()), &record)?;
+        if let Some((old, user)) = old.and_then(R::as_user).zip(record.as_user()) {
+            self.forget_removed_keys(old, user)?;
+            if old.kind() != UserKind::Iam {
+                return self.put_stored_user(old, user);
+            }
+        }
+        if old.is_none_or(|old| full_name(old) != full_name(&record)) {
+            self.check_name(&record)?;
+        }
+        if old.is_none() {
+            limits.check_count(R::KIND, self.directory.count::<R>(&entity.account) + 1)?;
+        }
+        self.store(old, &record)
+    }
+
+    /// Deletes a record with its keys, policies and memberships. The calling code checks that a group has no
+    /// members and that a policy is unused: whoever refers to a missing record loses all permissions.
+    ///
+    /// # Errors
+    /// `Unmodifiable` for a built-in policy.
+    pub fn delete<R: Record>(&mut self, record: &R) -> Result<(), IdentityError> {
+        let (entity, key) = (record.entity(), self.directory.record_key(record)?);
+        if record
+            .as_user()
+            .is_some_and(|user| user.kind() != UserKind::Iam)
+        {
+            return self.change_account(AccountMutation::Delete { id: key.owner });
+        }
+        self.remove(RecordName::LastUses(&entity.id).key(key.owner.clone()));
+        self.remove(key);
+        self.rewrite_head(&entity.account)
+    }
+
+    /// Adds an active access key to a user, and stores the user.
+    ///
+    /// # Errors
+    /// `KeyTaken`, and those of `put`.
+    pub fn add_key(&mut self, mut user: User, pair: &KeyPair) -> Result<AccessKey, IdentityError> {
+        let id = pair.id.to_string();
+        if id == self.config.root_key || self.directory.key(&id).is_some() {
+            return Err(IdentityError::KeyTaken(id));
+        }
+        let mut key = AccessKey {
+            id,
+            created_ms: self.now.as_millis(),
+            is_active: true,
+            sealed: Vec::new(),
+        };
+        let owner = self.directory.record_key(&user)?.owner;
+        let Some(sealed) = self.sealing_keys.seal(&user, &owner, pair) else {
+            self.unsealed = Some(user.kind());
+            return Ok(key);
+        };
+        key.sealed = sealed;
+        if user.kind() == UserKind::Iam {
+            // Access key ids are unique across accounts.
+            self.rewrite_head(DEFAULT_ACCOUNT)?;
+        }
+        user.keys.push(key.clone());
+        self.put(user)?;
+        Ok(key)
+    }
+
+    /// Sets or removes the alias of an account.
+    ///
+    /// # Errors
+    /// `AliasTaken` if any account has the alias.
+    pub fn set_alias(&mut self, account: &str, alias: Option<String>) -> Result<(), IdentityError> {
+        if let Some(alias) = alias
+            .as_ref()
+            .filter(|alias| self.directory.has_alias(alias))
+        {
+            return Err(IdentityError::AliasTaken(alias.clone()));
+        }
+        // Aliases are unique across accounts.
+        self.rewrite_head(DEFAULT_ACCOUNT)?;
+        self.write(self.head_key(account)?, &AccountHead { alias });
+        Ok(())
+    }
+
+    /// Stores the last uses of a user's keys or of a role, unless that holder changes meanwhile.
+    pub(crate) fn put_last_uses<R: Record>(
+        &mut self,
+        holder: &R,
+        uses: &LastUses,
+    ) -> Result<(), IdentityError> {
+        let key = self.directory.record_key(holder)?;
+        self.is_serial |= holder
+            .as_user()
+            .is_some_and(|user| user.kind() != UserKind::Iam);
+        self.write(
+            RecordName::LastUses(&holder.entity().id).key(key.owner.clone()),
+            uses,
+        );
+        self.conditions.insert(key);
+        Ok(())
+    }
+
+    /// Makes sure that a record does not exist after the change.
+    pub(crate) fn remove(&mut self, key: RecordKey) {
+        let (revision, _) = self.directory.stored(&key);
+        if revision.get() != 0 {
+            self.writes.insert(key.clone(), None);
+        }
+        self.conditions.insert(key);
+    }
+
+    /// Returns the form that the root group applies; `None` if nothing changes.
+    pub(crate) fn finish(self) -> Option<IdentityTransaction> {
+        if self.writes.is_empty() && self.accounts.is_empty() {
+            return None;
+        }
+        let conditions = self.conditions.into_iter().map(|key| {
+            let (revision, _) = self.directory.stored(&key);
+            (key, revision)
+        });
+        Some(IdentityTransaction {
+            conditions: conditions.collect(),
+            accounts_epoch: self.is_serial.then_some(self.directory.version.accounts),
+            accounts: self.accounts,
+            writes: self.writes.into_iter().collect(),
+        })
+    }
+
+    fn check_name<R: Record>(&self, record: &R) -> Result<(), IdentityError> {
+        let entity = record.entity();
+        let mut namesakes = R::table(self.directory).named(&entity.account, &entity.name);
+        if namesakes.any(|other| other.entity().id != entity.id)
+            || record
+                .as_user()
+                .is_some_and(|user| self.directory.has_arn_of_stored_user(user))
+        {
+            let (kind, name) = (R::KIND, entity.name.clone());
+            return Err(IdentityError::NameTaken { kind, name });
+        }
+        Ok(())
+    }
+
+    fn store<R: Record>(&mut self, old: Option<&R>, record: &R) -> Result<(), IdentityError> {
+        let (account, key) = (&record.entity().account, self.directory.record_key(record)?);
+        let ((_, old_len), len) = (self.directory.stored(&key), record.encoded_len());
+        limits::check(("BytesPerEntity", len, VALUE_LEN_MAX))?;
+        // A suspension takes two bytes, and must also work in a full account.
+        if len > old_len && !record.as_user().is_some_and(|user| user.is_suspended) {
+            let total = self.directory.account_bytes(account) + len - old_len;
+            limits::check(("BytesPerAccount", total, self.config.limits.account_bytes))?;
+        }
+        if old.is_none_or(|old| {
+            full_name(old) != full_name(record) || references(old).ne(references(record))
+        }) {
+            self.rewrite_head(account)?;
+        }
+        self.write(key, record);
+        Ok(())
+    }
+
+    /// Removes the last uses of the keys that a user no longer has, because their ids can be used again.
+    fn forget_removed_keys(&mut self, old: &User, user: &User) -> Result<(), IdentityError> {
+        let Some(stored) = self.directory.last_uses.get(&old.entity.id) else {
+            return Ok(());
+        };
+        let mut remaining = stored.clone();
+        remaining.by_id.retain(|id, _| user.key(id).is_some());
+        if remaining == *stored {
+            return Ok(());
+        }
+        self.put_last_uses(old, &remaining)
+    }
+
+    fn rewrite_head(&mut self, account: &str) -> Result<(), IdentityError> {
+        self.is_serial = true;
+        let key = self.head_key(account)?;
+        if !self.writes.contains_key(&key) {
+            let alias = self.directory.alias(account).map(str::to_owned);
+            self.write(key, &AccountHead { alias });
+        }
+        Ok(())
+    }
+
+    fn head_key(&self, account: &str) -> Result<RecordKey, IdentityError> {
+        Ok(RecordName::Head.key(self.directory.owner(account)?))
+    }
+
+    fn write(&mut self, key: RecordKey, value: &impl Message) {
+        self.conditions.insert(key.clone());
+        self.writes.insert(key, Some(value.encode_to_vec().into()));
+    }
+}
+
+fn full_name<R: Record>(record: &R) -> (&str, &str) {
+    (&record.entity().path, &record.entity().name)
+}
+
+/// Returns the ids of the policies and groups that a record refers to.
+fn references<R: Record>(record: &R) -> impl Iterator<Item = &String> {
+    let held = record.held_policies().into_iter();
+    let groups = record.as_user().into_iter().flat_map(|user| &user.groups);
+    held.flat_map(|held| held.attached.iter().chain(&held.boundary))
+        .chain(groups)
+}
