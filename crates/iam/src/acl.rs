@@ -7,7 +7,8 @@
 mod canned;
 mod requirement;
 
-use crate::requester::Requester;
+use crate::identity::Subject;
+use crate::requester::{PrincipalMatch, Requester};
 
 pub use cairn_types::acl::{Acl, Grant, Grantee, Group, Permission, TooManyGrants};
 pub use canned::CannedAcl;
@@ -23,29 +24,34 @@ pub fn allows<'a>(
     requester: &Requester<'_>,
     wanted: Permission,
 ) -> Option<&'a Grantee> {
-    let is_for = |grant: &&Grant| match &grant.grantee {
-        Grantee::Account(id) => requester.is_of(id),
-        Grantee::Group(group) => is_member(*group, requester),
-    };
     acl.grants()
         .iter()
         .filter(|grant| grant.permission.includes(wanted))
-        .filter(is_for)
         .map(|grant| &grant.grantee)
+        .filter(|grantee| matches(grantee, requester).is_some())
         .max_by_key(|grantee| match grantee {
-            Grantee::Group(Group::AllUsers) => 2,
-            Grantee::Group(_) => 1,
-            Grantee::Account(_) => 0,
+            Grantee::Group(Group::AllUsers) => (2, None),
+            Grantee::Group(_) => (1, None),
+            Grantee::Account(_) => (0, matches(grantee, requester)),
         })
 }
 
-fn is_member(group: Group, requester: &Requester<'_>) -> bool {
-    match group {
-        Group::AllUsers => true,
-        Group::AuthenticatedUsers => requester.principal().is_some(),
-        Group::LogDelivery => {
-            matches!(requester, Requester::Service(name) if *name == Group::LOG_DELIVERY_SERVICE)
+/// Returns how a grantee matches the requester, or `None` if it does not match.
+pub(crate) fn matches(grantee: &Grantee, requester: &Requester<'_>) -> Option<PrincipalMatch> {
+    match (grantee, requester) {
+        (Grantee::Group(Group::AllUsers), _) => Some(PrincipalMatch::of_everyone(requester)),
+        (Grantee::Group(Group::LogDelivery), Requester::Service(Group::LOG_DELIVERY_SERVICE)) => {
+            Some(PrincipalMatch::Direct)
         }
+        (Grantee::Group(Group::AuthenticatedUsers), Requester::Principal(_)) => {
+            Some(PrincipalMatch::ThroughSubject)
+        }
+        (Grantee::Account(id), Requester::Principal(identity)) => match identity.subject() {
+            // Ceph also accepts the id of an IAM user as a grantee.
+            Subject::User(user) if user.id == id.as_str() => Some(PrincipalMatch::ThroughSubject),
+            _ => PrincipalMatch::of_canonical_id(identity, id),
+        },
+        _ => None,
     }
 }
 
@@ -53,19 +59,14 @@ fn is_member(group: Group, requester: &Requester<'_>) -> bool {
 mod tests {
     use super::*;
     use crate::identity::CanonicalId;
-    use crate::requester::{IdentityPermissions, Principal};
+    use crate::identity::Identity;
 
     fn id(letter: &str) -> CanonicalId {
         CanonicalId::parse(&letter.repeat(64)).unwrap()
     }
 
-    fn account(id: &CanonicalId) -> Requester<'_> {
-        Requester::Principal(Principal {
-            owner: id,
-            account: "",
-            arns: &[],
-            permissions: IdentityPermissions::Account,
-        })
+    fn user(letter: &str) -> Identity {
+        Identity::standalone(id(letter), "", "")
     }
 
     #[test]
@@ -75,8 +76,14 @@ mod tests {
                 let expected = given == Permission::FullControl || given == wanted;
                 assert_eq!(given.includes(wanted), expected, "{given:?} {wanted:?}");
                 let acl = Acl::new(vec![Grant::to(&id("a"), given)]).unwrap();
-                assert_eq!(allows(&acl, &account(&id("a")), wanted).is_some(), expected);
-                assert_eq!(allows(&acl, &account(&id("b")), wanted), None);
+                assert_eq!(
+                    allows(&acl, &Requester::Principal(&user("a")), wanted).is_some(),
+                    expected
+                );
+                assert_eq!(
+                    allows(&acl, &Requester::Principal(&user("b")), wanted),
+                    None
+                );
                 assert_eq!(allows(&acl, &Requester::Anonymous, wanted), None);
             }
         }
@@ -84,8 +91,8 @@ mod tests {
 
     #[test]
     fn group_membership_depends_on_the_requester() {
-        let someone = id("a");
-        let signed = account(&someone);
+        let someone = user("a");
+        let signed = Requester::Principal(&someone);
         let logger = Requester::Service(Group::LOG_DELIVERY_SERVICE);
         let other = Requester::Service("other.amazonaws.com");
         let expected = |group, requester: &Requester<'_>| {
@@ -108,8 +115,8 @@ mod tests {
             Grant::to_group(Group::AuthenticatedUsers, Permission::FullControl),
         ];
         let acl = Acl::new(grants).unwrap();
-        let someone = id("a");
-        let granted = |wanted| allows(&acl, &account(&someone), wanted).cloned();
+        let someone = user("a");
+        let granted = |wanted| allows(&acl, &Requester::Principal(&someone), wanted).cloned();
         assert_eq!(
             granted(Permission::Read),
             Some(Grantee::Group(Group::AllUsers))

@@ -2,12 +2,15 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::IpAddr;
 
 use cairn_types::time::Timestamp;
 
+use crate::arn::Arn;
 use crate::decimal::Decimal;
 use crate::moment::Moment;
+use crate::policy::{PolicyError, check_context_key};
 
 /// Value of a condition key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,12 +34,35 @@ pub enum Value {
 ///
 /// Names of keys are case-insensitive up to the first slash. The part after the slash is the key of a tag,
 /// which is case-sensitive: `s3:ExistingObjectTag/Team` equals `s3:existingobjecttag/Team`, but not
-/// `s3:ExistingObjectTag/team`. This type has no size limit, so the calling code must limit what it adds.
+/// `s3:ExistingObjectTag/team`. Keys that start with `aws:` or `iam:` are case-insensitive as a whole.
+/// This type has no size limit, so the calling code must limit what it adds.
 ///
 /// Source: AWS, "IAM JSON policy elements: Condition"; "Tagging objects" of the S3 user guide.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Context {
     keys: BTreeMap<String, Vec<Value>>,
+}
+
+/// Source of the condition keys while a policy is evaluated.
+pub trait KeySource: fmt::Debug {
+    /// Returns the values of a key whose case-insensitive part is in lowercase; empty if the key is absent.
+    fn values(&self, key: &str) -> Cow<'_, [Value]>;
+
+    /// Returns the requester's ARN in IAM, which conditions on `aws:PrincipalArn` can always name.
+    fn principal_arn(&self) -> Option<&Arn> {
+        None
+    }
+
+    /// Counts steps of the evaluation. After this has returned `false`, the result of the evaluation is invalid.
+    fn charge(&self, _steps: usize) -> bool {
+        true
+    }
+}
+
+impl KeySource for Context {
+    fn values(&self, key: &str) -> Cow<'_, [Value]> {
+        Cow::Borrowed(self.get_normalized(key))
+    }
 }
 
 impl Context {
@@ -53,6 +79,56 @@ impl Context {
     /// Shorthand for [`Self::add`] with [`Value::Text`].
     pub fn add_text(&mut self, key: &str, value: &str) {
         self.add(key, Value::Text(value.to_owned()));
+    }
+
+    /// Like [`Self::add_text`], for a key that a person has typed.
+    ///
+    /// # Errors
+    /// `ConditionKey` if the key has no prefix, or is a global or S3 key that never has a value.
+    pub fn add_checked(&mut self, key: &str, value: &str) -> Result<(), PolicyError> {
+        check_context_key(key)?;
+        self.add_text(key, value);
+        Ok(())
+    }
+
+    /// Adds the tags that a request sets, as `aws:RequestTag/…` and `aws:TagKeys`.
+    pub fn add_request_tags(&mut self, tags: &[(String, String)]) {
+        self.add_tags("aws:RequestTag", tags);
+        for (key, _) in tags {
+            self.add_text("aws:TagKeys", key);
+        }
+    }
+
+    /// Adds the tags of an IAM resource, as `aws:ResourceTag/…` and `iam:ResourceTag/…`.
+    pub fn add_resource_tags(&mut self, tags: &[(String, String)]) {
+        self.add_tags("aws:ResourceTag", tags);
+        self.add_tags("iam:ResourceTag", tags);
+    }
+
+    pub(crate) fn add_tags(&mut self, prefix: &str, tags: &[(String, String)]) {
+        for (key, value) in tags {
+            self.add_text(&format!("{prefix}/{key}"), value);
+        }
+    }
+
+    /// Returns a copy without the keys that describe the resource.
+    pub(crate) fn without_resource_keys(&self) -> Self {
+        let mut copy = self.clone();
+        copy.keys.retain(|key, _| !key.contains(":resource"));
+        copy
+    }
+
+    /// Estimates the memory of the keys and their values.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let of_key = |(key, values): (&String, &Vec<Value>)| {
+            let texts: usize = values
+                .iter()
+                .filter_map(Value::bytes)
+                .map(<[u8]>::len)
+                .sum();
+            key.len() + values.capacity() * size_of::<Value>() + texts
+        };
+        self.keys.iter().map(of_key).sum()
     }
 
     /// Copies all keys of `other` into this context. A key that is in both gets the values from `other`.
@@ -77,11 +153,14 @@ impl Context {
     }
 }
 
-/// Converts the name of a key to lowercase up to the first slash.
+/// Converts the case-insensitive part of a key's name to lowercase.
 pub(crate) fn normalize_key(key: &str) -> String {
-    match key.split_once('/') {
-        Some((name, tag)) => format!("{}/{tag}", name.to_ascii_lowercase()),
-        None => key.to_ascii_lowercase(),
+    let (name, tag) = key.split_at(key.find('/').unwrap_or(key.len()));
+    let name = name.to_ascii_lowercase();
+    if name.starts_with("aws:") || name.starts_with("iam:") {
+        name + &tag.to_lowercase()
+    } else {
+        name + tag
     }
 }
 

@@ -1,4 +1,4 @@
-//! Policy language of buckets and identities: parsing and evaluation.
+//! Policy language of buckets, identities and roles: parsing and evaluation.
 //!
 //! A document is validated while it is parsed into a [`Policy`]. The calling code must keep the original
 //! bytes for `GetBucketPolicy`.
@@ -24,22 +24,26 @@ use std::fmt;
 use cairn_types::name::BucketName;
 
 use crate::action::Action;
-use crate::context::Context;
-use crate::requester::Requester;
+use crate::context::KeySource;
+use crate::requester::{PrincipalMatch, Requester};
 use crate::resource::Resource;
 
 pub use error::PolicyError;
+pub use json::compact;
 pub use principal::NamedPrincipal;
+pub(crate) use usable::check_context_key;
+pub(crate) use vocabulary::{s3_action_applies_to, s3_action_names};
 
 use json::Json;
-use principal::PrincipalMatch;
-use statement::{Effect, Statement};
+use statement::{Effect, Principals, Statement};
 
 /// Parsed and validated policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
     id: Option<String>,
     statements: Vec<Statement>,
+    is_trust: bool,
+    needs_context: bool,
 }
 
 /// Bucket or identity that a policy is attached to. It determines which principals and resources the
@@ -54,8 +58,13 @@ pub enum Attachment<'a> {
         /// actions and conditions that can never apply to the statement's resources.
         is_lax: bool,
     },
-    /// Policy of an identity. Statements name no principals, and can name any resource.
+    /// Identity policy, permissions boundary or session policy. Statements name no principals, and can name any
+    /// resource.
     Identity,
+    /// Like `Identity`, but `"Principal": "*"` is ignored, as Ceph does in the policies of roles.
+    LaxIdentity,
+    /// Trust policy of a role. Statements name principals and actions of STS, and no resources.
+    Trust,
 }
 
 /// Request against which a policy is evaluated.
@@ -70,7 +79,7 @@ pub struct PolicyRequest<'a> {
     /// Tenant that owns the resource (account field of its ARN). Usually empty.
     pub tenant: &'a str,
     /// Condition keys of the request.
-    pub context: &'a Context,
+    pub context: &'a dyn KeySource,
 }
 
 /// Position and name of a policy statement, for logs.
@@ -90,11 +99,26 @@ pub enum Evaluation {
     ExplicitDeny(StatementName),
     /// A statement allows the request for the requester.
     Allow(StatementName),
+    /// A statement allows the request for the role or user behind the requester. The permissions boundary and the
+    /// session policies must allow it too.
+    AllowSubject(StatementName),
     /// A statement allows the request for the requester's account, but not for the requester directly. The
     /// requester also needs an identity policy that allows the request.
     AllowAccount(StatementName),
     /// No statement applies.
     Implicit,
+}
+
+impl Evaluation {
+    /// Returns the statement that allows the request, and how its principal matches.
+    pub(crate) fn into_grant(self) -> Option<(StatementName, PrincipalMatch)> {
+        match self {
+            Self::Allow(name) => Some((name, PrincipalMatch::Direct)),
+            Self::AllowSubject(name) => Some((name, PrincipalMatch::ThroughSubject)),
+            Self::AllowAccount(name) => Some((name, PrincipalMatch::ThroughAccount)),
+            Self::ExplicitDeny(_) | Self::Implicit => None,
+        }
+    }
 }
 
 impl Policy {
@@ -108,10 +132,16 @@ impl Policy {
     ///
     /// Source: AWS, "IAM JSON policy reference"; "Policies and permissions in Amazon S3".
     pub fn parse(document: &[u8], attachment: Attachment<'_>) -> Result<Self, PolicyError> {
-        if document.first() != Some(&b'{') {
+        let is_of_bucket = matches!(attachment, Attachment::Bucket { .. });
+        if is_of_bucket && document.first() != Some(&b'{') {
             return Err(PolicyError::FirstByte);
         }
-        let Json::Object(elements) = Json::parse(document)? else {
+        let json = if is_of_bucket {
+            Json::parse(document)?
+        } else {
+            Json::parse_up_to(document, json::MAX_IAM_BYTES)?
+        };
+        let Json::Object(elements) = json else {
             return Err(PolicyError::FirstByte);
         };
         let (mut version, mut id, mut statement) = (None, None, None);
@@ -143,14 +173,41 @@ impl Policy {
         if statements.is_empty() {
             return Err(PolicyError::NoStatement);
         }
-        let statements = statements
+        let mut statements = statements
             .iter()
             .map(|statement| Statement::parse(statement, has_variables, attachment))
             .collect::<Result<Vec<_>, _>>()?;
-        if let Attachment::Identity = attachment {
+        if !is_of_bucket {
             check_sids(&statements)?;
         }
-        Ok(Self { id, statements })
+        statements.shrink_to_fit();
+        Ok(Self {
+            id,
+            is_trust: matches!(attachment, Attachment::Trust),
+            needs_context: statements.iter().any(Statement::needs_context),
+            statements,
+        })
+    }
+
+    /// Returns a policy that denies everything, to stand in for one that is missing or unreadable.
+    pub fn deny_all() -> Self {
+        Self {
+            id: None,
+            statements: vec![Statement::deny_all()],
+            is_trust: false,
+            needs_context: false,
+        }
+    }
+
+    /// Whether the policy has a condition or a variable. Otherwise the request's context does not affect it.
+    pub const fn needs_context(&self) -> bool {
+        self.needs_context
+    }
+
+    /// Estimates the memory of the parsed policy.
+    pub fn memory_bytes(&self) -> usize {
+        let statements: usize = self.statements.iter().map(Statement::memory_bytes).sum();
+        size_of::<Self>() + self.id().map_or(0, str::len) + statements
     }
 
     /// Returns the `Id` element of the document.
@@ -166,14 +223,36 @@ impl Policy {
             .flat_map(|statement| statement.principals.names())
     }
 
+    /// Replaces each ARN of a user, role or session for which `rename` returns a text. A text that is no ARN matches
+    /// nobody.
+    pub fn rename_principals(&mut self, rename: impl Fn(&str) -> Option<String>) {
+        for statement in &mut self.statements {
+            let (Principals::Only(names) | Principals::AllExcept(names)) =
+                &mut statement.principals
+            else {
+                continue;
+            };
+            for name in names {
+                if let NamedPrincipal::Arn(arn) = name
+                    && let Some(renamed) = rename(arn)
+                {
+                    *arn = renamed;
+                }
+            }
+        }
+    }
+
     /// Evaluates the policy for a request. A denial takes precedence over any grant, and a grant to the
     /// requester takes precedence over a grant to the requester's account.
     ///
     /// Cost: one pass over the statements; a copy of the resource's name for each statement whose principal
     /// and action match.
     pub fn evaluate(&self, request: &PolicyRequest<'_>) -> Evaluation {
-        let mut result = Evaluation::Implicit;
+        let (mut result, mut strongest) = (Evaluation::Implicit, None);
         for (index, statement) in self.statements.iter().enumerate() {
+            if statement.effect == Effect::Allow && strongest == Some(PrincipalMatch::Direct) {
+                continue;
+            }
             let Some(matched) = statement.applies(request) else {
                 continue;
             };
@@ -181,18 +260,16 @@ impl Policy {
                 index,
                 sid: statement.sid.clone(),
             };
-            match (statement.effect, matched) {
-                (Effect::Deny, _) => return Evaluation::ExplicitDeny(name),
-                (Effect::Allow, PrincipalMatch::Direct) => {
-                    if !matches!(result, Evaluation::Allow(_)) {
-                        result = Evaluation::Allow(name);
-                    }
-                }
-                (Effect::Allow, PrincipalMatch::ThroughAccount) => {
-                    if result == Evaluation::Implicit {
-                        result = Evaluation::AllowAccount(name);
-                    }
-                }
+            if statement.effect == Effect::Deny {
+                return Evaluation::ExplicitDeny(name);
+            }
+            if Some(matched) > strongest {
+                strongest = Some(matched);
+                result = match matched {
+                    PrincipalMatch::Direct => Evaluation::Allow(name),
+                    PrincipalMatch::ThroughSubject => Evaluation::AllowSubject(name),
+                    PrincipalMatch::ThroughAccount => Evaluation::AllowAccount(name),
+                };
             }
         }
         result

@@ -100,12 +100,9 @@ pub fn poll_ready<Output>(future: impl Future<Output = Output>) -> Output {
 pub fn look_up_credential(access_key: &str) -> Option<Credential> {
     (access_key == ACCESS_KEY).then(|| Credential {
         secret: secret(),
-        identity: Arc::new(Identity {
-            id: CanonicalId::parse(&"a".repeat(64)).expect("64 hexadecimal digits"),
-            tenant: String::new(),
-            display_name: "somebody".to_owned(),
-            is_root: true,
-        }),
+        identity: Arc::new(Identity::root(
+            CanonicalId::parse(&"a".repeat(64)).expect("64 hexadecimal digits"),
+        )),
     })
 }
 

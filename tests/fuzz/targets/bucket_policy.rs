@@ -6,8 +6,8 @@
 use cairn_fuzz::NOW;
 use cairn_iam::context::{Context, Value};
 use cairn_iam::policy::{Attachment, Evaluation, Policy, PolicyRequest};
-use cairn_iam::requester::{Principal, Requester, IdentityPermissions};
-use cairn_iam::{Action, CanonicalId, Resource};
+use cairn_iam::requester::Requester;
+use cairn_iam::{Action, CanonicalId, Identity, Resource};
 use cairn_types::name::{BucketName, ObjectKey};
 use libfuzzer_sys::fuzz_target;
 
@@ -41,14 +41,9 @@ fuzz_target!(|input: &[u8]| {
 });
 
 fn check_evaluations(policy: &Policy, bucket: &BucketName, may_be_public: bool) {
-    let id = CanonicalId::parse(&"a".repeat(64)).expect("64 hexadecimal digits");
-    let arns = ["arn:aws:iam::111122223333:user/ann".to_owned()];
-    let user = Requester::Principal(Principal {
-        owner: &id,
-        account: "111122223333",
-        arns: &arns,
-        permissions: IdentityPermissions::Account,
-    });
+    let id = CanonicalId::parse("ann").expect("a valid id");
+    let identity = Identity::standalone(id, "111122223333", "Ann");
+    let user = Requester::Principal(&identity);
     let key = ObjectKey::parse("a/b*?${aws:username}").expect("a key");
     let (full, empty) = (context(), Context::new());
     for requester in [

@@ -1,10 +1,17 @@
+mod case;
 mod invariants;
+mod keys;
+mod limits;
+mod services;
 
 use cairn_types::name::{BucketName, ObjectKey};
 
 use super::*;
-use crate::acl::{CannedAcl, Grant, Group, Permission};
-use crate::policy::Attachment;
+use crate::acl::{CannedAcl, Grant, Grantee, Group, Permission};
+use crate::arn::DEFAULT_ACCOUNT;
+use crate::policy::{Attachment, StatementName};
+use crate::testing::{account, document, entity, named, pairs, root, rule, session, user};
+use crate::{AccountFacts, Convention, NamedPolicy, Permissions, Session, SessionKind, Subject};
 
 const OWNER: &str = "111111111111";
 const OTHER: &str = "222222222222";
@@ -19,19 +26,22 @@ fn bucket_name() -> BucketName {
 
 /// Parses a bucket policy from statements in JSON with single quotes.
 fn bucket_policy(statements: &str) -> Policy {
-    let document = format!("{{'Version': '2012-10-17', 'Statement': [{statements}]}}");
     let name = bucket_name();
     let attachment = Attachment::Bucket {
         name: &name,
         is_lax: false,
     };
-    Policy::parse(document.replace('\'', "\"").as_bytes(), attachment).unwrap()
+    Policy::parse(&document(statements), attachment).unwrap()
 }
 
-fn identity_policy(effect: &str) -> Policy {
-    let document =
-        format!(r#"{{"Statement": {{"Effect": "{effect}", "Action": "s3:*", "Resource": "*"}}}}"#);
-    Policy::parse(document.as_bytes(), Attachment::Identity).unwrap()
+fn first_statement() -> PolicyStatement {
+    PolicyStatement {
+        policy: "P".into(),
+        statement: StatementName {
+            index: 0,
+            sid: None,
+        },
+    }
 }
 
 /// Returns a statement for the bucket and all its objects.
@@ -70,6 +80,24 @@ const ALL_SENDERS: [Sender; 10] = [
     Sender::ClusterRoot,
 ];
 
+impl Sender {
+    fn identity(self) -> Option<Identity> {
+        let (owner, other) = (account(OWNER, &id("a")), account(OTHER, &id("b")));
+        let allow = || rule("Allow", "s3:*");
+        Some(match self {
+            Self::Anonymous | Self::LogDelivery => return None,
+            Self::Owner => root(&owner),
+            Self::OwnersUser => user(&owner, "ann", vec![]),
+            Self::OwnersAllowedUser => user(&owner, "ann", vec![allow()]),
+            Self::OwnersDeniedUser => user(&owner, "ann", vec![allow(), rule("Deny", "s3:*")]),
+            Self::Other => root(&other),
+            Self::OthersUser => user(&other, "bob", vec![]),
+            Self::OthersAllowedUser => user(&other, "bob", vec![allow()]),
+            Self::ClusterRoot => Identity::root(id("c")),
+        })
+    }
+}
+
 /// Request for a bucket of account `OWNER`.
 #[derive(Clone)]
 struct Scenario {
@@ -103,43 +131,10 @@ impl Scenario {
     }
 
     fn decide(&self) -> Decision {
-        let (owner, other, third) = (id("a"), id("b"), id("c"));
-        let (allow, deny) = (identity_policy("Allow"), identity_policy("Deny"));
-        let (allowed, denied) = ([&allow], [&allow, &deny]);
-        let name = |account: &str, name: &str| [format!("arn:aws:iam::{account}:user/{name}")];
-        let (owners, others) = (name(OWNER, "ann"), name(OTHER, "bob"));
-        let of_owner = |permissions| {
-            Requester::Principal(Principal {
-                owner: &owner,
-                account: OWNER,
-                arns: &owners,
-                permissions,
-            })
-        };
-        let of_other = |permissions| {
-            Requester::Principal(Principal {
-                owner: &other,
-                account: OTHER,
-                arns: &others,
-                permissions,
-            })
-        };
+        let (owner, identity) = (id("a"), self.sender.identity());
         let requester = match self.sender {
-            Sender::Anonymous => Requester::Anonymous,
-            Sender::Owner => of_owner(IdentityPermissions::Account),
-            Sender::OwnersUser => of_owner(IdentityPermissions::Policies(&[])),
-            Sender::OwnersAllowedUser => of_owner(IdentityPermissions::Policies(&allowed)),
-            Sender::OwnersDeniedUser => of_owner(IdentityPermissions::Policies(&denied)),
-            Sender::Other => of_other(IdentityPermissions::Account),
-            Sender::OthersUser => of_other(IdentityPermissions::Policies(&[])),
-            Sender::OthersAllowedUser => of_other(IdentityPermissions::Policies(&allowed)),
             Sender::LogDelivery => Requester::Service(Group::LOG_DELIVERY_SERVICE),
-            Sender::ClusterRoot => Requester::Principal(Principal {
-                owner: &third,
-                account: "333333333333",
-                arns: &[],
-                permissions: IdentityPermissions::ClusterRoot,
-            }),
+            _ => identity.as_ref().into(),
         };
         let (bucket, key) = (bucket_name(), ObjectKey::parse("key").unwrap());
         let is_about_object = self.action.contains("Object") || self.action.contains("Multipart");
@@ -153,6 +148,8 @@ impl Scenario {
             },
             bucket: Some(BucketFacts {
                 owner: &owner,
+                account: &AccountNumber::parse(OWNER).unwrap(),
+                tags: &[],
                 tenant: "",
                 policy: self.policy.as_ref(),
                 acl: &self.bucket_acl,
@@ -188,16 +185,10 @@ fn private_bucket_is_only_accessible_to_its_owners_account() {
                 Sender::Owner => Decision::Allow(AllowReason::Owner),
                 Sender::ClusterRoot => Decision::Allow(AllowReason::ClusterRoot),
                 Sender::OwnersAllowedUser => {
-                    Decision::Allow(AllowReason::IdentityPolicy(StatementName {
-                        index: 0,
-                        sid: None,
-                    }))
+                    Decision::Allow(AllowReason::IdentityPolicy(first_statement()))
                 }
                 Sender::OwnersDeniedUser => {
-                    Decision::Deny(DenyReason::ByIdentityPolicy(StatementName {
-                        index: 0,
-                        sid: None,
-                    }))
+                    Decision::Deny(DenyReason::ByIdentityPolicy(first_statement()))
                 }
                 _ => Decision::Deny(DenyReason::NotGranted),
             };
@@ -234,7 +225,7 @@ fn users_need_their_accounts_permission_if_a_policy_allows_the_account() {
         ),
         (
             format!("{{'AWS': 'arn:aws:iam::{OTHER}:user/bob'}}"),
-            &[Sender::Other, Sender::OthersAllowedUser],
+            &[Sender::OthersAllowedUser],
         ),
         (format!("{{'AWS': '{OWNER}'}}"), &[]),
         (
@@ -590,12 +581,8 @@ fn policy_can_limit_listings_to_a_prefix() {
         'Condition': {'StringLike': {'s3:prefix': 'public/*'}}}";
     let policy = bucket_policy(statement);
     let (owner, other, name) = (id("a"), id("b"), bucket_name());
-    let requester = Requester::Principal(Principal {
-        owner: &other,
-        account: OTHER,
-        arns: &[],
-        permissions: IdentityPermissions::Account,
-    });
+    let other = root(&account(OTHER, &other));
+    let requester = Requester::Principal(&other);
     let lists = |prefix| {
         let mut context = Context::new();
         context.add_text("s3:prefix", prefix);
@@ -605,6 +592,8 @@ fn policy_can_limit_listings_to_a_prefix() {
             resource: Resource::Bucket(&name),
             bucket: Some(BucketFacts {
                 owner: &owner,
+                account: &AccountNumber::parse(OWNER).unwrap(),
+                tags: &[],
                 tenant: "",
                 policy: Some(&policy),
                 acl: &Acl::private(&owner),
@@ -623,27 +612,17 @@ fn policy_can_limit_listings_to_a_prefix() {
 
 #[test]
 fn own_account_decides_actions_without_a_bucket() {
-    let owner = id("a");
-    let (allow, deny) = (identity_policy("Allow"), identity_policy("Deny"));
-    let (allowed, denied) = ([&allow], [&deny]);
     let name = bucket_name();
-    for (permissions, expected) in [
-        (Some(IdentityPermissions::Account), true),
-        (Some(IdentityPermissions::ClusterRoot), true),
-        (Some(IdentityPermissions::Policies(&[])), false),
-        (Some(IdentityPermissions::Policies(&allowed)), true),
-        (Some(IdentityPermissions::Policies(&denied)), false),
-        (None, false),
+    for (sender, expected) in [
+        (Sender::Owner, true),
+        (Sender::ClusterRoot, true),
+        (Sender::OwnersUser, false),
+        (Sender::OwnersAllowedUser, true),
+        (Sender::OwnersDeniedUser, false),
+        (Sender::Anonymous, false),
     ] {
-        let requester = match permissions {
-            Some(permissions) => Requester::Principal(Principal {
-                owner: &owner,
-                account: OWNER,
-                arns: &[],
-                permissions,
-            }),
-            None => Requester::Anonymous,
-        };
+        let identity = sender.identity();
+        let requester = Requester::from(identity.as_ref());
         for (action, resource) in [
             ("s3:ListAllMyBuckets", Resource::Service),
             ("s3:CreateBucket", Resource::Bucket(&name)),
@@ -659,7 +638,7 @@ fn own_account_decides_actions_without_a_bucket() {
             assert_eq!(
                 decide(&request).is_allowed(),
                 expected,
-                "{permissions:?} {action}"
+                "{sender:?} {action}"
             );
         }
     }

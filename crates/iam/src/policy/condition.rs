@@ -3,7 +3,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::context::{Context, Value, normalize_key, parse_flag};
+use crate::arn::{self, Arn, Convention};
+use crate::context::{KeySource, Value, normalize_key, parse_flag};
 use crate::decimal::Decimal;
 use crate::moment::Moment;
 
@@ -11,7 +12,7 @@ use super::error::PolicyError;
 use super::json::Json;
 use super::network::Network;
 use super::operator::{Comparison, Operator, Quantifier};
-use super::pattern::{Case, Pattern, PatternSyntax};
+use super::pattern::{ARN_PARTS, Case, Pattern, PatternSyntax, split_arn};
 
 /// Condition that tests one key with one operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,8 +38,13 @@ enum Operand {
     Network(Network),
 }
 
-/// Number of fields in an ARN. Only the last one can contain colons.
-const ARN_PARTS: usize = 6;
+/// Keys whose values are ARNs of IAM, which have two spellings in the default account.
+const IAM_ARN_KEYS: [&str; 4] = [
+    "aws:federatedprovider",
+    "aws:principalarn",
+    "iam:permissionsboundary",
+    "iam:policyarn",
+];
 
 impl Condition {
     /// Parses a `Condition` element, such as `{"StringEquals": {"s3:prefix": ["a", "b"]}}`. A single value
@@ -83,12 +89,33 @@ impl Condition {
 
     /// Returns the tested key and the keys that the values use as variables.
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
-        let patterns = self.operands.iter().flat_map(|operand| match operand {
-            Operand::Text(pattern) => std::slice::from_ref(pattern),
-            Operand::Arn(patterns) => patterns.as_slice(),
-            _ => &[],
-        });
+        let patterns = self.operands.iter().flat_map(Operand::patterns);
         std::iter::once(self.written_key.as_str()).chain(patterns.flat_map(Pattern::variables))
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let patterns = self.operands.iter().flat_map(Operand::patterns);
+        size_of::<Self>()
+            + 2 * self.key.len()
+            + self.operands.capacity() * size_of::<Operand>()
+            + patterns.map(Pattern::memory_bytes).sum::<usize>()
+    }
+
+    /// Makes variables work in all fields of the ARN values, not only in the last. Bucket policies do not get this,
+    /// because it would change the meaning of stored ones.
+    pub(super) fn join_arn_variables(&mut self) {
+        let syntax = PatternSyntax {
+            has_wildcards: true,
+            has_variables: true,
+        };
+        for operand in &mut self.operands {
+            if matches!(operand, Operand::Arn(_)) {
+                let source = operand.source();
+                let fields = split_arn(&source).into_iter();
+                *operand =
+                    Operand::Arn(fields.map(|field| Pattern::parse(field, syntax)).collect());
+            }
+        }
     }
 
     /// Whether the request's context satisfies the condition.
@@ -99,8 +126,8 @@ impl Condition {
     ///
     /// Source: AWS, "IAM JSON policy elements: Condition operators"; "Set operators for multivalued context
     /// keys".
-    pub(super) fn is_met(&self, context: &Context) -> bool {
-        let values = context.get_normalized(&self.key);
+    pub(super) fn is_met(&self, context: &dyn KeySource) -> bool {
+        let values = context.values(&self.key);
         let operator = self.operator;
         if operator.comparison == Comparison::Null {
             return self.operands.contains(&Operand::Flag(values.is_empty()));
@@ -113,15 +140,39 @@ impl Condition {
             };
         }
         let passes = |value: &Value| {
-            let mut operands = self.operands.iter();
-            operands.any(|operand| operand.holds(value, operator.comparison, context))
-                != operator.is_negated
+            let holds = |operand: &Operand| {
+                let holds_for = |value: &Value| operand.holds(value, operator.comparison, context);
+                holds_for(value)
+                    || self
+                        .respell(value, operand, context)
+                        .is_some_and(|arn| holds_for(&arn))
+            };
+            context.charge(self.operands.len())
+                && self.operands.iter().any(holds) != operator.is_negated
         };
         match operator.quantifier {
             Quantifier::All => values.iter().all(passes),
             Quantifier::Single if operator.is_negated => values.iter().all(passes),
             Quantifier::Any | Quantifier::Single => values.iter().any(passes),
         }
+    }
+
+    /// Returns an ARN of the default account in the spelling that `operand` uses.
+    fn respell(&self, value: &Value, operand: &Operand, context: &dyn KeySource) -> Option<Value> {
+        if !IAM_ARN_KEYS.contains(&self.key.as_str()) {
+            return None;
+        }
+        let source = operand.source();
+        let [.., account, name] = arn::fields(&source)?;
+        let convention = Convention::of_account_field(account)?;
+        // `arn:aws:iam:::user/*` must not match the users of tenants.
+        let names_iam_principal =
+            self.key == "aws:principalarn" && (convention == Convention::Aws || name == "root");
+        let text = match context.principal_arn() {
+            Some(arn) if names_iam_principal => arn.to_text(convention),
+            _ => Arn::parse(&value.text()?)?.to_text(convention),
+        };
+        Some(Value::Text(text))
     }
 
     /// Whether the condition restricts its key to narrow address ranges, or to constant values that
@@ -138,12 +189,7 @@ impl Condition {
                 is_literal && is_trusted(pattern.source())
             }
             Operand::Arn(parts) => {
-                let source = parts
-                    .iter()
-                    .map(Pattern::source)
-                    .collect::<Vec<_>>()
-                    .join(":");
-                parts.iter().all(Pattern::is_constant) && is_trusted(&source)
+                parts.iter().all(Pattern::is_constant) && is_trusted(&operand.source())
             }
             Operand::Network(network) => !network.is_wide(),
             Operand::Number(_) | Operand::Moment(_) | Operand::Flag(_) | Operand::Bytes(_) => false,
@@ -168,6 +214,20 @@ impl Condition {
 }
 
 impl Operand {
+    fn patterns(&self) -> &[Pattern] {
+        match self {
+            Self::Text(pattern) => std::slice::from_ref(pattern),
+            Self::Arn(patterns) => patterns,
+            _ => &[],
+        }
+    }
+
+    /// Returns a text or an ARN as the document spells it; empty for other types.
+    fn source(&self) -> String {
+        let fields: Vec<&str> = self.patterns().iter().map(Pattern::source).collect();
+        fields.join(":")
+    }
+
     fn parse(text: &str, operator: Operator, has_variables: bool) -> Result<Self, PolicyError> {
         let syntax = |has_wildcards| PatternSyntax {
             has_wildcards,
@@ -199,15 +259,16 @@ impl Operand {
 
     /// Compares a value of the request with the operand. Returns `false` if the value cannot be converted to
     /// the operator's type.
-    fn holds(&self, value: &Value, comparison: Comparison, context: &Context) -> bool {
+    fn holds(&self, value: &Value, comparison: Comparison, context: &dyn KeySource) -> bool {
         match (self, comparison) {
             (Self::Text(pattern), _) => {
                 let case = match comparison {
                     Comparison::StringEqualsIgnoreCase => Case::Ignored,
                     _ => Case::Sensitive,
                 };
-                let matches = |text: &str| pattern.matches(text, context, case) == Some(true);
-                value.text().is_some_and(|text| matches(&text))
+                value
+                    .text()
+                    .is_some_and(|text| matches_text(pattern, &text, context, case))
             }
             (Self::Arn(parts), _) => value
                 .text()
@@ -228,8 +289,23 @@ impl Operand {
     }
 }
 
+/// Whether a text matches a pattern. A pattern that is just a principal tag stands for each value of that tag.
+fn matches_text(pattern: &Pattern, text: &str, context: &dyn KeySource, case: Case) -> bool {
+    pattern.matches(text, context, case).unwrap_or_else(|| {
+        let tag = pattern
+            .sole_variable()
+            .filter(|key| key.starts_with("aws:principaltag/"));
+        let values = tag.map(|key| context.values(key)).unwrap_or_default();
+        context.charge(values.len())
+            && values
+                .iter()
+                .filter_map(Value::text)
+                .any(|value| case.are_equal(&value, text))
+    })
+}
+
 /// Whether each field of an ARN matches its pattern.
-fn matches_arn(patterns: &[Pattern], text: &str, context: &Context) -> bool {
+fn matches_arn(patterns: &[Pattern], text: &str, context: &dyn KeySource) -> bool {
     let matches = |pattern: &Pattern, text: &str| {
         pattern.matches(text, context, Case::Sensitive) == Some(true)
     };

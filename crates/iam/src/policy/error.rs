@@ -1,6 +1,6 @@
 //! Errors of policy documents.
 
-use super::usable::GLOBAL_KEYS;
+use super::usable::{GLOBAL_KEYS, IDENTITY_KEYS};
 
 const PRINCIPAL_HINT: &str =
     r#"Name a user as {"AWS": "arn:aws:iam:::user/ID"}, or everybody as "*"."#;
@@ -13,8 +13,8 @@ const PRINCIPAL_HINT: &str =
 /// appended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyError {
-    /// The document is too large: over 20 KiB excluding the white space between its elements, or over 1 MiB
-    /// in total.
+    /// The document is too large: over 20 KiB (in IAM, 128 KiB) excluding the white space between its elements,
+    /// or over 1 MiB in total.
     #[error("Policy exceeds the maximum allowed document size.")]
     Size,
     /// The document does not start with a brace.
@@ -58,6 +58,12 @@ pub enum PolicyError {
     /// An identity policy names a principal, although it can only apply to the identity that has it.
     #[error("Policy document should not specify a principal.")]
     PrincipalInIdentityPolicy,
+    /// A trust policy has an element that only other policies may have.
+    #[error("Has prohibited field {0}")]
+    Prohibited(&'static str),
+    /// A trust policy names an action of another service than STS.
+    #[error("AssumeRole policy may only specify STS AssumeRole actions.")]
+    ActionInTrustPolicy,
     /// `Allow` is combined with `NotPrincipal`.
     #[error("Allow with NotPrincipal is not allowed.")]
     AllowNotPrincipal,
@@ -81,8 +87,9 @@ pub enum PolicyError {
     ConditionType(String),
     /// The condition key does not exist, or never has a value.
     #[error(
-        "Policy has an invalid condition key: {0} is unknown or not supported. The global keys are {keys}.",
-        keys = GLOBAL_KEYS.join(", ")
+        "Policy has an invalid condition key: {0} is unknown or not supported. The global keys are {keys}, {identity_keys}.",
+        keys = GLOBAL_KEYS.join(", "),
+        identity_keys = IDENTITY_KEYS.join(", ")
     )]
     ConditionKey(String),
     /// A condition uses a key that requests for the statement's actions never have.

@@ -24,15 +24,24 @@ pub(super) enum Json {
 /// Source: AWS, "Bucket policies for Amazon S3": "Bucket policies are limited to 20 KB in size". White space
 /// is not counted.
 const MAX_SIGNIFICANT_BYTES: usize = 20 * 1024;
+/// The same limit for the policies of IAM and STS. Their quotas are usually far lower.
+pub(super) const MAX_IAM_BYTES: usize = 128 * 1024;
 /// Maximum length of a document in bytes, with white space. Far more than any indented policy needs.
 const MAX_BYTES: usize = 1024 * 1024;
 /// Maximum nesting depth. Valid policies need at most 6.
 const MAX_DEPTH: usize = 8;
 
 impl Json {
-    /// Parses a document, which must be an object.
+    /// Parses a bucket policy, which must be an object.
     pub(super) fn parse(document: &[u8]) -> Result<Self, PolicyError> {
-        if document.len() > MAX_BYTES || significant_bytes(document) > MAX_SIGNIFICANT_BYTES {
+        Self::parse_up_to(document, MAX_SIGNIFICANT_BYTES)
+    }
+
+    /// Parses an object that has at most `limit` bytes without the white space between its elements.
+    pub(super) fn parse_up_to(document: &[u8], limit: usize) -> Result<Self, PolicyError> {
+        if document.len() > MAX_BYTES
+            || significant(document.iter().copied().map(char::from)).count() > limit
+        {
             return Err(PolicyError::Size);
         }
         if document.trim_ascii_start().first() != Some(&b'{') {
@@ -66,23 +75,24 @@ fn syntax_error(document: &[u8], error: &serde_json::Error) -> PolicyError {
     }
 }
 
-/// Returns the length of a document without the white space between its elements.
-fn significant_bytes(document: &[u8]) -> usize {
-    let (mut count, mut in_text, mut is_escaped) = (0, false, false);
-    for byte in document {
-        if !in_text && byte.is_ascii_whitespace() {
-            continue;
-        }
-        count += 1;
+/// Removes the white space between the elements of a valid JSON document. The order of keys stays.
+pub fn compact(document: &str) -> String {
+    significant(document.chars()).collect()
+}
+
+/// Skips the white space between the elements of a document.
+fn significant(document: impl Iterator<Item = char>) -> impl Iterator<Item = char> {
+    let (mut in_text, mut is_escaped) = (false, false);
+    document.filter(move |letter| {
         if is_escaped {
             is_escaped = false;
-        } else if in_text && *byte == b'\\' {
+        } else if in_text && *letter == '\\' {
             is_escaped = true;
-        } else if *byte == b'"' {
+        } else if *letter == '"' {
             in_text = !in_text;
         }
-    }
-    count
+        in_text || !letter.is_ascii_whitespace()
+    })
 }
 
 /// Parser for a value at the given nesting depth.
@@ -239,7 +249,7 @@ mod tests {
         let endless = format!("{{{}}}", " ".repeat(MAX_BYTES));
         assert_eq!(Json::parse(endless.as_bytes()), Err(PolicyError::Size));
         assert_eq!(
-            significant_bytes(br#"{ "a \" b" : 1 }"#),
+            compact(r#"{ "a \" b" : 1 }"#).len(),
             r#"{"a \" b":1}"#.len()
         );
     }

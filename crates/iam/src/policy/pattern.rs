@@ -2,23 +2,31 @@
 
 use std::borrow::Cow;
 
-use crate::context::{Context, normalize_key};
+use crate::context::{KeySource, normalize_key};
 
 /// Element of a pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Token {
-    /// Literal character.
-    Char(char),
+    /// Literal text.
+    Literal(String),
     /// `?`: exactly one character.
     AnyChar,
     /// `*`: any text, even an empty one or one with `/` and `:`.
     AnyText,
     /// `${key}` or `${key, 'default'}`: the value of a condition key, compared literally.
-    Variable {
-        key: String,
-        default: Option<String>,
-    },
+    Variable(Box<Variable>),
 }
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Variable {
+    key: String,
+    default: Option<String>,
+}
+
+/// Number of bytes whose comparison counts as one step.
+const BYTES_PER_STEP: usize = 16;
+/// Number of fields in an ARN. Only the last one can contain colons.
+pub(super) const ARN_PARTS: usize = 6;
 
 /// Special characters that a pattern supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,8 +40,8 @@ pub(super) struct PatternSyntax {
 /// Parsed pattern with its source text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Pattern {
-    source: String,
-    tokens: Vec<Token>,
+    source: Box<str>,
+    tokens: Box<[Token]>,
 }
 
 impl Pattern {
@@ -60,13 +68,16 @@ impl Pattern {
                     }
                 }
                 '?' if syntax.has_wildcards => tokens.push(Token::AnyChar),
-                character => tokens.push(Token::Char(character)),
+                character => match tokens.last_mut() {
+                    Some(Token::Literal(literal)) => literal.push(character),
+                    _ => tokens.push(Token::Literal(character.into())),
+                },
             }
             rest = rest.get(character.len_utf8()..).unwrap_or_default();
         }
         Self {
-            source: text.to_owned(),
-            tokens,
+            source: text.into(),
+            tokens: tokens.into(),
         }
     }
 
@@ -78,16 +89,26 @@ impl Pattern {
     /// Returns the condition keys that the pattern uses as variables.
     pub(super) fn variables(&self) -> impl Iterator<Item = &str> {
         self.tokens.iter().filter_map(|token| match token {
-            Token::Variable { key, .. } => Some(key.as_str()),
-            Token::Char(_) | Token::AnyChar | Token::AnyText => None,
+            Token::Variable(variable) => Some(variable.key.as_str()),
+            Token::Literal(_) | Token::AnyChar | Token::AnyText => None,
         })
+    }
+
+    /// Returns the key of the variable, if the pattern consists of nothing else.
+    pub(super) fn sole_variable(&self) -> Option<&str> {
+        self.variables().next().filter(|_| self.tokens.len() == 1)
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        // The literals repeat the source, with up to twice its capacity.
+        size_of::<Self>() + size_of_val(&*self.tokens) + 3 * self.source.len()
     }
 
     /// Whether the pattern matches exactly one text, whatever the request: no wildcards and no variables.
     pub(super) fn is_constant(&self) -> bool {
         self.tokens
             .iter()
-            .all(|token| matches!(token, Token::Char(_)))
+            .all(|token| matches!(token, Token::Literal(_)))
     }
 
     /// Returns whether the pattern matches `text`, or `None` if a variable cannot be substituted.
@@ -95,31 +116,34 @@ impl Pattern {
     /// and the variable has no default.
     ///
     /// Cost: at most `pattern.len() * text.len()` steps; a copy of the pattern if it has variables.
-    pub(super) fn matches(&self, text: &str, context: &Context, case: Case) -> Option<bool> {
-        let tokens = self.resolve(context)?;
-        Some(is_match(&tokens, text, case))
-    }
-
-    fn resolve(&self, context: &Context) -> Option<Cow<'_, [Token]>> {
-        let is_variable = |token: &Token| matches!(token, Token::Variable { .. });
-        if !self.tokens.iter().any(is_variable) {
-            return Some(Cow::Borrowed(&self.tokens));
+    pub(super) fn matches(&self, text: &str, context: &dyn KeySource, case: Case) -> Option<bool> {
+        if self.variables().next().is_none() {
+            return Some(is_match(&self.tokens, text, context, case));
+        }
+        if !context.charge(self.source.len()) {
+            return None;
         }
         let mut resolved = Vec::with_capacity(self.tokens.len());
+        let mut values_len = 0;
         for token in &self.tokens {
-            let Token::Variable { key, default } = token else {
+            let Token::Variable(variable) = token else {
                 resolved.push(token.clone());
                 continue;
             };
-            let value = match context.get_normalized(key) {
-                [] => Cow::Borrowed(default.as_deref()?),
+            let values = context.values(&variable.key);
+            let value = match &*values {
+                [] => Cow::Borrowed(variable.default.as_deref()?),
                 [value] => value.text()?,
                 // AWS only supports single-valued keys as variables.
                 _ => return None,
             };
-            resolved.extend(value.chars().map(Token::Char));
+            // Values that are longer than the text cannot match, so they are not copied.
+            values_len += value.len();
+            if values_len <= text.len() {
+                resolved.push(Token::Literal(value.into_owned()));
+            }
         }
-        Some(Cow::Owned(resolved))
+        Some(values_len <= text.len() && is_match(&resolved, text, context, case))
     }
 }
 
@@ -131,12 +155,23 @@ pub(super) enum Case {
 }
 
 impl Case {
-    fn are_equal(self, left: char, right: char) -> bool {
+    pub(super) fn are_equal(self, left: &str, right: &str) -> bool {
         match self {
             Self::Sensitive => left == right,
-            Self::Ignored => left.eq_ignore_ascii_case(&right),
+            Self::Ignored => left.eq_ignore_ascii_case(right),
         }
     }
+}
+
+/// Splits the pattern of an ARN into its fields. A colon within `${…}` separates no fields.
+pub(super) fn split_arn(text: &str) -> Vec<&str> {
+    let (mut in_variable, mut previous) = (false, ' ');
+    let is_separator = |letter| {
+        in_variable = (in_variable && letter != '}') || (previous, letter) == ('$', '{');
+        previous = letter;
+        letter == ':' && !in_variable
+    };
+    text.splitn(ARN_PARTS, is_separator).collect()
 }
 
 /// Parses a `${…}` at the start of `text`. Returns the token and its length in bytes.
@@ -146,8 +181,7 @@ fn variable(text: &str) -> Option<(Token, usize)> {
     let inner = inner.get(..end)?;
     let length = end + "${}".len();
     if let "*" | "?" | "$" = inner {
-        let character = inner.chars().next()?;
-        return Some((Token::Char(character), length));
+        return Some((Token::Literal(inner.to_owned()), length));
     }
     let (key, default) = match inner.split_once(',') {
         Some((key, default)) => {
@@ -157,53 +191,54 @@ fn variable(text: &str) -> Option<(Token, usize)> {
         None => (inner, None),
     };
     let key = normalize_key(key.trim());
-    Some((Token::Variable { key, default }, length))
+    Some((Token::Variable(Box::new(Variable { key, default })), length))
 }
 
 /// Returns whether the tokens match `text`. After a mismatch, the search backtracks only to the most recent
 /// `*`. It therefore takes at most `tokens.len() * text.len()` steps.
-fn is_match(tokens: &[Token], text: &str, case: Case) -> bool {
-    let mut rest = text.chars();
-    let mut next = 0;
+fn is_match(tokens: &[Token], text: &str, context: &dyn KeySource, case: Case) -> bool {
+    let (mut next, mut rest, mut steps) = (0, text, 0);
     // State to return to after a mismatch: the token after the last `*`, and the text that the `*` has not
     // consumed.
-    let mut retry: Option<(usize, std::str::Chars<'_>)> = None;
+    let mut retry = None;
     loop {
-        let before = rest.clone();
-        let character = rest.next();
-        match (tokens.get(next), character) {
-            (None, None) => return true,
-            (Some(Token::AnyText), _) => {
-                next += 1;
-                retry = Some((next, before.clone()));
-                rest = before;
-                continue;
+        steps += 1;
+        let remainder = match tokens.get(next) {
+            None if rest.is_empty() => return context.charge(steps),
+            Some(Token::AnyText) if next + 1 == tokens.len() => Some(""),
+            Some(Token::AnyText) => {
+                retry = Some((next + 1, rest));
+                Some(rest)
             }
-            (Some(Token::AnyChar), Some(_)) => {
-                next += 1;
-                continue;
+            Some(Token::AnyChar) => skip_char(rest),
+            Some(Token::Literal(literal)) => {
+                steps += literal.len() / BYTES_PER_STEP;
+                rest.split_at_checked(literal.len())
+                    .and_then(|(start, end)| case.are_equal(literal, start).then_some(end))
             }
-            (Some(Token::Char(wanted)), Some(character)) if case.are_equal(*wanted, character) => {
-                next += 1;
-                continue;
-            }
-            _ => {}
+            None | Some(Token::Variable(_)) => None,
+        };
+        if let Some(remainder) = remainder {
+            (next, rest) = (next + 1, remainder);
+            continue;
         }
         // Mismatch: extend the last `*` by one character, if possible.
-        let Some((token, unconsumed)) = retry.as_mut() else {
-            return false;
-        };
-        if unconsumed.next().is_none() {
-            return false;
+        retry = retry.and_then(|(token, unconsumed)| Some((token, skip_char(unconsumed)?)));
+        match (context.charge(std::mem::take(&mut steps)), retry) {
+            (true, Some(state)) => (next, rest) = state,
+            _ => return false,
         }
-        next = *token;
-        rest = unconsumed.clone();
     }
+}
+
+fn skip_char(text: &str) -> Option<&str> {
+    text.strip_prefix(|_| true)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::context::Context;
     use proptest::prelude::{prop_assert_eq, proptest};
 
     const FULL: PatternSyntax = PatternSyntax {
@@ -337,7 +372,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn matching_agrees_with_the_reference_implementation(pattern in "[ab*?]{0,8}", text in "[ab]{0,8}") {
+        fn matching_agrees_with_the_reference_implementation(pattern in "[aé*?]{0,8}", text in "[aé]{0,8}") {
             let letters: Vec<char> = pattern.chars().collect();
             let wanted: Vec<char> = text.chars().collect();
             prop_assert_eq!(fits(&pattern, &text), fits_by_definition(&letters, &wanted));

@@ -1,7 +1,8 @@
 //! Principals that policy statements name.
 
+use crate::arn::{self, AccountNumber, DEFAULT_ACCOUNT};
 use crate::identity::CanonicalId;
-use crate::requester::Requester;
+use crate::requester::{PrincipalMatch, Requester};
 
 use super::error::PolicyError;
 use super::json::Json;
@@ -21,16 +22,6 @@ pub enum NamedPrincipal {
     Service(String),
     /// User of an external identity provider, by the name of the provider.
     Federated(String),
-}
-
-/// Way in which a principal in a statement matches the requester.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum PrincipalMatch {
-    /// The principal is the requester's account. A user of that account also needs an identity policy that
-    /// allows the request.
-    ThroughAccount,
-    /// The principal matches the requester directly.
-    Direct,
 }
 
 impl NamedPrincipal {
@@ -67,7 +58,7 @@ impl NamedPrincipal {
     fn parse(kind: &str, text: &str) -> Option<Self> {
         match kind {
             "AWS" if text == "*" => Some(Self::Everyone),
-            "AWS" if is_account_number(text) => Some(Self::Account(text.to_owned())),
+            "AWS" if AccountNumber::parse(text).is_ok() => Some(Self::Account(text.to_owned())),
             "AWS" => Self::parse_arn(text),
             // Reject `*` and `?`. A canonical id could contain them, but the policy's author probably meant
             // them as wildcards.
@@ -83,10 +74,7 @@ impl NamedPrincipal {
 
     /// Parses the ARN of an IAM identity or a session. Wildcards are rejected: a principal is named in full.
     fn parse_arn(text: &str) -> Option<Self> {
-        let mut parts = text.splitn(6, ':');
-        let (scheme, partition) = (parts.next()?, parts.next()?);
-        let (service, region) = (parts.next()?, parts.next()?);
-        let (account, name) = (parts.next()?, parts.next()?);
+        let [scheme, partition, service, region, account, name] = arn::fields(text)?;
         let is_iam = scheme == "arn" && is_plain(partition) && region.is_empty();
         if !is_iam || !(account.is_empty() || is_plain(account)) || !is_plain(name) {
             return None;
@@ -98,6 +86,11 @@ impl NamedPrincipal {
         match service {
             "iam" if name == "root" && !account.is_empty() => {
                 Some(Self::Account(account.to_owned()))
+            }
+            "iam" if name == "root" => Some(Self::Account(DEFAULT_ACCOUNT.to_owned())),
+            // Ceph's spelling of a role session.
+            "iam" if account.is_empty() && has_kind(&["assumed-role"]) => {
+                Some(Self::Arn(text.to_owned()))
             }
             "iam" if has_kind(&["user", "role"]) => Some(Self::Arn(text.to_owned())),
             "sts" if has_kind(&["assumed-role", "federated-user"]) => {
@@ -120,41 +113,27 @@ impl NamedPrincipal {
 
     /// Returns how this principal matches the requester, or `None` if it does not match.
     pub(super) fn matches(&self, requester: &Requester<'_>) -> Option<PrincipalMatch> {
-        if *self == Self::Everyone {
-            return Some(PrincipalMatch::Direct);
-        }
-        if let (Self::Service(name), Requester::Service(service)) = (self, requester) {
-            return (name == service).then_some(PrincipalMatch::Direct);
-        }
-        let principal = requester.principal()?;
-        let is_of_account = match self {
-            Self::Account(account) => account == principal.account,
-            Self::CanonicalUser(owner) => owner == principal.owner,
-            Self::Arn(arn) => {
-                return principal
-                    .arns
-                    .contains(arn)
-                    .then_some(PrincipalMatch::Direct);
+        match (self, requester) {
+            (Self::Everyone, _) => Some(PrincipalMatch::of_everyone(requester)),
+            (Self::Service(name), Requester::Service(service)) => {
+                (name == service).then_some(PrincipalMatch::Direct)
             }
-            Self::Everyone | Self::Service(_) | Self::Federated(_) => false,
-        };
-        is_of_account.then(|| {
-            if principal.is_account_root() {
-                PrincipalMatch::Direct
-            } else {
-                PrincipalMatch::ThroughAccount
+            (Self::Federated(name), Requester::Federated(user)) => user
+                .provider
+                .is_named_by(name)
+                .then_some(PrincipalMatch::Direct),
+            (Self::Account(account), Requester::Principal(identity)) => {
+                PrincipalMatch::of_account(identity, account)
             }
-        })
+            (Self::CanonicalUser(id), Requester::Principal(identity)) => {
+                PrincipalMatch::of_canonical_id(identity, id)
+            }
+            (Self::Arn(arn), Requester::Principal(identity)) => {
+                PrincipalMatch::of_arn(identity, arn)
+            }
+            _ => None,
+        }
     }
-}
-
-/// Whether the text is an account number: 12 digits for AWS, or `RGW` and 17 digits for Ceph.
-fn is_account_number(text: &str) -> bool {
-    let (digits, count) = match text.strip_prefix("RGW") {
-        Some(digits) => (digits, 17),
-        None => (text, 12),
-    };
-    digits.len() == count && digits.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Whether the text is a name without wildcards, variables, white space or control characters.
@@ -168,7 +147,7 @@ fn is_plain(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::requester::{IdentityPermissions, Principal};
+    use crate::testing;
 
     fn parse(document: &str) -> Result<Vec<NamedPrincipal>, PolicyError> {
         let document = format!("{{\"Principal\": {document}}}");
@@ -270,7 +249,7 @@ mod tests {
                 r#"{"AWS": "arn:aws:iam::123456789012:group/g"}"#,
                 PolicyError::Principal,
             ),
-            (r#"{"AWS": "arn:aws:iam:::root"}"#, PolicyError::Principal),
+            (r#"{"AWS": "arn:aws:sts:::root"}"#, PolicyError::Principal),
             (r#"{"AWS": "arn:aws:s3:::bucket"}"#, PolicyError::Principal),
             (
                 r#"{"AWS": "arn:aws:iam:us-east-1:123456789012:user/a"}"#,
@@ -290,18 +269,12 @@ mod tests {
         let id = CanonicalId::parse(&"a".repeat(64)).unwrap();
         let other = CanonicalId::parse(&"b".repeat(64)).unwrap();
         let arns = ["arn:aws:iam::123456789012:user/alice".to_owned()];
-        let with = |permissions| {
-            Requester::Principal(Principal {
-                owner: &id,
-                account: "123456789012",
-                arns: &arns,
-                permissions,
-            })
-        };
-        let (root, user) = (
-            with(IdentityPermissions::Account),
-            with(IdentityPermissions::Policies(&[])),
-        );
+        let facts = testing::account("123456789012", &id);
+        let identities = [
+            testing::root(&facts),
+            testing::user(&facts, "alice", vec![]),
+        ];
+        let [root, user] = identities.each_ref().map(Requester::Principal);
         let account = NamedPrincipal::Account("123456789012".to_owned());
         assert_eq!(account.matches(&root), Some(PrincipalMatch::Direct));
         assert_eq!(account.matches(&user), Some(PrincipalMatch::ThroughAccount));

@@ -2,11 +2,12 @@
 
 use cairn_types::name::BucketName;
 
-use crate::context::Context;
+use crate::arn::{self, Convention, DEFAULT_ACCOUNT};
+use crate::context::KeySource;
 use crate::resource::{Resource, ResourceKind};
 
 use super::error::PolicyError;
-use super::pattern::{Case, Pattern, PatternSyntax};
+use super::pattern::{Case, Pattern, PatternSyntax, split_arn};
 
 /// Pattern of a `Resource` or `NotResource` element. Each field of the ARN is matched separately, so a
 /// wildcard can match a colon only within the last field.
@@ -49,7 +50,10 @@ impl ResourcePattern {
                 ResourceScope::AnyOfS3 | ResourceScope::Any => Ok(Self::Everything),
             };
         }
-        let parts: Vec<&str> = text.splitn(6, ':').collect();
+        let parts: Vec<&str> = match scope {
+            ResourceScope::Any if syntax.has_variables => split_arn(text),
+            _ => text.splitn(6, ':').collect(),
+        };
         let &["arn", partition, service, region, account, path] = parts.as_slice() else {
             return Err(PolicyError::Resource);
         };
@@ -78,7 +82,7 @@ impl ResourcePattern {
         &self,
         resource: Resource<'_>,
         tenant: &str,
-        context: &Context,
+        context: &dyn KeySource,
     ) -> Option<bool> {
         let Self::Arn { head, path } = self else {
             return Some(true);
@@ -88,10 +92,30 @@ impl ResourcePattern {
         // Partitions are interchangeable: a policy written for a region in China also applies here.
         let mut has_partition = false;
         for name in PARTITIONS {
-            has_partition |= fits(partition, name)?;
+            has_partition = has_partition || fits(partition, name)?;
         }
-        let is_s3 = fits(service, "s3")? && fits(region, "")? && fits(account, tenant)?;
-        Some(has_partition && is_s3 && fits(path, &path_of(resource))?)
+        let Resource::Arn(text) = resource else {
+            let is_s3 = fits(service, "s3")? && fits(region, "")? && fits(account, tenant)?;
+            return Some(has_partition && is_s3 && fits(path, &resource.name())?);
+        };
+        let Some([_, _, its_service, its_region, its_account, name]) = arn::fields(text) else {
+            return Some(false);
+        };
+        let has_account = match Convention::of_account_field(its_account) {
+            Some(_) => fits(account, DEFAULT_ACCOUNT)? || fits(account, "")?,
+            None => fits(account, its_account)?,
+        };
+        let has_service = fits(service, its_service)? && fits(region, its_region)?;
+        Some(has_partition && has_service && has_account && fits(path, name)?)
+    }
+
+    /// Returns the patterns of all fields.
+    pub(super) fn patterns(&self) -> impl Iterator<Item = &Pattern> {
+        let fields = match self {
+            Self::Everything => None,
+            Self::Arn { head, path } => Some(head.iter().chain([path])),
+        };
+        fields.into_iter().flatten()
     }
 
     /// Returns the condition keys that the path uses as variables.
@@ -125,18 +149,10 @@ fn is_within(bucket: &str, path: &str) -> bool {
     }
 }
 
-/// Returns the path in the ARN of a resource.
-fn path_of(resource: Resource<'_>) -> String {
-    match resource {
-        Resource::Service => "*".to_owned(),
-        Resource::Bucket(bucket) => bucket.as_str().to_owned(),
-        Resource::Object(bucket, key) => format!("{}/{}", bucket.as_str(), key.as_str()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::context::Context;
     use cairn_types::name::ObjectKey;
 
     const SYNTAX: PatternSyntax = PatternSyntax {

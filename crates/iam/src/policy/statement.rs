@@ -1,15 +1,13 @@
 //! Policy statements.
 
-use crate::action::Action;
-use crate::context::Context;
-use crate::requester::Requester;
+use crate::requester::{PrincipalMatch, Requester};
 use crate::resource::ResourceKind;
 
 use super::condition::Condition;
 use super::error::PolicyError;
 use super::json::Json;
 use super::pattern::{Case, Pattern, PatternSyntax};
-use super::principal::{NamedPrincipal, PrincipalMatch};
+use super::principal::NamedPrincipal;
 use super::resource::{ResourcePattern, ResourceScope};
 use super::{Attachment, PolicyRequest, vocabulary};
 
@@ -62,6 +60,13 @@ struct Fields<'a> {
     condition: Option<&'a Json>,
 }
 
+impl<T> Selection<T> {
+    fn listed(&self) -> &[T] {
+        let (Self::Only(values) | Self::AllExcept(values)) = self;
+        values
+    }
+}
+
 impl<'a> Fields<'a> {
     fn parse(statement: &'a Json) -> Result<Self, PolicyError> {
         let Json::Object(elements) = statement else {
@@ -88,11 +93,45 @@ impl<'a> Fields<'a> {
 }
 
 impl Statement {
+    pub(super) fn deny_all() -> Self {
+        Self {
+            sid: Some("MissingOrUnreadable".to_owned()),
+            effect: Effect::Deny,
+            principals: Principals::AttachedIdentity,
+            actions: Selection::AllExcept(Vec::new()),
+            resources: Selection::AllExcept(Vec::new()),
+            conditions: Vec::new(),
+        }
+    }
+
+    pub(super) fn needs_context(&self) -> bool {
+        let mut patterns = self
+            .resources
+            .listed()
+            .iter()
+            .flat_map(ResourcePattern::patterns);
+        !self.conditions.is_empty() || patterns.any(|pattern| pattern.variables().next().is_some())
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let resources = self.resources.listed();
+        let patterns = resources
+            .iter()
+            .flat_map(ResourcePattern::patterns)
+            .chain(self.actions.listed());
+        let principals = self.principals.names().iter();
+        let parts = patterns
+            .map(Pattern::memory_bytes)
+            .chain(self.conditions.iter().map(Condition::memory_bytes))
+            .chain(principals.map(|name| size_of_val(name) + name.as_str().len()))
+            .chain(self.sid.iter().map(String::len));
+        size_of::<Self>() + size_of_val(resources) + parts.sum::<usize>()
+    }
+
     /// Whether an action pattern matches some of `ACTIONS_OF_FORMAT_2` and no other action.
     pub(super) fn needs_format_2(&self) -> bool {
-        let (Selection::Only(patterns) | Selection::AllExcept(patterns)) = &self.actions;
         let is_new = |(name, _): &(&str, _)| vocabulary::ACTIONS_OF_FORMAT_2.contains(name);
-        let mut matched = patterns.iter().map(vocabulary::actions);
+        let mut matched = self.actions.listed().iter().map(vocabulary::actions);
         matched.any(|actions| !actions.is_empty() && actions.iter().all(is_new))
     }
 
@@ -112,7 +151,7 @@ impl Statement {
         };
         let effect = parse_effect(fields.effect)?;
         let principals = parse_principals(&fields, effect, attachment)?;
-        let parsed = Self {
+        let mut parsed = Self {
             sid,
             effect,
             principals,
@@ -132,6 +171,11 @@ impl Statement {
             if !is_lax {
                 parsed.check_applicable()?;
             }
+        } else if has_variables {
+            parsed
+                .conditions
+                .iter_mut()
+                .for_each(Condition::join_arn_variables);
         }
         Ok(parsed)
     }
@@ -171,7 +215,7 @@ impl Statement {
 
     /// Returns the condition keys that the statement tests or uses as variables.
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
-        let (Selection::Only(resources) | Selection::AllExcept(resources)) = &self.resources;
+        let resources = self.resources.listed();
         let variables = resources.iter().flat_map(ResourcePattern::variables);
         variables.chain(self.conditions.iter().flat_map(Condition::keys))
     }
@@ -180,7 +224,7 @@ impl Statement {
     /// matches the requester.
     pub(super) fn applies(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
         let matched = self.principals.matches(request.requester, self.effect)?;
-        let applies = self.matches_action(request.action)
+        let applies = self.matches_action(request)
             && self.matches_resource(request)
             && self
                 .conditions
@@ -189,10 +233,9 @@ impl Statement {
         applies.then_some(matched)
     }
 
-    fn matches_action(&self, action: Action) -> bool {
-        let context = Context::new();
+    fn matches_action(&self, request: &PolicyRequest<'_>) -> bool {
         let fits = |pattern: &Pattern| {
-            pattern.matches(action.as_str(), &context, Case::Ignored) == Some(true)
+            pattern.matches(request.action.as_str(), request.context, Case::Ignored) == Some(true)
         };
         match &self.actions {
             Selection::Only(patterns) => patterns.iter().any(fits),
@@ -228,15 +271,25 @@ impl Principals {
     fn matches(&self, requester: &Requester<'_>, effect: Effect) -> Option<PrincipalMatch> {
         match self {
             Self::AttachedIdentity => Some(PrincipalMatch::Direct),
-            Self::Only(names) => names
-                .iter()
-                .filter_map(|name| name.matches(requester))
-                .max(),
+            Self::Only(names) => {
+                // `*` does not admit the users of identity providers: a trust policy must name the provider.
+                let needs_name =
+                    effect == Effect::Allow && matches!(requester, Requester::Federated(_));
+                names
+                    .iter()
+                    .filter(|name| !needs_name || **name != NamedPrincipal::Everyone)
+                    .filter_map(|name| name.matches(requester))
+                    .max()
+            }
             // Listing an account in `NotPrincipal` does not exempt its users: each must be listed.
+            // The same holds for a role and its sessions. As on AWS, nobody with a boundary is exempt.
             Self::AllExcept(names) => {
                 let is_direct =
                     |name: &NamedPrincipal| name.matches(requester) == Some(PrincipalMatch::Direct);
-                let is_excepted = names.iter().any(is_direct);
+                let has_boundary = requester
+                    .principal()
+                    .is_some_and(|identity| identity.permissions().boundary.is_some());
+                let is_excepted = !has_boundary && names.iter().any(is_direct);
                 (effect == Effect::Deny && !is_excepted).then_some(PrincipalMatch::Direct)
             }
         }
@@ -260,9 +313,16 @@ fn parse_principals(
     effect: Effect,
     attachment: Attachment<'_>,
 ) -> Result<Principals, PolicyError> {
-    if let Attachment::Identity = attachment {
+    if matches!(attachment, Attachment::Trust) && fields.not_principal.is_some() {
+        return Err(PolicyError::Prohibited("NotPrincipal"));
+    }
+    if let Attachment::Identity | Attachment::LaxIdentity = attachment {
+        let is_lax = matches!(attachment, Attachment::LaxIdentity);
         return match (fields.principal, fields.not_principal) {
             (None, None) => Ok(Principals::AttachedIdentity),
+            (Some(Json::Text(text)), None) if is_lax && text == "*" => {
+                Ok(Principals::AttachedIdentity)
+            }
             _ => Err(PolicyError::PrincipalInIdentityPolicy),
         };
     }
@@ -301,7 +361,10 @@ fn parse_actions(
                 .all(|letter| is_plain(letter) || matches!(letter, '*' | '?'));
         let is_known = match attachment {
             Attachment::Bucket { .. } => !vocabulary::actions(&pattern).is_empty(),
-            Attachment::Identity => true,
+            Attachment::Trust if !service.eq_ignore_ascii_case("sts") => {
+                return Err(PolicyError::ActionInTrustPolicy);
+            }
+            Attachment::Identity | Attachment::LaxIdentity | Attachment::Trust => true,
         };
         (is_action && is_known)
             .then_some(pattern)
@@ -322,7 +385,13 @@ fn parse_resources(
     let scope = match attachment {
         Attachment::Bucket { is_lax: true, .. } => ResourceScope::AnyOfS3,
         Attachment::Bucket { name, .. } => ResourceScope::Bucket(name),
-        Attachment::Identity => ResourceScope::Any,
+        Attachment::Identity | Attachment::LaxIdentity => ResourceScope::Any,
+        Attachment::Trust => {
+            return match fields.resource.or(fields.not_resource) {
+                Some(_) => Err(PolicyError::Prohibited("Resource")),
+                None => Ok(Selection::Only(vec![ResourcePattern::Everything])),
+            };
+        }
     };
     let parse = |text: &str| ResourcePattern::parse(text, syntax, scope);
     parse_list(("Resource", fields.resource), fields.not_resource, parse)
@@ -351,10 +420,11 @@ fn parse_list<T>(
         Json::Text(text) => parse(text),
         _ => Err(PolicyError::Syntax),
     };
-    let parsed = values
+    let mut parsed = values
         .iter()
         .map(parse_one)
         .collect::<Result<Vec<T>, _>>()?;
+    parsed.shrink_to_fit();
     Ok(match element {
         Some(_) => Selection::Only(parsed),
         None => Selection::AllExcept(parsed),

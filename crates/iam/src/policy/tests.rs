@@ -1,9 +1,12 @@
+mod iam;
+
 use cairn_types::name::ObjectKey;
 use proptest::prelude::{any, prop_assert_eq, proptest};
 
 use super::*;
+use crate::context::Context;
 use crate::identity::CanonicalId;
-use crate::requester::{IdentityPermissions, Principal};
+use crate::identity::Identity;
 
 const BUCKET: &str = "photos";
 
@@ -38,16 +41,8 @@ fn evaluate(
     context: &Context,
 ) -> Evaluation {
     let id = CanonicalId::parse(&"a".repeat(64)).unwrap();
-    let arns = account.map(|account| [format!("arn:aws:iam::{account}:root")]);
-    let requester = match (account, &arns) {
-        (Some(account), Some(arns)) => Requester::Principal(Principal {
-            owner: &id,
-            account,
-            arns,
-            permissions: IdentityPermissions::Account,
-        }),
-        _ => Requester::Anonymous,
-    };
+    let identity = account.map(|tenant| Identity::standalone(id, tenant, ""));
+    let requester = Requester::from(identity.as_ref());
     let bucket = BucketName::parse(BUCKET).unwrap();
     let key = key.map(|key| ObjectKey::parse(key).unwrap());
     let resource = match &key {
@@ -640,7 +635,7 @@ proptest! {
             let policy = of_statement(&chosen.join(", ")).unwrap();
             match evaluate(&policy, None, "s3:GetObject", Some(&key), &Context::new()) {
                 Evaluation::Implicit => 0,
-                Evaluation::AllowAccount(_) => 1,
+                Evaluation::AllowAccount(_) | Evaluation::AllowSubject(_) => 1,
                 Evaluation::Allow(_) => 2,
                 Evaluation::ExplicitDeny(_) => 3,
             }

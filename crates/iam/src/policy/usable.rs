@@ -1,4 +1,4 @@
-//! Checks for new bucket policies: all condition keys are supported, and all principals exist.
+//! Checks for new bucket and trust policies: all condition keys are supported, and all principals exist.
 //!
 //! The checks are separate from parsing, because a stored policy has to stay in effect even if it fails them.
 
@@ -6,12 +6,13 @@ use std::collections::HashSet;
 
 use super::statement::Statement;
 use super::{NamedPrincipal, Policy, PolicyError, vocabulary};
+use crate::arn::{Arn, ArnKind, DEFAULT_ACCOUNT};
 use crate::context::normalize_key;
 use crate::identity::CanonicalId;
 use crate::user_names::UserNames;
 
-/// Global condition keys that the gateway fills in. The others describe features of AWS that Cairn does not
-/// have, such as organizations, VPCs and sessions.
+/// Global condition keys that all gateways fill in. Those that are neither here nor in `IDENTITY_KEYS`
+/// describe features of AWS that Cairn does not have, such as organizations and VPCs.
 ///
 /// Source: AWS, "AWS global condition context keys".
 pub(super) const GLOBAL_KEYS: [&str; 15] = [
@@ -32,17 +33,35 @@ pub(super) const GLOBAL_KEYS: [&str; 15] = [
     "aws:ViaAWSService",
 ];
 
-/// Lowercase prefixes of the S3 condition keys for which Cairn never provides a value.
-const UNSUPPORTED_PREFIXES: [&str; 4] = [
-    "s3:accessgrants",
-    "s3:accesspoint",
-    "s3:buckettag/",
-    "s3:dataaccesspoint",
+/// Global condition keys that gateways fill in from `IDENTITY_FORMAT` on. `KEY` stands for the key of a tag.
+pub(super) const IDENTITY_KEYS: [&str; 7] = [
+    "aws:FederatedProvider",
+    "aws:PrincipalTag/KEY",
+    "aws:RequestTag/KEY",
+    "aws:ResourceTag/KEY",
+    "aws:SourceIdentity",
+    "aws:TagKeys",
+    "aws:TokenIssueTime",
 ];
+
+/// S3 condition keys that gateways fill in from `IDENTITY_FORMAT` on.
+const BUCKET_TAG_KEYS: [&str; 2] = ["s3:BucketTag/KEY", "s3:ResourceTag/KEY"];
+
+/// First metadata format with IAM.
+const IDENTITY_FORMAT: u32 = 7;
+
+/// Lowercase prefixes of the S3 condition keys for which Cairn never provides a value.
+const UNSUPPORTED_PREFIXES: [&str; 3] = ["s3:accessgrants", "s3:accesspoint", "s3:dataaccesspoint"];
 
 impl Policy {
     /// Returns the oldest metadata format whose gateways can all read this bucket policy.
     pub fn min_format(&self) -> u32 {
+        let mut keys = self.statements.iter().flat_map(Statement::keys);
+        if keys.any(|key| is_among(key, &IDENTITY_KEYS) || is_among(key, &BUCKET_TAG_KEYS))
+            || self.principals().any(needs_identity_format)
+        {
+            return IDENTITY_FORMAT;
+        }
         let needs_format_2 = self.statements.iter().any(Statement::needs_format_2);
         if needs_format_2 { 2 } else { 1 }
     }
@@ -50,7 +69,8 @@ impl Policy {
     /// Whether a condition or a variable refers to one of these keys, which must not be keys of tags.
     pub fn uses_any_key(&self, names: &[&str]) -> bool {
         let mut keys = self.statements.iter().flat_map(Statement::keys);
-        keys.any(|key| names.iter().any(|name| name.eq_ignore_ascii_case(key)))
+        self.needs_context
+            && keys.any(|key| names.iter().any(|name| name.eq_ignore_ascii_case(key)))
     }
 
     /// Checks that all keys in conditions and variables are supported. An unsupported key never has a value, so
@@ -76,8 +96,35 @@ impl Policy {
         &self,
         users: impl IntoIterator<Item = (&'a CanonicalId, &'a str)>,
     ) -> Result<(), PolicyError> {
+        self.check_principals_with(users, |_| false)
+    }
+
+    /// Like [`Self::check_principals`], but also accepts the accounts, users, roles and role sessions for which
+    /// `exists` holds. A trust policy may also name any service or identity provider.
+    ///
+    /// # Errors
+    /// `UnknownPrincipal` with the first principal that matches nobody.
+    pub fn check_principals_with<'a>(
+        &self,
+        users: impl IntoIterator<Item = (&'a CanonicalId, &'a str)>,
+        exists: impl Fn(&Arn) -> bool,
+    ) -> Result<(), PolicyError> {
+        let is_known = |text: &str| {
+            Arn::parse(text).is_some_and(|arn| match arn.kind {
+                ArnKind::Root | ArnKind::FederatedUser => {
+                    arn.account.is_default() || exists(&Arn::root(&arn.account))
+                }
+                _ => exists(&arn),
+            })
+        };
         let mut unknown: HashSet<&NamedPrincipal> = self.principals().collect();
-        unknown.remove(&NamedPrincipal::Everyone);
+        unknown.retain(|name| match name {
+            NamedPrincipal::Everyone => false,
+            NamedPrincipal::Account(number) => !is_known(&format!("arn:aws:iam::{number}:root")),
+            NamedPrincipal::Arn(text) => !is_known(text),
+            NamedPrincipal::CanonicalUser(_) => true,
+            NamedPrincipal::Service(_) | NamedPrincipal::Federated(_) => !self.is_trust,
+        });
         for (id, tenant) in users {
             if unknown.is_empty() {
                 break;
@@ -85,7 +132,8 @@ impl Policy {
             let names = UserNames::new(id, tenant);
             unknown.remove(&NamedPrincipal::CanonicalUser(id.clone()));
             unknown.remove(&NamedPrincipal::Account(names.tenant));
-            for arn in names.arns {
+            let in_iam = format!("arn:aws:iam::{DEFAULT_ACCOUNT}:user/{id}");
+            for arn in names.arns.into_iter().chain([in_iam]) {
                 unknown.remove(&NamedPrincipal::Arn(arn));
             }
         }
@@ -96,12 +144,43 @@ impl Policy {
     }
 }
 
+/// Checks that requests can have a key. The keys of other services and of identity providers are not checked.
+pub(crate) fn check_context_key(key: &str) -> Result<(), PolicyError> {
+    let is_possible = match normalize_key(key).split_once(':') {
+        Some(("aws" | "s3", _)) => is_supported(key),
+        other => other.is_some(),
+    };
+    is_possible
+        .then_some(())
+        .ok_or_else(|| PolicyError::ConditionKey(key.to_owned()))
+}
+
+/// Whether older gateways cannot parse the principal, or would not match it with a user whom it names.
+fn needs_identity_format(principal: &NamedPrincipal) -> bool {
+    match principal {
+        NamedPrincipal::Account(number) => number == DEFAULT_ACCOUNT,
+        NamedPrincipal::Arn(arn) => {
+            arn.split(':').nth(4) == Some(DEFAULT_ACCOUNT) || arn.contains(":iam:::assumed-role/")
+        }
+        _ => false,
+    }
+}
+
+fn is_among(key: &str, names: &[&str]) -> bool {
+    names.iter().any(
+        |name| match (name.strip_suffix("/KEY"), key.split_once('/')) {
+            (Some(name), Some((prefix, tag))) => {
+                name.eq_ignore_ascii_case(prefix) && !tag.is_empty()
+            }
+            _ => name.eq_ignore_ascii_case(key),
+        },
+    )
+}
+
 fn is_supported(key: &str) -> bool {
     let key = normalize_key(key);
     if key.starts_with("aws:") {
-        return GLOBAL_KEYS
-            .iter()
-            .any(|name| name.eq_ignore_ascii_case(&key));
+        return is_among(&key, &GLOBAL_KEYS) || is_among(&key, &IDENTITY_KEYS);
     }
     vocabulary::is_key(&key)
         && !UNSUPPORTED_PREFIXES

@@ -4,10 +4,14 @@
 //! Actions on jobs, access points, access grants and accounts are left out, because statements about buckets
 //! and objects cannot name them.
 
+use std::sync::LazyLock;
+
 use crate::context::{Context, normalize_key};
-use crate::resource::ResourceKind;
+use crate::resource::{Resource, ResourceKind};
 
 use super::pattern::{Case, Pattern};
+
+const SERVICE_ACTIONS: &[&str] = &["ListAllMyBuckets"];
 
 const BUCKET_ACTIONS: &[&str] = &[
     "CreateBucket",
@@ -236,6 +240,8 @@ const KEYS: &[(&str, KeyScope)] = &[
     ("s3:requestobjecttag/", KeyScope::Actions(WITH_NEW_TAGS)),
     ("s3:requestobjecttagkeys", KeyScope::Actions(WITH_NEW_TAGS)),
     ("s3:resourceaccount", KeyScope::AllActions),
+    // Ceph's name for the tags of the bucket.
+    ("s3:resourcetag/", KeyScope::AllActions),
     ("s3:signatureage", KeyScope::AllActions),
     ("s3:signatureversion", KeyScope::AllActions),
     ("s3:tlsversion", KeyScope::AllActions),
@@ -290,6 +296,26 @@ pub(super) const ACTIONS_OF_FORMAT_2: [&str; 2] = [
     "GetBucketDefaultStorageClass",
     "PutBucketDefaultStorageClass",
 ];
+
+/// Returns the full names of all actions of S3, including the one that concerns no bucket.
+pub(crate) fn s3_action_names() -> impl Iterator<Item = &'static str> {
+    static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
+        let names = [BUCKET_ACTIONS, OBJECT_ACTIONS, SERVICE_ACTIONS].concat();
+        names.iter().map(|name| format!("s3:{name}")).collect()
+    });
+    NAMES.iter().map(String::as_str)
+}
+
+/// Whether the action with this name, without `s3:`, is for this kind of resource.
+pub(crate) fn s3_action_applies_to(name: &str, resource: Resource<'_>) -> bool {
+    let names = match resource {
+        Resource::Service => SERVICE_ACTIONS,
+        Resource::Bucket(_) => BUCKET_ACTIONS,
+        Resource::Object(..) => OBJECT_ACTIONS,
+        Resource::Arn(_) => &[],
+    };
+    names.contains(&name)
+}
 
 /// Returns the actions that a pattern such as `s3:Get*` or `*` matches, with the kind of their resource.
 pub(super) fn actions(pattern: &Pattern) -> Vec<(&'static str, ResourceKind)> {

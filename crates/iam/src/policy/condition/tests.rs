@@ -4,6 +4,7 @@ use cairn_types::time::Timestamp;
 use proptest::prelude::{any, prop_assert_eq, proptest};
 
 use super::*;
+use crate::context::Context;
 
 /// Parses a condition block that is written with single quotes.
 fn parse(block: &str) -> Result<Vec<Condition>, PolicyError> {

@@ -1,0 +1,134 @@
+//! The requester's side of a decision: identity policies, the permissions boundary and session policies.
+
+use std::sync::Arc;
+
+use super::request_keys::RequestKeys;
+use super::{AllowReason, DenyReason, PolicyStatement, Request};
+use crate::identity::NamedPolicy;
+use crate::policy::Evaluation;
+use crate::requester::PrincipalMatch;
+
+/// Access that the requester's own policies give, if none of them denies the request.
+#[derive(Default)]
+pub(super) struct OwnAccess {
+    /// First statement of an identity policy that allows the request.
+    granted: Option<PolicyStatement>,
+    /// Boundary or session policy that does not allow the request.
+    limit: Option<DenyReason>,
+}
+
+/// Access that a bucket policy, a trust policy or an ACL grants.
+pub(super) struct ResourceGrant {
+    pub(super) reason: AllowReason,
+    pub(super) matched: PrincipalMatch,
+}
+
+impl OwnAccess {
+    /// Evaluates all policies of the requester. Fails if one denies the request.
+    pub(super) fn evaluate(request: &Request<'_>) -> Result<Self, DenyReason> {
+        let Some(identity) = request.requester.principal() else {
+            return Ok(Self::default());
+        };
+        let keys = RequestKeys::for_iam(request);
+        let permissions = identity.permissions();
+        let granted = first_grant(&keys, &permissions.policies, DenyReason::ByIdentityPolicy)?;
+        let mut limit = None;
+        if let Some(boundary) = &permissions.boundary
+            && first_grant(
+                &keys,
+                std::slice::from_ref(boundary),
+                DenyReason::ByBoundary,
+            )?
+            .is_none()
+        {
+            limit = Some(DenyReason::OutsideBoundary(Arc::clone(&boundary.name)));
+        }
+        if let Some(policies) = identity.session_policies()
+            && first_grant(&keys, policies, DenyReason::BySessionPolicy)?.is_none()
+        {
+            limit.get_or_insert(DenyReason::OutsideSessionPolicy);
+        }
+        Ok(Self { granted, limit })
+    }
+
+    /// Whether an identity policy allows the request, within the boundary and the session policies.
+    pub(super) const fn is_sufficient(&self) -> bool {
+        self.granted.is_some() && self.limit.is_none()
+    }
+
+    /// Whether an identity policy allows the request.
+    pub(super) const fn is_granted(&self) -> bool {
+        self.granted.is_some()
+    }
+
+    /// Allows the request for `reason`, unless it is outside the boundary or the session policies.
+    pub(super) fn within_limits(self, reason: AllowReason) -> Result<AllowReason, DenyReason> {
+        self.limit.map_or(Ok(reason), Err)
+    }
+
+    /// Decides a request for a resource that has no policy. An owner needs no identity policy.
+    pub(super) fn alone(mut self, is_owner: bool) -> Result<AllowReason, DenyReason> {
+        let reason = self
+            .take_reason(is_owner)
+            .ok_or(DenyReason::NotGrantedByOwnAccount)?;
+        self.within_limits(reason)
+    }
+
+    /// Decides a request from the account of the resource. A grant from either side is enough.
+    pub(super) fn within_account(
+        mut self,
+        is_owner: bool,
+        grant: Option<ResourceGrant>,
+    ) -> Result<AllowReason, DenyReason> {
+        match (self.take_reason(is_owner), grant) {
+            (Some(reason), _) if self.limit.is_none() => Ok(reason),
+            (_, Some(grant)) if grant.matched == PrincipalMatch::Direct => Ok(grant.reason),
+            (_, Some(grant)) if grant.matched == PrincipalMatch::ThroughSubject => {
+                self.within_limits(grant.reason)
+            }
+            (Some(reason), _) => self.within_limits(reason),
+            (None, _) => Err(DenyReason::NotGranted),
+        }
+    }
+
+    /// Decides a request that both sides must allow. A requester who `needs_no_policy` still needs one to use a
+    /// grant to the whole account.
+    pub(super) fn together_with(
+        self,
+        grant: ResourceGrant,
+        needs_no_policy: bool,
+    ) -> Result<AllowReason, DenyReason> {
+        if self.is_granted() || (needs_no_policy && grant.matched != PrincipalMatch::ThroughAccount)
+        {
+            self.within_limits(grant.reason)
+        } else {
+            Err(DenyReason::NotGrantedByOwnAccount)
+        }
+    }
+
+    fn take_reason(&mut self, is_owner: bool) -> Option<AllowReason> {
+        let by_policy = self.granted.take().map(AllowReason::IdentityPolicy);
+        is_owner.then_some(AllowReason::Owner).or(by_policy)
+    }
+}
+
+/// Returns the first statement that allows the request. Fails with `denial` if any statement denies it.
+fn first_grant(
+    keys: &RequestKeys<'_>,
+    policies: &[NamedPolicy],
+    denial: fn(PolicyStatement) -> DenyReason,
+) -> Result<Option<PolicyStatement>, DenyReason> {
+    let mut granted = None;
+    for named in policies {
+        let locate = |statement| PolicyStatement {
+            policy: Arc::clone(&named.name),
+            statement,
+        };
+        match keys.evaluate(&named.policy)? {
+            Evaluation::ExplicitDeny(statement) => return Err(denial(locate(statement))),
+            Evaluation::Allow(statement) if granted.is_none() => granted = Some(locate(statement)),
+            _ => {}
+        }
+    }
+    Ok(granted)
+}

@@ -1,0 +1,135 @@
+//! Condition keys of one decision, looked up in the requester, the resource and the request without copying them.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+
+use super::{BucketFacts, DenyReason, Request};
+use crate::arn::Arn;
+use crate::context::{KeySource, Value};
+use crate::identity::ANONYMOUS_KEYS;
+use crate::policy::{Evaluation, Policy, PolicyRequest};
+use crate::requester::Requester;
+
+/// Limit of comparisons for all policies of a requester together, and for a trust policy. An ordinary pattern
+/// takes fewer than ten, and the default quotas admit about 50,000 patterns.
+const STEPS_MAX: usize = 2_000_000;
+
+/// Condition keys as one kind of policy sees them.
+#[derive(Debug)]
+pub(super) struct RequestKeys<'a> {
+    request: &'a Request<'a>,
+    is_for_bucket_policy: bool,
+    steps_left: Cell<usize>,
+}
+
+impl<'a> RequestKeys<'a> {
+    /// Returns the keys for identity policies, boundaries, session policies and trust policies.
+    pub(super) const fn for_iam(request: &'a Request<'a>) -> Self {
+        Self {
+            request,
+            is_for_bucket_policy: false,
+            steps_left: Cell::new(STEPS_MAX),
+        }
+    }
+
+    /// Returns the keys for the bucket policy. Its size bounds its cost, so the steps are not limited.
+    pub(super) const fn for_bucket_policy(request: &'a Request<'a>) -> Self {
+        Self {
+            request,
+            is_for_bucket_policy: true,
+            steps_left: Cell::new(usize::MAX),
+        }
+    }
+
+    /// Evaluates a policy. Fails once the steps are used up, because a denial may then have been missed.
+    pub(super) fn evaluate(&self, policy: &Policy) -> Result<Evaluation, DenyReason> {
+        let evaluation = policy.evaluate(&PolicyRequest {
+            requester: self.request.requester,
+            action: self.request.action,
+            resource: self.request.resource,
+            tenant: self.request.bucket.map_or("", |bucket| bucket.tenant),
+            context: self,
+        });
+        self.charge(1)
+            .then_some(evaluation)
+            .ok_or(DenyReason::TooCostly)
+    }
+
+    fn of_requester(&self, key: &str) -> &[Value] {
+        match self.request.requester {
+            Requester::Anonymous => ANONYMOUS_KEYS.get_normalized(key),
+            Requester::Principal(identity) => match identity.bucket_policy_keys.get_normalized(key)
+            {
+                values @ [_, ..] if self.is_for_bucket_policy => values,
+                _ => identity.keys.get_normalized(key),
+            },
+            Requester::Service(_) | Requester::Federated(_) => &[],
+        }
+    }
+
+    fn of_resource(&self, key: &str) -> Option<Vec<Value>> {
+        let Request { bucket, object, .. } = self.request;
+        if let "aws:resourceaccount" | "s3:resourceaccount" = key {
+            return Some(vec![Value::Text(self.resource_account()?.to_owned())]);
+        }
+        let (prefix, wanted) = key.split_once('/')?;
+        let (tags, ignores_case) = match prefix {
+            "s3:existingobjecttag" => (object.as_ref()?.tags, false),
+            "s3:buckettag" | "s3:resourcetag" => (bucket.as_ref()?.tags, false),
+            "aws:resourcetag" => (bucket.as_ref()?.tags, true),
+            _ => return None,
+        };
+        let values: Vec<Value> = tags
+            .iter()
+            .filter(|(name, _)| name == wanted || (ignores_case && name.to_lowercase() == wanted))
+            .map(|(_, value)| Value::Text(value.clone()))
+            .collect();
+        (self.charge(tags.len()) && !values.is_empty()).then_some(values)
+    }
+
+    /// Returns `aws:ResourceAccount`. For the owner's requests, it equals `aws:PrincipalAccount`.
+    fn resource_account(&self) -> Option<&str> {
+        let identity = self.request.requester.principal();
+        let Some(BucketFacts { owner, account, .. }) = self.request.bucket else {
+            // Without a bucket, the resource is in the requester's account, unless the context has another.
+            let is_given = !self
+                .request
+                .context
+                .get_normalized("aws:resourceaccount")
+                .is_empty();
+            return (!is_given).then_some(identity?.account().as_str());
+        };
+        let is_iam_member = identity
+            .is_some_and(|identity| !identity.subject().is_owner() && identity.id == *owner);
+        Some(if self.is_for_bucket_policy && !is_iam_member {
+            owner.as_str()
+        } else {
+            account.as_str()
+        })
+    }
+}
+
+impl KeySource for RequestKeys<'_> {
+    fn values(&self, key: &str) -> Cow<'_, [Value]> {
+        if let Some(values) = self.of_resource(key) {
+            return Cow::Owned(values);
+        }
+        let (own, sent) = (
+            self.of_requester(key),
+            self.request.context.get_normalized(key),
+        );
+        // Ceph lists the keys of session tags in `aws:TagKeys`. They must not hide those of the request.
+        let prefers_request = own.is_empty() || (key == "aws:tagkeys" && !sent.is_empty());
+        Cow::Borrowed(if prefers_request { sent } else { own })
+    }
+
+    fn principal_arn(&self) -> Option<&Arn> {
+        Some(self.request.requester.principal()?.principal_arn())
+    }
+
+    fn charge(&self, steps: usize) -> bool {
+        self.steps_left
+            .set(self.steps_left.get().saturating_sub(steps));
+        self.steps_left.get() > 0
+    }
+}

@@ -1,0 +1,146 @@
+//! Decisions outside S3: actions of IAM, STS and KMS, and assuming a role.
+
+use super::own_access::{OwnAccess, ResourceGrant};
+use super::request_keys::RequestKeys;
+use super::{AllowReason, Decision, DenyReason, Request};
+use crate::action::Action;
+use crate::arn::{self, Arn, Convention};
+use crate::context::Context;
+use crate::identity::{Identity, SessionKind, WebIdentity};
+use crate::policy::{Evaluation, Policy};
+use crate::requester::{PrincipalMatch, Requester};
+use crate::resource::Resource;
+
+/// Request to assume a role.
+#[derive(Debug, Clone, Copy)]
+pub struct TrustRequest<'a> {
+    /// Sender of the request.
+    pub caller: TrustCaller<'a>,
+    /// One of the actions that the request needs, such as `sts:AssumeRole` or `sts:TagSession`.
+    pub action: Action,
+    /// Role, with its stored path and name.
+    pub role: &'a Arn,
+    /// Trust policy of the role.
+    pub policy: &'a Policy,
+    /// Condition keys of the request and the role's tags. Those of the caller are added automatically.
+    pub context: &'a Context,
+}
+
+/// Sender of a request to assume a role.
+#[derive(Debug, Clone, Copy)]
+pub enum TrustCaller<'a> {
+    /// Root, user or session that signed the request.
+    Signed(&'a Identity),
+    /// User of an identity provider.
+    Web(&'a WebIdentity),
+}
+
+/// Decides an action of IAM, STS or KMS on a resource that has no policy of its own.
+///
+/// `resource` is an ARN or `*`. Policies compare it case-sensitively, so it must have the stored path and name.
+/// Roots need no identity policy, and standalone users need none for KMS.
+pub fn decide_action(
+    identity: &Identity,
+    action: Action,
+    resource: &str,
+    context: &Context,
+) -> Decision {
+    if !is_open_to_session(identity, action) {
+        return Decision::Deny(DenyReason::NotForSession);
+    }
+    if let "sts:GetCallerIdentity" | "sts:GetSessionToken" = action.as_str() {
+        return Decision::Allow(AllowReason::Unrestricted);
+    }
+    if let Some([_, _, "iam" | "sts", _, account, _]) = arn::fields(resource)
+        && account != "aws"
+        && !identity.account().is_named_by(account)
+    {
+        return Decision::Deny(DenyReason::ReservedForOwner);
+    }
+    let subject = identity.subject();
+    let is_owner = subject.is_root() || (subject.is_owner() && action.service() == "kms");
+    let requester = Requester::Principal(identity);
+    let own = OwnAccess::evaluate(&request_for(&requester, action, resource, context));
+    own.and_then(|own| own.alone(is_owner)).into()
+}
+
+/// Decides whether a caller may assume a role. The trust policy must allow the action, even for a root. If it
+/// names only the caller's account, or the role is in another account, the caller's policies must allow it too.
+pub fn decide_trust(trust: &TrustRequest<'_>) -> Decision {
+    let mut context = trust.context.clone();
+    context.remove("aws:ResourceAccount");
+    context.add_text("aws:ResourceAccount", trust.role.account.as_str());
+    let requester = match trust.caller {
+        TrustCaller::Signed(identity) if !is_open_to_session(identity, trust.action) => {
+            return Decision::Deny(DenyReason::NotForSession);
+        }
+        TrustCaller::Signed(identity) => Requester::Principal(identity),
+        TrustCaller::Web(user) => {
+            context.overlay(&user.keys());
+            Requester::Federated(user)
+        }
+    };
+    let role = trust.role.to_string();
+    check_trust(
+        trust,
+        &request_for(&requester, trust.action, &role, &context),
+    )
+    .into()
+}
+
+fn check_trust(trust: &TrustRequest<'_>, request: &Request<'_>) -> Result<AllowReason, DenyReason> {
+    let own = OwnAccess::evaluate(request)?;
+    let (name, matched) = match RequestKeys::for_iam(request).evaluate(trust.policy)? {
+        Evaluation::ExplicitDeny(name) => return Err(DenyReason::ByTrustPolicy(name)),
+        evaluation => evaluation.into_grant().ok_or(DenyReason::NotTrusted)?,
+    };
+    let reason = AllowReason::TrustPolicy(name);
+    let TrustCaller::Signed(identity) = trust.caller else {
+        return Ok(reason);
+    };
+    let is_same_account = *identity.account() == trust.role.account;
+    // Session policies always apply. Otherwise a session could shed them by choosing a trusted name.
+    if is_same_account && matched == PrincipalMatch::Direct && identity.session_policies().is_none()
+    {
+        return Ok(reason);
+    }
+    // In Ceph, a trust policy that names the caller is enough across accounts too.
+    let needs_no_policy =
+        is_same_account || identity.subject().is_root() || identity.convention == Convention::Ceph;
+    own.together_with(ResourceGrant { reason, matched }, needs_no_policy)
+}
+
+/// Whether the identity's kind of credentials can be used for the action at all.
+///
+/// Source: AWS, "Compare AWS STS credentials".
+fn is_open_to_session(identity: &Identity, action: Action) -> bool {
+    let Some(session) = identity.session() else {
+        return true;
+    };
+    match (action.service(), action.as_str()) {
+        (_, "sts:GetSessionToken" | "sts:GetFederationToken") => false,
+        (_, "sts:AssumeRole" | "sts:TagSession" | "sts:SetSourceIdentity") => {
+            session.kind != SessionKind::Federated
+        }
+        ("iam" | "sts", name) => {
+            session.kind == SessionKind::Role || name == "sts:GetCallerIdentity"
+        }
+        _ => true,
+    }
+}
+
+const fn request_for<'a>(
+    requester: &'a Requester<'a>,
+    action: Action,
+    resource: &'a str,
+    context: &'a Context,
+) -> Request<'a> {
+    Request {
+        requester,
+        action,
+        resource: Resource::Arn(resource),
+        bucket: None,
+        object: None,
+        context,
+    }
+}
