@@ -1,0 +1,34 @@
+//! Input of an action.
+
+use cairn_iam::context::Context;
+use cairn_identity::Signer;
+use cairn_types::time::Timestamp;
+
+use crate::action::ApiAction;
+use crate::query::{ErrorCode, Params, QueryError};
+
+/// Request to IAM or STS, after the gateway has verified its signature.
+#[derive(Debug, Clone, Copy)]
+pub struct Call<'a> {
+    /// Action that the parameters select.
+    pub action: ApiAction,
+    /// Parameters from the query string and the body.
+    pub params: &'a Params,
+    /// User or session that signed the request; `None` for an unsigned request.
+    pub signer: Option<&'a Signer>,
+    /// Condition keys of the connection and the time, such as `aws:SourceIp`.
+    pub context: &'a Context,
+    /// Time at which the request arrived.
+    pub now: Timestamp,
+    /// Id that the response repeats.
+    pub request_id: &'a str,
+}
+
+impl<'a> Call<'a> {
+    /// Returns the signer, or `MissingAuthenticationToken` for an unsigned request.
+    pub(crate) fn signer(&self) -> Result<&'a Signer, QueryError> {
+        let message = "Request is missing Authentication Token";
+        self.signer
+            .ok_or_else(|| QueryError::new(ErrorCode::MissingAuthenticationToken, message))
+    }
+}
