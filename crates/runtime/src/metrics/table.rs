@@ -116,6 +116,26 @@ pub const TABLE: &[MetricRow] = &[
         "1 if the last attempt to apply `cluster.provision_file` failed; else 0",
     ),
     row(
+        "cairn_owner_stored_bytes",
+        MetricKind::Gauge,
+        "Bytes of all versions and parts of an owner that has a quota, by owner",
+    ),
+    row(
+        "cairn_owner_objects",
+        MetricKind::Gauge,
+        "Current objects of an owner that has a quota, by owner",
+    ),
+    row(
+        "cairn_owner_quota_bytes",
+        MetricKind::Gauge,
+        "Limit on the stored bytes in all buckets of an owner, by owner",
+    ),
+    row(
+        "cairn_owner_quota_objects",
+        MetricKind::Gauge,
+        "Limit on the objects in all buckets of an owner, by owner",
+    ),
+    row(
         "cairn_bucket_objects",
         MetricKind::Gauge,
         "Current objects, by bucket",
@@ -349,6 +369,11 @@ pub const TABLE: &[MetricRow] = &[
         "cairn_http_requests_total",
         MetricKind::Counter,
         "S3 requests answered, by operation and HTTP status",
+    ),
+    row(
+        "cairn_http_throttled_requests_total",
+        MetricKind::Counter,
+        "Requests rejected by a limit on requests per second, by limit: account or bucket",
     ),
     row(
         "cairn_http_request_seconds",

@@ -104,9 +104,40 @@ const LAYERS: &[Crate] = &[
         may_use: &["types", "client", "erasure", "runtime"],
     },
     Crate {
-        folder: "gateway",
+        folder: "federation",
+        layer: 4,
+        may_use: &["remote", "types", "runtime"],
+    },
+    Crate {
+        folder: "quota",
+        layer: 4,
+        may_use: &["client", "types", "runtime"],
+    },
+    Crate {
+        folder: "identity",
         layer: 5,
+        may_use: &["keys", "client", "iam", "kms", "types", "runtime"],
+    },
+    Crate {
+        folder: "identity-api",
+        layer: 6,
         may_use: &[
+            "identity",
+            "federation",
+            "client",
+            "s3",
+            "iam",
+            "types",
+            "runtime",
+        ],
+    },
+    Crate {
+        folder: "gateway",
+        layer: 7,
+        may_use: &[
+            "identity-api",
+            "identity",
+            "quota",
             "s3",
             "engine",
             "client",
@@ -121,7 +152,7 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "workers",
-        layer: 5,
+        layer: 7,
         may_use: &[
             "engine",
             "census",
@@ -135,27 +166,31 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "meta",
-        layer: 5,
+        layer: 7,
         may_use: &["catalog", "rpc", "schema", "types", "runtime"],
     },
     Crate {
         folder: "storage",
-        layer: 5,
+        layer: 7,
         may_use: &[
             "rpc", "client", "erasure", "compute", "kms", "types", "runtime",
         ],
     },
     Crate {
         folder: "admin",
-        layer: 5,
+        layer: 7,
         may_use: &[
-            "census", "client", "s3", "iam", "kms", "keys", "types", "runtime",
+            "identity", "census", "client", "s3", "iam", "kms", "keys", "types", "runtime",
         ],
     },
     Crate {
         folder: "server",
-        layer: 6,
+        layer: 8,
         may_use: &[
+            "identity-api",
+            "identity",
+            "federation",
+            "quota",
             "gateway",
             "workers",
             "meta",
