@@ -14,6 +14,7 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::fixture::{KIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::identities::{self, user_and_session};
 
 const METAS: [&str; 3] = ["meta-1", "meta-2", "meta-3"];
 
@@ -27,11 +28,14 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     fs::create_dir(&place).unwrap();
     let cluster = start("restore", &[format!("backup.url={}", place.display())]);
     let mut kept = write(&runtime, &cluster, "in-snapshot");
+    let callers = |name| user_and_session(&cluster.roots()[0], name);
+    let mut kept_callers = callers("in-snapshot").to_vec();
     let writer = json(&cluster, &["backup", "now", "--wait"], 0)["node"].clone();
     cluster.admin_stdout(&["transfer-leader", "0"]);
     // All data keys now need a version of the cluster key that only the log of the backup has.
     cluster.admin_stdout(&["key", "rotate", "default"]);
     kept.extend(write(&runtime, &cluster, "in-log"));
+    kept_callers.extend(callers("in-log"));
     let verified = json(&cluster, &["backup", "verify", "--wait"], 0);
     assert_ne!(verified["node"], writer, "{verified}");
     assert_refused(
@@ -42,6 +46,7 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     fs::rename(&place, &away).unwrap();
     wait_for_finding(&cluster, "create or mount it");
     let lost = write(&runtime, &cluster, "too-late");
+    let lost_callers = callers("too-late");
     cluster.run(&["down"]);
     fs::rename(&away, &place).unwrap();
     let old = METAS.map(|name| take_directory(&cluster, name, "old"));
@@ -62,6 +67,8 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     let census = json(&cluster, &["census"], 0);
     assert_eq!(census["under_replicated_versions"], 0, "{census}");
     kept.extend(write(&runtime, &cluster, "too-late"));
+    kept_callers.extend(callers("too-late"));
+    assert_eq!(lost_callers.each_ref().map(identities::status), [403, 400]);
     json(&cluster, &["backup", "verify", "--wait"], 0);
 
     assert_old_majority_is_kept_out(&cluster, &old);
@@ -83,6 +90,8 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     );
     come_up(&cluster);
     kept.extend(write(&runtime, &cluster, "at-last"));
+    let statuses: Vec<_> = kept_callers.iter().map(identities::status).collect();
+    assert_eq!(statuses, [200; 6]);
     assert_readable(&runtime, &cluster, &kept);
     cluster.finish(&["from before the cluster was restored"]);
 }
