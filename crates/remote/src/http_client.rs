@@ -14,11 +14,13 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
+
+use crate::AddressGuard;
 
 /// Timeout for a new connection, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,13 +31,14 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of idle connections.
 const IDLE_CONNECTIONS_MAX: usize = 16;
 
-/// Client of one HTTP or HTTPS server. Clones share their idle connections.
+/// Client of one HTTP or HTTPS server. Follows no redirect and uses no proxy. Clones share their idle connections.
 #[derive(Clone)]
 pub struct HttpClient {
     endpoint: Uri,
     host: HeaderValue,
     /// `None` for plain HTTP.
     tls: Option<TlsConnector>,
+    guard: Option<AddressGuard>,
     idle: Arc<Mutex<Vec<IdleConnection>>>,
 }
 
@@ -67,11 +70,23 @@ impl HttpClient {
         Ok(Self {
             host: authority.as_str().parse().map_err(io::Error::other)?,
             tls: (scheme == "https")
-                .then(|| connector(ca_file))
+                .then(|| tls_config(ca_file).map(TlsConnector::from))
                 .transpose()?,
             endpoint,
+            guard: None,
             idle: Arc::default(),
         })
+    }
+
+    /// Returns a client that connects only to addresses that `guard` permits. If the host has none, requests fail
+    /// with `PermissionDenied`.
+    #[must_use]
+    pub fn guarded(self, guard: AddressGuard) -> Self {
+        Self {
+            guard: Some(guard),
+            idle: Arc::default(),
+            ..self
+        }
     }
 
     /// Sends a request whose URI is a path with an optional query, and adds the `Host` header.
@@ -125,7 +140,11 @@ impl HttpClient {
         let host = host.trim_matches(['[', ']']);
         let default_port = if self.tls.is_some() { 443 } else { 80 };
         let port = self.endpoint.port_u16().unwrap_or(default_port);
-        let stream = TcpStream::connect((host, port)).await?;
+        let mut addresses: Vec<_> = lookup_host((host, port)).await?.collect();
+        if let Some(guard) = &self.guard {
+            guard.filter(&mut addresses, self.tls.is_some())?;
+        }
+        let stream = TcpStream::connect(addresses.as_slice()).await?;
         stream.set_nodelay(true)?;
         let Some(tls) = &self.tls else {
             return Connection::open(stream).await;
@@ -197,14 +216,21 @@ async fn drive<T>(
     driver: &mut Fuse<BoxFuture<'static, hyper::Result<()>>>,
     step: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
+    let mut step = std::pin::pin!(step);
     tokio::select! {
         biased;
-        result = step => result,
-        Err(error) = driver => Err(io::Error::other(error)),
+        result = &mut step => result,
+        // The response may be complete nevertheless: some servers close a connection without ending TLS.
+        Err(error) = driver => step.await.map_err(|_| io::Error::other(error)),
     }
 }
 
-fn connector(ca_file: &Path) -> io::Result<TlsConnector> {
+/// Returns TLS settings that trust the certificates in `ca_file`, or those of the system if the path is empty.
+/// Blocks while it reads them.
+///
+/// # Errors
+/// When no CA certificate can be read.
+pub fn tls_config(ca_file: &Path) -> io::Result<Arc<ClientConfig>> {
     let certificates = if ca_file.as_os_str().is_empty() {
         rustls_native_certs::load_native_certs().certs
     } else {
@@ -224,5 +250,5 @@ fn connector(ca_file: &Path) -> io::Result<TlsConnector> {
         .map_err(io::Error::other)?
         .with_root_certificates(roots)
         .with_no_client_auth();
-    Ok(TlsConnector::from(Arc::new(config)))
+    Ok(Arc::new(config))
 }
