@@ -1,0 +1,143 @@
+//! Verification of the tokens of OIDC providers.
+
+mod claims;
+mod crypto;
+mod issuer;
+mod key_cache;
+mod key_set;
+mod key_source;
+#[cfg(test)]
+mod tests;
+mod token;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use cairn_remote::AddressGuard;
+use cairn_runtime::{SharedClock, Tasks};
+use quick_cache::sync::Cache;
+
+use crate::{ConfigError, FederationConfig, OidcConfig};
+pub use claims::WebIdentity;
+pub(crate) use issuer::parse_url;
+pub use issuer::{InvalidIssuer, provider_name};
+use key_cache::KeyCache;
+use key_source::{KeySource, check_ca_file};
+pub use token::{TokenError, WebToken};
+
+/// Maximum number of accounts' providers whose keys are kept.
+const CACHED_ISSUERS_MAX: usize = 512;
+
+/// Provider that a token must come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Provider<'a> {
+    /// URL in the claim `iss`.
+    pub issuer: &'a str,
+    /// Accepted audiences; `None` accepts all.
+    pub audiences: Option<&'a [String]>,
+}
+
+/// Verifier of web tokens, with the keys of their providers.
+pub struct Oidc {
+    /// Providers of the whole cluster, by [`provider_name`].
+    configured: BTreeMap<String, (OidcConfig, Arc<KeyCache>)>,
+    /// Keys of the providers of accounts, by issuer.
+    registered: Cache<String, Arc<KeyCache>>,
+    guard: AddressGuard,
+    ca_file: PathBuf,
+    clock: SharedClock,
+    tasks: Tasks,
+}
+
+impl Oidc {
+    pub(crate) fn new(
+        config: &FederationConfig,
+        clock: SharedClock,
+        tasks: Tasks,
+    ) -> Result<Self, ConfigError> {
+        crypto::install();
+        check_ca_file("outbound", &config.ca_file)?;
+        let mut oidc = Self {
+            configured: BTreeMap::new(),
+            registered: Cache::new(CACHED_ISSUERS_MAX),
+            guard: AddressGuard::new(&config.allowed_networks),
+            ca_file: config.ca_file.clone(),
+            clock,
+            tasks,
+        };
+        for (name, provider) in &config.oidc {
+            oidc.configure(&format!("oidc.{name}"), provider)?;
+        }
+        Ok(oidc)
+    }
+
+    /// Returns the provider of the whole cluster that has this [`provider_name`].
+    pub fn configured(&self, name: &str) -> Option<Provider<'_>> {
+        self.configured.get(name).map(|(config, _)| Provider {
+            issuer: &config.issuer,
+            audiences: Some(&config.audiences),
+        })
+    }
+
+    /// Verifies a token's issuer, signature, times and audience. May fetch the provider's keys. Cancel safe.
+    ///
+    /// # Errors
+    /// When the token is not valid now, or the keys are not available.
+    pub async fn verify(
+        &self,
+        token: &WebToken<'_>,
+        provider: Provider<'_>,
+    ) -> Result<WebIdentity, TokenError> {
+        if !issuer::is_same(token.issuer(), provider.issuer) {
+            return Err(TokenError::Issuer);
+        }
+        let cache = match self.configured.get(token.provider_name()) {
+            Some((config, cache)) if issuer::is_same(&config.issuer, provider.issuer) => {
+                Arc::clone(cache)
+            }
+            _ => self.registered_keys(provider.issuer),
+        };
+        let keys = cache.keys_for(token.header()).await?;
+        let key = keys.find(token.header()).ok_or(TokenError::UnknownKey)?;
+        let claims = token.verify(key, self.clock.now().as_secs())?;
+        WebIdentity::new(claims, provider.audiences)
+    }
+
+    pub(crate) fn configured_names(&self) -> impl Iterator<Item = &String> {
+        self.configured.keys()
+    }
+
+    fn configure(&mut self, section: &str, config: &OidcConfig) -> Result<(), ConfigError> {
+        let name = provider_name(&config.issuer)
+            .map_err(|error| ConfigError::new(section, "issuer", &error))?;
+        if self.configured.contains_key(name) {
+            return Err(ConfigError::new(
+                section,
+                "issuer",
+                "another provider has the same issuer",
+            ));
+        }
+        if config.audiences.is_empty() || config.audiences.iter().any(String::is_empty) {
+            let reason = "must list the client ids or audiences whose tokens are accepted";
+            return Err(ConfigError::new(section, "audiences", reason));
+        }
+        let keys = self.new_cache(KeySource::configured(section, config, &self.guard)?);
+        self.configured
+            .insert(name.to_owned(), (config.clone(), keys));
+        Ok(())
+    }
+
+    fn registered_keys(&self, issuer: &str) -> Arc<KeyCache> {
+        let Ok(cache) = self.registered.get_or_insert_with(issuer, || {
+            let source = KeySource::registered(issuer, &self.ca_file, &self.guard);
+            Ok::<_, Infallible>(self.new_cache(source))
+        });
+        cache
+    }
+
+    fn new_cache(&self, source: KeySource) -> Arc<KeyCache> {
+        KeyCache::new(source, Arc::clone(&self.clock), self.tasks.clone())
+    }
+}
