@@ -1,0 +1,61 @@
+//! `AssumeRole`: a session of a role, for the holder of an access key or of another session.
+
+use cairn_iam::Subject;
+use cairn_iam::authorization::TrustCaller;
+use cairn_identity::SessionSource;
+
+use super::issue;
+use super::request::{HOUR_SECONDS, SESSION_NAME, SessionRequest};
+use super::trust::{Applicant, role_arn};
+use crate::query::{Alphabet, ErrorCode, Params, QueryError, Reply, Rule};
+use crate::{Call, IdentityApi};
+
+const SUPPORTED_PARAMS: [&str; 5] = [
+    "Policy",
+    "PolicyArns",
+    "SourceIdentity",
+    "Tags",
+    "TransitiveTagKeys",
+];
+const EXTERNAL_ID: Rule = Rule::new(2, 1_224, Alphabet::Word("_+=,.@:/-"));
+
+/// Value that MinIO's users pass because AWS's tools require a `RoleArn`.
+const PLACEHOLDER_ARN: &str = "arn:xxx:xxx:xxx:xxxx";
+
+/// Whether the call is for a role. An empty or mistyped ARN counts as one, so that a mistake never yields the
+/// caller's own rights.
+pub(super) fn names_role(params: &Params) -> bool {
+    params
+        .get("RoleArn")
+        .is_some_and(|arn| arn != PLACEHOLDER_ARN)
+}
+
+pub(super) async fn run(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, QueryError> {
+    let (signer, params) = (call.signer()?, call.params);
+    let (arn, _) = role_arn(params)?;
+    let mut request = SessionRequest::parse(params, &SUPPORTED_PARAMS, HOUR_SECONDS)?;
+    request.details.name = params.required("RoleSessionName", SESSION_NAME)?.into();
+    if let Some(parent) = signer.session() {
+        request.inherit(parent)?;
+    }
+    let directory = api.identities.current().await?;
+    let caller = api.identities.confirm(&directory, signer)?;
+    if matches!(caller.subject(), Subject::Role(_)) && request.seconds > HOUR_SECONDS {
+        let message = "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.";
+        return Err(QueryError::new(ErrorCode::ValidationError, message));
+    }
+    let mut applicant = Applicant::new(TrustCaller::Signed(&caller), call, &request);
+    if let Some(id) = params.optional("ExternalId", EXTERNAL_ID)? {
+        applicant.context.add_text("sts:ExternalId", id);
+    }
+    let role = applicant.admit(&directory, arn)?;
+    let issued = issue::of_role(
+        api,
+        &directory,
+        SessionSource::Signer(signer),
+        role,
+        request,
+    )
+    .await?;
+    Ok(issue::reply(&issued, &[]))
+}
