@@ -3,7 +3,7 @@
 //!
 //! Authentication takes three steps, because looking up an access key may have to wait for the cluster:
 //! 1. `Authenticator::parse_claim` reads the signature.
-//! 2. The calling code looks up the credential of `RequestClaim::access_key`.
+//! 2. The calling code looks up the credential of `RequestClaim::access_key` and `RequestClaim::session_token`.
 //! 3. `Authenticator::verify_claim` verifies the signature with this credential.
 //!
 //! Source: AWS, "Authenticating Requests (AWS Signature Version 4)" of the S3 API reference.
@@ -13,8 +13,10 @@ mod canonical;
 mod chunk_chain;
 mod claim;
 mod form;
+pub(crate) mod redact;
 mod signer;
 mod signing_key;
+mod token;
 mod version_two;
 
 use std::sync::Arc;
@@ -26,7 +28,6 @@ use subtle::ConstantTimeEq;
 
 use crate::body::PayloadForm;
 use crate::code::Code;
-use crate::encryption::hide_customer_keys;
 use crate::error::S3Error;
 use crate::query::Query;
 use crate::route::Addressing;
@@ -35,8 +36,11 @@ pub use basic::BasicClaim;
 pub(crate) use chunk_chain::ChunkChain;
 use claim::{Claim, ClaimLocation, ClaimV4, spaced_hex};
 pub use form::FormClaim;
+use redact::hide_secrets;
 pub use signer::{Purpose, sign_request};
 use signing_key::{SigningKey, SigningKeyCache};
+pub(crate) use token::TOKEN_NAME;
+pub use token::session_token;
 use version_two::ClaimV2;
 
 /// Largest accepted difference between a request's time and the server's: 15 minutes, as in S3.
@@ -70,6 +74,7 @@ pub struct RequestClaim<'a> {
     query: &'a Query,
     /// Parsed signature, or `None` for an anonymous request.
     claim: Option<Claim>,
+    token: Option<&'a str>,
 }
 
 /// A request that is anonymous or whose signature is valid. Only this module creates it.
@@ -144,10 +149,26 @@ impl SignatureLocation {
     }
 }
 
+impl Caller {
+    /// Returns the signer's shared identity; `None` for an anonymous caller.
+    pub const fn identity(&self) -> Option<&Arc<Identity>> {
+        match self {
+            Self::Anonymous => None,
+            Self::Signed(_, identity) | Self::Presigned(_, identity) => Some(identity),
+        }
+    }
+}
+
 impl RequestClaim<'_> {
     /// Access key id in the request, not verified yet; `None` for an anonymous request.
     pub fn access_key(&self) -> Option<&str> {
         self.claim.as_ref().map(Claim::access_key)
+    }
+
+    /// Session token in the request, not verified yet. The calling code must check that it belongs to the
+    /// access key.
+    pub const fn session_token(&self) -> Option<&str> {
+        self.token
     }
 }
 
@@ -224,10 +245,15 @@ impl Authenticator {
         if let Some(Claim::V4(claim)) = &claim {
             self.check_scope(claim)?;
         }
+        let token = session_token(&parts.headers, query)?;
+        if token.is_some() && claim.is_none() {
+            return Err(Code::InvalidToken.into());
+        }
         Ok(RequestClaim {
             parts,
             query,
             claim,
+            token,
         })
     }
 
@@ -270,7 +296,7 @@ impl Authenticator {
     }
 
     /// Authenticates a request in one call, by combining `parse_claim` and `verify_claim`. `look_up` must
-    /// return the credential of an access key without blocking.
+    /// return the credential of an access key without blocking. Session tokens are rejected.
     ///
     /// # Errors
     /// See `parse_claim` and `verify_claim`.
@@ -282,6 +308,9 @@ impl Authenticator {
         look_up: impl Fn(&str) -> Option<Credential>,
     ) -> Result<Verified, S3Error> {
         let claim = self.parse_claim(parts, query)?;
+        if claim.token.is_some() {
+            return Err(Code::InvalidToken.into());
+        }
         let credential = claim.access_key().and_then(look_up);
         self.verify_claim(&claim, credential, now)
     }
@@ -388,12 +417,9 @@ impl Verified {
         &self.caller
     }
 
-    /// Account whose access key signed the request; `None` for an anonymous request.
+    /// User or session whose access key signed the request; `None` for an anonymous request.
     pub fn identity(&self) -> Option<&Identity> {
-        match &self.caller {
-            Caller::Anonymous => None,
-            Caller::Signed(_, identity) | Caller::Presigned(_, identity) => Some(identity),
-        }
+        self.caller.identity().map(Arc::as_ref)
     }
 
     /// Version and location of the signature; `None` for a request without a signature.
@@ -501,9 +527,9 @@ fn has_unannounced_chunks(parts: &Parts) -> bool {
 
 /// Returns `SignatureDoesNotMatch` with the canonical request and the string to sign, so that the author of a
 /// client can compare them with what the client signed. Both texts are built from what the client sent, so
-/// they reveal no secret of the server. SSE-C keys are hidden, because clients log errors.
+/// they reveal no secret of the server. SSE-C keys and session tokens are hidden.
 fn mismatch(claim: &ClaimV4, canonical: &[u8], string_to_sign: &str) -> S3Error {
-    let canonical = &hide_customer_keys(canonical);
+    let canonical = &hide_secrets(canonical);
     S3Error::new(Code::SignatureDoesNotMatch)
         .detail("AWSAccessKeyId", claim.access_key.clone())
         .detail("StringToSign", string_to_sign)

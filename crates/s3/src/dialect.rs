@@ -4,7 +4,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use cairn_iam::Convention;
 use cairn_iam::ownership::Ownership;
+use http::StatusCode;
 
 use crate::code::Code;
 
@@ -302,6 +304,42 @@ impl Dialect {
     /// Whether a bucket policy may name other buckets (`arn:aws:s3:::*`) and principals that do not exist,
     /// and contain statements that can never apply (Ceph). AWS rejects such policies.
     pub const fn accepts_lax_policies(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Returns the spelling of ARNs, and the other conventions of identities.
+    pub const fn convention(self) -> Convention {
+        match self {
+            Self::Aws => Convention::Aws,
+            Self::Ceph => Convention::Ceph,
+        }
+    }
+
+    /// Whether a bucket or an IAM entity may have several tags with the same key (Ceph).
+    pub const fn accepts_repeated_tag_keys(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Returns the status of a successful `PutBucketTagging`.
+    pub const fn bucket_tagging_status(self) -> StatusCode {
+        match self {
+            Self::Aws => StatusCode::NO_CONTENT,
+            Self::Ceph => StatusCode::OK,
+        }
+    }
+
+    /// Whether `GetOpenIDConnectProvider` returns the URL with its scheme (Ceph).
+    pub const fn reports_provider_url_with_scheme(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Whether `CreateBucket` with `x-amz-object-ownership` needs `s3:PutBucketOwnershipControls` (AWS).
+    pub const fn authorizes_ownership_of_new_bucket(self) -> bool {
+        matches!(self, Self::Aws)
+    }
+
+    /// Whether an ACL may name an IAM user by its unique id (Ceph). On AWS, grantees are accounts.
+    pub const fn accepts_grants_to_iam_users(self) -> bool {
         matches!(self, Self::Ceph)
     }
 

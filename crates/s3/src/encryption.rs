@@ -12,7 +12,6 @@ use crate::dialect::Dialect;
 use crate::output::set;
 
 pub use customer_key::{CustomerKey, CustomerKeyUse};
-pub(crate) use customer_key::{HIDDEN_KEY, hide_customer_keys, names_customer_key};
 pub use requested::{BucketEncryption, RequestedEncryption};
 pub(crate) use requested::{parse_key_id, refuse_algorithm};
 

@@ -312,7 +312,7 @@ pub fn compatibility_markdown() -> String {
     let (implemented, missing): (Vec<_>, Vec<_>) =
         rows.into_iter().partition(|row| row.is_implemented);
     let mut text = format!(
-        "{} of {} operations are implemented:\n\n| operation | request |\n|---|---|\n",
+        "{} of {} operations are implemented:\n\n| operation | request | permission |\n|---|---|---|\n",
         implemented.len(),
         ROWS.len()
     );
@@ -328,7 +328,12 @@ pub fn compatibility_markdown() -> String {
             request.push(' ');
             request.push_str(&selector.text());
         }
-        writeln!(text, "| {} | `{request}` |", row.name)
+        let permission = if row.method == Method::OPTIONS {
+            "none".to_owned()
+        } else {
+            format!("`{}`", row.action)
+        };
+        writeln!(text, "| {} | `{request}` | {permission} |", row.name)
             .expect("writing to a string does not fail");
     }
     let missing: Vec<&str> = missing.into_iter().map(|row| row.name).collect();
@@ -429,6 +434,9 @@ mod tests {
             };
             assert!(is_listed, "{row:?}");
         }
-        assert!(implemented.contains("| ListObjectsV2 | `GET /bucket ?list-type=2` |\n"));
+        assert!(
+            implemented
+                .contains("| ListObjectsV2 | `GET /bucket ?list-type=2` | `s3:ListBucket` |\n")
+        );
     }
 }

@@ -27,13 +27,14 @@ const STANDARD_HEADERS: [&str; 13] = [
 
 /// `x-amz-` query parameters that are not treated as headers. They are the signature parameters, and the
 /// checksum algorithm that SDKs declare for the body.
-const PARAMETERS: [&str; 8] = [
+const PARAMETERS: [&str; 9] = [
     "x-amz-algorithm",
     "x-amz-content-sha256",
     "x-amz-credential",
     "x-amz-date",
     "x-amz-expires",
     "x-amz-sdk-checksum-algorithm",
+    "x-amz-security-token",
     "x-amz-signature",
     "x-amz-signedheaders",
 ];

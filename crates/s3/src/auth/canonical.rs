@@ -81,6 +81,11 @@ fn push_header_value(text: &mut Vec<u8>, parts: &Parts, name: &str) {
 }
 
 fn push_normalized(text: &mut Vec<u8>, value: &[u8]) {
+    // These searches are much faster than splitting, which matters for long session tokens.
+    if !value.contains(&b' ') && !value.contains(&b'\t') {
+        text.extend_from_slice(value);
+        return;
+    }
     let words = value
         .split(|byte| *byte == b' ' || *byte == b'\t')
         .filter(|word| !word.is_empty());

@@ -96,12 +96,6 @@ impl Claim {
         if places > 1 {
             return Err(several_signatures());
         }
-        if query.get_header("x-amz-security-token").is_some()
-            || parts.headers.contains_key("x-amz-security-token")
-        {
-            // Cairn issues no session tokens.
-            return Err(S3Error::new(Code::InvalidToken));
-        }
         let v2 = |claim| Some(Self::V2(claim));
         let v4 = |claim| Some(Self::V4(Box::new(claim)));
         match headers.first() {
@@ -115,7 +109,9 @@ impl Claim {
                     }
                 }
             }
-            None if in_query => ClaimV4::from_query(parts, query, options.expires_code).map(v4),
+            None if in_query => {
+                ClaimV4::from_query(parts, query, options.expires_code, body_sha256).map(v4)
+            }
             None if v2_in_query && !options.accepts_version_two() => Err(version_two_disabled()),
             None if v2_in_query => ClaimV2::from_query(query).map(v2),
             None => Ok(None),
@@ -179,7 +175,12 @@ impl ClaimV4 {
         Ok(claim)
     }
 
-    fn from_query(parts: &Parts, query: &Query, expires_code: Code) -> Result<Self, S3Error> {
+    fn from_query(
+        parts: &Parts,
+        query: &Query,
+        expires_code: Code,
+        body_sha256: Option<[u8; 32]>,
+    ) -> Result<Self, S3Error> {
         if PRESIGNED_PARAMETERS
             .iter()
             .any(|name| query.count(name) != 1)
@@ -213,6 +214,7 @@ impl ClaimV4 {
         let signature = parse_signature(value("X-Amz-Signature"));
         let payload = payload_header(parts)
             .or_else(|| query.get("X-Amz-Content-Sha256").map(str::to_owned))
+            .or_else(|| body_sha256.map(hex::encode))
             .unwrap_or_else(|| "UNSIGNED-PAYLOAD".to_owned());
         let signed_headers = value("X-Amz-SignedHeaders").split(';');
         let claim = Self {

@@ -11,13 +11,13 @@ use subtle::ConstantTimeEq;
 use super::claim::{self, ClaimLocation, ClaimV4, parse_credential, parse_signature};
 use super::version_two::hmac_sha1;
 use super::{
-    Authenticator, Caller, SignatureLocation, SignatureMethod, SignatureVersion, Verified,
-    known_credential,
+    Authenticator, Caller, SignatureLocation, SignatureMethod, SignatureVersion, TOKEN_NAME,
+    Verified, known_credential,
 };
+use crate::auth::redact::{HIDDEN, names_secret};
 use crate::body::PayloadForm;
 use crate::code::Code;
 use crate::date;
-use crate::encryption::{HIDDEN_KEY, names_customer_key};
 use crate::error::S3Error;
 use crate::form::Fields;
 
@@ -26,6 +26,7 @@ use crate::form::Fields;
 pub struct FormClaim<'a> {
     /// Signature in the fields; `None` for an anonymous form.
     signature: Option<FormSignature<'a>>,
+    token: Option<&'a str>,
 }
 
 #[derive(Debug)]
@@ -44,6 +45,11 @@ enum FormAlgorithm<'a> {
 }
 
 impl FormClaim<'_> {
+    /// Session token in the form, not verified yet.
+    pub const fn session_token(&self) -> Option<&str> {
+        self.token
+    }
+
     /// Access key id in the form, not verified yet; `None` for an anonymous form.
     pub fn access_key(&self) -> Option<&str> {
         let signature = self.signature.as_ref()?;
@@ -74,7 +80,11 @@ impl Authenticator {
         } else {
             None
         };
-        Ok(FormClaim { signature })
+        let token = fields.get(TOKEN_NAME);
+        if token.is_some() && signature.is_none() {
+            return Err(Code::InvalidToken.into());
+        }
+        Ok(FormClaim { signature, token })
     }
 
     /// Verifies the signature of a form. `credential` is the credential of `FormClaim::access_key`, or `None`
@@ -203,11 +213,11 @@ fn missing(name: &'static str) -> S3Error {
     )
 }
 
-/// Returns `SignatureDoesNotMatch`. The error repeats the policy, unless that may contain an SSE-C key.
+/// Returns `SignatureDoesNotMatch`. The error repeats the policy, unless that may contain a secret.
 fn mismatch(access_key: &str, policy: &str, provided: &str) -> S3Error {
     let decoded = STANDARD.decode(policy.split_whitespace().collect::<String>());
-    let has_key = decoded.is_ok_and(|json| names_customer_key(&json));
-    let policy = if has_key { HIDDEN_KEY } else { policy };
+    let has_secret = decoded.is_ok_and(|json| names_secret(&json));
+    let policy = if has_secret { HIDDEN } else { policy };
     let shortened: String = provided.chars().take(256).collect();
     S3Error::new(Code::SignatureDoesNotMatch)
         .detail("AWSAccessKeyId", access_key)

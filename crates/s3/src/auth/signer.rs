@@ -91,12 +91,11 @@ mod tests {
         let look_up = |secret: &str| {
             Some(Credential {
                 secret: SecretKey::new(secret),
-                identity: Arc::new(Identity {
-                    id: CanonicalId::parse(&"1".repeat(64)).unwrap(),
-                    tenant: String::new(),
-                    display_name: "somebody".to_owned(),
-                    is_root: true,
-                }),
+                identity: Arc::new(Identity::standalone(
+                    CanonicalId::parse(&"1".repeat(64)).unwrap(),
+                    "",
+                    "somebody",
+                )),
             })
         };
         let authenticator = Authenticator::new("eu-1", false).of_service("another");

@@ -14,12 +14,11 @@ const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495
 fn credential() -> Credential {
     Credential {
         secret: SecretKey::new(SECRET),
-        identity: Arc::new(Identity {
-            id: CanonicalId::parse(&"a".repeat(64)).unwrap(),
-            tenant: String::new(),
-            display_name: "tester".to_owned(),
-            is_root: true,
-        }),
+        identity: Arc::new(Identity::standalone(
+            CanonicalId::parse(&"a".repeat(64)).unwrap(),
+            "",
+            "tester",
+        )),
     }
 }
 

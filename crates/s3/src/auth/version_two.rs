@@ -19,9 +19,9 @@ use subtle::ConstantTimeEq;
 
 use super::SKEW_LIMIT_MS;
 use super::claim::{skewed, spaced_hex, time_of_header};
+use crate::auth::redact::hide_secrets;
 use crate::code::Code;
 use crate::date;
-use crate::encryption::hide_customer_keys;
 use crate::error::S3Error;
 use crate::operations::Operation;
 use crate::query::Query;
@@ -185,7 +185,7 @@ impl ClaimV2 {
                 }
             }
         }
-        let text = hide_customer_keys(&string_to_sign(&resource, &bare));
+        let text = hide_secrets(&string_to_sign(&resource, &bare));
         Err(S3Error::new(Code::SignatureDoesNotMatch)
             .detail("AWSAccessKeyId", self.access_key.clone())
             .detail("StringToSign", String::from_utf8_lossy(&text))

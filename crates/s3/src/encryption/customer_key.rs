@@ -8,16 +8,11 @@ use http::HeaderMap;
 use md5::{Digest, Md5};
 
 use super::{AES256, ALGORITHM, CUSTOMER_HEADERS, SOURCE_CUSTOMER_HEADERS};
+use crate::auth::redact::HIDDEN;
 use crate::code::Code;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
 use crate::input::header_text;
-
-/// Text that takes the place of a key in error responses.
-pub(crate) const HIDDEN_KEY: &str = "***";
-
-/// End of the name of each header, parameter and form field that contains a key.
-const KEY_NAME_END: &[u8] = b"server-side-encryption-customer-key";
 
 /// Start of most error messages about keys.
 const REQUESTS_MUST: &str =
@@ -99,7 +94,7 @@ impl CustomerKey {
 
 impl fmt::Debug for CustomerKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(HIDDEN_KEY)
+        f.write_str(HIDDEN)
     }
 }
 
@@ -139,36 +134,6 @@ impl CustomerKeyUse {
     }
 }
 
-/// Whether a text, such as the policy of a form, contains the name of a header for a key.
-pub(crate) fn names_customer_key(text: &[u8]) -> bool {
-    split_after_key_name(text).is_some()
-}
-
-/// Replaces the keys in the headers (`name:value`) and parameters (`name=value`) of a canonical request or a
-/// string to sign.
-pub(crate) fn hide_customer_keys(mut text: &[u8]) -> Vec<u8> {
-    let mut hidden = Vec::with_capacity(text.len());
-    while let Some((head, rest)) = split_after_key_name(text) {
-        hidden.extend_from_slice(head);
-        text = rest;
-        if let Some((&separator @ (b':' | b'='), value)) = rest.split_first() {
-            let is_end = |byte: &u8| *byte == b'\n' || (separator == b'=' && *byte == b'&');
-            let len = value.iter().position(is_end).unwrap_or(value.len());
-            hidden.push(separator);
-            hidden.extend_from_slice(HIDDEN_KEY.as_bytes());
-            text = value.split_at(len).1;
-        }
-    }
-    hidden.extend_from_slice(text);
-    hidden
-}
-
-fn split_after_key_name(text: &[u8]) -> Option<(&[u8], &[u8])> {
-    let mut windows = text.windows(KEY_NAME_END.len());
-    let start = windows.position(|window| window.eq_ignore_ascii_case(KEY_NAME_END))?;
-    Some(text.split_at(start + KEY_NAME_END.len()))
-}
-
 fn invalid(message: String) -> S3Error {
     S3Error::with_message(Code::InvalidArgument, message).detail("ArgumentName", ALGORITHM)
 }
@@ -176,20 +141,6 @@ fn invalid(message: String) -> S3Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_values_of_keys_are_hidden() {
-        let [_, key, md5] = CUSTOMER_HEADERS;
-        let [_, source, _] = SOURCE_CUSTOMER_HEADERS;
-        let parameter = key.to_ascii_uppercase();
-        let text = |value: &str| {
-            format!(
-                "{parameter}={value}&a=b\n{source}:{value}\n{md5}:m\n{key};{md5}\n{key}:{value}"
-            )
-        };
-        let hidden = hide_customer_keys(text("c2VjcmV0=").as_bytes());
-        assert_eq!(String::from_utf8(hidden).unwrap(), text("***"));
-    }
 
     #[test]
     fn debug_output_has_no_key() {

@@ -6,8 +6,8 @@ use cairn_types::time::Timestamp;
 use serde_json::Value;
 
 use super::fields::Fields;
+use crate::auth::redact::names_secret;
 use crate::code::Code;
-use crate::encryption::names_customer_key;
 use crate::error::S3Error;
 
 /// Fields that a form may contain without a condition in the policy. The other signature fields, such as
@@ -118,7 +118,7 @@ impl PostPolicy {
                 range.max = range.max.min(own.max);
             } else if !condition.holds(fields, bucket) {
                 let mut text = condition.text();
-                if names_customer_key(text.as_bytes()) {
+                if names_secret(text.as_bytes()) {
                     "the condition on the SSE-C key or its MD5".clone_into(&mut text);
                 }
                 return Err(denied(&format!("Policy Condition failed: {text}")));

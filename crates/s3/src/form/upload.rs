@@ -14,10 +14,11 @@ use crate::uri::{self, Slash};
 use crate::xml::writer::XmlWriter;
 
 /// Fields that belong to the signature and do not describe the object.
-const SIGNING_FIELDS: [&str; 4] = [
+const SIGNING_FIELDS: [&str; 5] = [
     "x-amz-algorithm",
     "x-amz-credential",
     "x-amz-date",
+    "x-amz-security-token",
     "x-amz-signature",
 ];
 
@@ -57,7 +58,7 @@ impl PostUpload {
     /// Parses the fields of a form.
     ///
     /// # Errors
-    /// - `UserKeyMustBeSpecified`, `KeyTooLongError`, `InvalidURI`, `InvalidToken`
+    /// - `UserKeyMustBeSpecified`, `KeyTooLongError`, `InvalidURI`
     /// - `MalformedXML` for the field `tagging`
     /// - `InvalidArgument` for an empty key or a value that is not a valid header
     pub fn parse(fields: &Fields) -> Result<Self, S3Error> {
@@ -70,10 +71,6 @@ impl PostUpload {
                 "User key must have a length greater than 0.",
             )
             .detail("ArgumentName", "key"));
-        }
-        if fields.get("x-amz-security-token").is_some() {
-            // Cairn issues no session tokens, so none is valid.
-            return Err(S3Error::new(Code::InvalidToken));
         }
         Ok(Self {
             key: parse_key(key)?,
@@ -251,10 +248,7 @@ mod tests {
             code(&[key, ("content-type", "a\r\nb: c")]),
             Err(Code::InvalidArgument)
         );
-        assert_eq!(
-            code(&[key, ("x-amz-security-token", "t")]),
-            Err(Code::InvalidToken)
-        );
+        assert_eq!(code(&[key, ("x-amz-security-token", "t")]), Ok(()));
         assert_eq!(code(&[key, ("tagging", "a=b")]), Err(Code::MalformedXML));
         assert_eq!(code(&[key]), Ok(()));
     }

@@ -122,25 +122,25 @@ pub(crate) fn header_text(
     Ok(joined)
 }
 
-/// Compares `x-amz-expected-bucket-owner` with a bucket's owner.
+/// Compares `x-amz-expected-bucket-owner` with the ids of a bucket's owner.
 ///
 /// # Errors
 /// `AccessDenied` if the request expects another owner.
-pub fn check_expected_owner(headers: &HeaderMap, owner: &str) -> Result<(), S3Error> {
+pub fn check_expected_owner(headers: &HeaderMap, owner: &[&str]) -> Result<(), S3Error> {
     check_owner(headers, "x-amz-expected-bucket-owner", owner)
 }
 
-/// Compares `x-amz-source-expected-bucket-owner` with the owner of a copy's source bucket.
+/// Compares `x-amz-source-expected-bucket-owner` with the ids of the owner of a copy's source bucket.
 ///
 /// # Errors
 /// `AccessDenied` if the request expects another owner.
-pub fn check_expected_source_owner(headers: &HeaderMap, owner: &str) -> Result<(), S3Error> {
+pub fn check_expected_source_owner(headers: &HeaderMap, owner: &[&str]) -> Result<(), S3Error> {
     check_owner(headers, "x-amz-source-expected-bucket-owner", owner)
 }
 
-fn check_owner(headers: &HeaderMap, name: &'static str, owner: &str) -> Result<(), S3Error> {
+fn check_owner(headers: &HeaderMap, name: &'static str, owner: &[&str]) -> Result<(), S3Error> {
     match header_text(headers, name)? {
-        Some(expected) if expected != owner => Err(S3Error::new(Code::AccessDenied)),
+        Some(expected) if !owner.contains(&&*expected) => Err(S3Error::new(Code::AccessDenied)),
         Some(_) | None => Ok(()),
     }
 }

@@ -19,8 +19,8 @@ const NAME: &str = "x-amz-tagging";
 pub struct PutBucketTaggingInput {
     /// Bucket that the request addresses.
     pub bucket: BucketName,
-    /// New tags, at most 50.
-    pub tags: Tags,
+    /// New tags, at most 50, sorted. Keys repeat only if the dialect accepts that.
+    pub tags: Vec<(String, String)>,
 }
 
 /// Input of `PutObjectTagging`.
@@ -59,10 +59,19 @@ impl PutBucketTaggingInput {
     ///
     /// # Errors
     /// `BadRequest` for more than 50 tags, `InvalidTag` for a malformed, reserved or repeated tag.
-    pub fn parse(request: &Request<'_>, pairs: Vec<(String, String)>) -> Result<Self, S3Error> {
+    pub fn parse(request: &Request<'_>, mut pairs: Vec<(String, String)>) -> Result<Self, S3Error> {
+        let bucket = request.bucket()?;
+        if request.dialect.accepts_repeated_tag_keys() && pairs.len() <= Tags::MAX_PER_BUCKET {
+            for pair in &pairs {
+                tags_of_bucket(vec![pair.clone()])?;
+            }
+        } else {
+            tags_of_bucket(pairs.clone())?;
+        }
+        pairs.sort();
         Ok(Self {
-            bucket: request.bucket()?,
-            tags: tags_of_bucket(pairs)?,
+            bucket,
+            tags: pairs,
         })
     }
 }

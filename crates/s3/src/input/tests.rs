@@ -65,12 +65,7 @@ impl TestRequest {
 }
 
 fn signed() -> Caller {
-    let identity = Identity {
-        id: CanonicalId::parse(&"a".repeat(64)).unwrap(),
-        tenant: String::new(),
-        display_name: "tester".to_owned(),
-        is_root: true,
-    };
+    let identity = Identity::standalone(CanonicalId::parse(&"a".repeat(64)).unwrap(), "", "tester");
     Caller::Signed(AccessKey::parse("key").unwrap(), Arc::new(identity))
 }
 
@@ -668,11 +663,11 @@ fn unexpected_bucket_owner_is_denied() {
         signed(),
     );
     let headers = &request.parts.headers;
-    assert!(check_expected_owner(headers, "me").is_ok());
-    let error = check_expected_owner(headers, "you").unwrap_err();
+    assert!(check_expected_owner(headers, &["me"]).is_ok());
+    let error = check_expected_owner(headers, &["you"]).unwrap_err();
     assert_eq!(error.code(), Code::AccessDenied);
-    assert!(check_expected_source_owner(headers, "you").is_ok());
-    assert!(check_expected_source_owner(headers, "me").is_err());
+    assert!(check_expected_source_owner(headers, &["you"]).is_ok());
+    assert!(check_expected_source_owner(headers, &["me"]).is_err());
 }
 
 #[test]

@@ -458,12 +458,11 @@ fn read(object: &ObjectVersion, query: &str, headers: &[(&str, &str)]) -> Respon
         request = request.header(*name, *value);
     }
     let parts = request.body(()).unwrap().into_parts().0;
-    let identity = cairn_iam::Identity {
-        id: cairn_iam::CanonicalId::parse(&"a".repeat(64)).unwrap(),
-        tenant: String::new(),
-        display_name: "tester".to_owned(),
-        is_root: true,
-    };
+    let identity = cairn_iam::Identity::standalone(
+        cairn_iam::CanonicalId::parse(&"a".repeat(64)).unwrap(),
+        "",
+        "tester",
+    );
     let access_key = cairn_iam::AccessKey::parse("key").unwrap();
     let caller = Caller::Signed(access_key, identity.into());
     let request = Request {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_types::namespace::data::Counters;
+use cairn_types::settings::Quota;
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 
 use super::document;
@@ -11,16 +12,16 @@ use crate::xml::writer::XmlWriter;
 /// enforce it.
 const BUCKETS_LIMIT: u32 = 1000;
 
-/// Returns the response to `GET /?usage`. Cairn has no quotas, so all are reported as unlimited, except the
-/// number of buckets.
-pub fn account_usage() -> Response<Bytes> {
+/// Returns the response to `GET /?usage`, with the `quota` of the caller's account. -1 means no limit.
+pub fn account_usage(quota: Quota) -> Response<Bytes> {
+    let limit = |limit: Option<u64>| limit.map_or(-1, i128::from);
     let mut xml = XmlWriter::document();
     xml.open("Usage");
     xml.text("Entries", "");
     xml.open("Summary");
-    xml.text("QuotaMaxBytes", "-1");
+    xml.value("QuotaMaxBytes", &limit(quota.bytes));
     xml.value("QuotaMaxBuckets", &BUCKETS_LIMIT);
-    xml.text("QuotaMaxObjCount", "-1");
+    xml.value("QuotaMaxObjCount", &limit(quota.objects));
     xml.text("QuotaMaxBytesPerBucket", "-1");
     xml.text("QuotaMaxObjCountPerBucket", "-1");
     xml.close("Summary");
@@ -45,11 +46,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotas_are_reported_as_unlimited() {
-        let body = account_usage().into_body();
+    fn limits_are_reported_with_minus_one_for_none() {
+        let quota = Quota {
+            objects: Some(7),
+            ..Quota::default()
+        };
+        let body = account_usage(quota).into_body();
         let text = std::str::from_utf8(&body).unwrap();
         assert!(text.contains("<Usage><Entries/><Summary><QuotaMaxBytes>-1</QuotaMaxBytes>"));
         assert!(text.contains("<QuotaMaxBuckets>1000</QuotaMaxBuckets>"));
+        assert!(text.contains("<QuotaMaxObjCount>7</QuotaMaxObjCount>"));
     }
 
     #[test]

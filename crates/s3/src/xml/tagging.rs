@@ -30,6 +30,11 @@ pub fn parse_tagging(document: &[u8]) -> Result<Vec<(String, String)>, S3Error> 
 
 /// Returns the `Tagging` document.
 pub fn write_tagging(tags: &Tags) -> String {
+    write_tag_pairs(tags.iter())
+}
+
+/// Returns the `Tagging` document for tags whose keys may repeat.
+pub fn write_tag_pairs<'a>(tags: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     let mut xml = XmlWriter::document();
     xml.open_root("Tagging");
     write_tags(&mut xml, "TagSet", tags);
@@ -51,14 +56,14 @@ pub fn parse_tag_resource(document: &[u8]) -> Result<Vec<(String, String)>, S3Er
 pub fn write_resource_tags(tags: &Tags) -> String {
     let mut xml = XmlWriter::document();
     xml.open_in_namespace("ListTagsForResourceResult", CONTROL_NAMESPACE);
-    write_tags(&mut xml, "Tags", tags);
+    write_tags(&mut xml, "Tags", tags.iter());
     xml.close("ListTagsForResourceResult");
     xml.finish()
 }
 
-fn write_tags(xml: &mut XmlWriter, list: &str, tags: &Tags) {
+fn write_tags<'a>(xml: &mut XmlWriter, list: &str, tags: impl Iterator<Item = (&'a str, &'a str)>) {
     xml.open(list);
-    for (key, value) in tags.iter() {
+    for (key, value) in tags {
         xml.open("Tag");
         xml.text("Key", key);
         xml.text("Value", value);

@@ -11,12 +11,11 @@ const ACCESS_KEY: &str = "AKIAIOSFODNN7EXAMPLE";
 fn look_up(access_key: &str) -> Option<Credential> {
     (access_key == ACCESS_KEY).then(|| Credential {
         secret: SecretKey::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"),
-        identity: Arc::new(Identity {
-            id: CanonicalId::parse(&"a".repeat(64)).unwrap(),
-            tenant: String::new(),
-            display_name: "tester".to_owned(),
-            is_root: true,
-        }),
+        identity: Arc::new(Identity::standalone(
+            CanonicalId::parse(&"a".repeat(64)).unwrap(),
+            "",
+            "tester",
+        )),
     })
 }
 

@@ -13,12 +13,11 @@ const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
 fn look_up(access_key: &str) -> Option<Credential> {
     (access_key == ACCESS_KEY).then(|| Credential {
         secret: SecretKey::new(SECRET),
-        identity: Arc::new(Identity {
-            id: CanonicalId::parse(&"a".repeat(64)).unwrap(),
-            tenant: String::new(),
-            display_name: "tester".to_owned(),
-            is_root: true,
-        }),
+        identity: Arc::new(Identity::standalone(
+            CanonicalId::parse(&"a".repeat(64)).unwrap(),
+            "",
+            "tester",
+        )),
     })
 }
 
