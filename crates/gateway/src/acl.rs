@@ -1,9 +1,9 @@
 //! Handling of the ACLs in requests: resolves their grantees to accounts, and rejects ACLs that the bucket
 //! does not allow.
 
-use cairn_client::Identities as ClusterIdentities;
 use cairn_iam::acl::{Acl, CannedAcl, Grant};
 use cairn_iam::ownership::AclRefusal;
+use cairn_identity::{Directory, User};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{
@@ -15,8 +15,9 @@ use cairn_types::lock::ObjectLock;
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 
+use crate::Gateway;
 use crate::api_error::ApiError;
-use crate::identities::Identities;
+use crate::identities::search_directory;
 use crate::rules::BucketRules;
 
 /// ACL in a request, with all grantees resolved to accounts.
@@ -50,7 +51,7 @@ impl RequestedSettings {
     /// # Errors
     /// `InvalidArgument` if the retention ends before `now`; errors of `RequestedAcl::resolve`.
     pub(crate) async fn resolve(
-        identities: &Identities,
+        gateway: &Gateway,
         input: ObjectSettingsInput,
         now: Timestamp,
     ) -> Result<Self, ApiError> {
@@ -58,7 +59,7 @@ impl RequestedSettings {
             check_retention_is_in_future(retention, now)?;
         }
         Ok(Self {
-            acl: RequestedAcl::resolve(identities, input.acl).await?,
+            acl: RequestedAcl::resolve(gateway, input.acl).await?,
             tags: input.tags,
             lock: input.lock,
         })
@@ -71,19 +72,16 @@ impl RequestedAcl {
     /// # Errors
     /// `InvalidArgument` or `UnresolvableGrantByEmailAddress` if an account is unknown. Also fails if the
     /// metadata is unavailable.
-    pub(crate) async fn resolve(
-        identities: &Identities,
-        input: AclInput,
-    ) -> Result<Self, ApiError> {
+    pub(crate) async fn resolve(gateway: &Gateway, input: AclInput) -> Result<Self, ApiError> {
         Ok(match input {
             AclInput::Unspecified => Self::Absent,
             AclInput::Canned(canned) => Self::Canned(canned),
             AclInput::Grants(grants) => Self::Explicit {
                 owner: None,
-                acl: resolve_acl(identities, &grants, GrantSource::Headers).await?,
+                acl: resolve_acl(gateway, &grants, GrantSource::Headers).await?,
             },
             AclInput::Document(document) => Self::Explicit {
-                acl: resolve_acl(identities, &document.grants, GrantSource::Document).await?,
+                acl: resolve_acl(gateway, &document.grants, GrantSource::Document).await?,
                 owner: Some(document.owner),
             },
         })
@@ -221,31 +219,30 @@ fn with_owner(claimed: Option<&str>, owner: &CanonicalId, acl: &Acl) -> Result<A
     }
 }
 
-/// Resolves grantees to accounts. Tries the cached users first; if that fails, fetches the users and tries
-/// again.
+/// Resolves grantees to accounts.
 async fn resolve_acl(
-    identities: &Identities,
+    gateway: &Gateway,
     grants: &[NamedGrant],
     source: GrantSource,
 ) -> Result<Acl, ApiError> {
-    let root = &identities.root.identity.id;
-    if let Some(users) = identities.users.fresh()
-        && let Ok(acl) = resolve_acl_among(&users, root, grants, source)
-    {
-        return Ok(acl);
-    }
-    let users = identities.users.refresh().await?;
-    Ok(resolve_acl_among(&users, root, grants, source)?)
+    let resolve = |directory: &Directory| resolve_acl_among(gateway, directory, grants, source);
+    Ok(search_directory(&gateway.identities.service, resolve).await??)
 }
 
-/// Resolves the grantees. A grantee that is an account must be the root user or one of `users`.
+/// Resolves the grantees. A grantee with an id must be the root user or be in `directory`.
 fn resolve_acl_among(
-    users: &ClusterIdentities,
-    root: &CanonicalId,
+    gateway: &Gateway,
+    directory: &Directory,
     grants: &[NamedGrant],
     source: GrantSource,
 ) -> Result<Acl, S3Error> {
-    let exists = |id: &CanonicalId| id == root || users.account(id).is_some();
+    let users = directory.accounts();
+    let accepts_iam_users = gateway.config.dialect.accepts_grants_to_iam_users();
+    let exists = |id: &CanonicalId| {
+        id == gateway.identities.root_id()
+            || users.account(id).is_some()
+            || (accepts_iam_users && directory.get::<User>(id.as_str()).is_some())
+    };
     let of_email = |text: &str| {
         let lowercase = text.to_ascii_lowercase();
         let mut accounts = users.entries().iter().map(|entry| &entry.account);
@@ -285,7 +282,13 @@ mod tests {
             ranges: Vec::new(),
         };
         let settings = BucketSettings::from(InitialSettings::default());
-        BucketRules::parse(&bucket, settings, ownership).unwrap()
+        BucketRules::parse(
+            &bucket,
+            cairn_iam::AccountNumber::default(),
+            settings,
+            ownership,
+        )
+        .unwrap()
     }
 
     fn code<T>(result: Result<T, ApiError>) -> Code {

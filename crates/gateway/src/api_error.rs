@@ -4,6 +4,7 @@ use std::panic::AssertUnwindSafe;
 
 use cairn_client::{MutateError, QueryError};
 use cairn_engine::{ReadError, StageError};
+use cairn_identity::IdentityError;
 use cairn_keys::KeyError;
 use cairn_runtime::error_chain;
 use cairn_s3::code::Code;
@@ -38,6 +39,8 @@ pub struct ApiError {
     pub cause: Option<String>,
     /// Delete marker that hides the requested object.
     pub delete_marker: Option<Box<DeleteMarkerInfo>>,
+    /// Reason for a denial, if the caller may see it.
+    pub denied_by: Option<Box<HeaderValue>>,
     /// Whether a fault rule caused the error on purpose.
     pub is_injected: bool,
 }
@@ -80,6 +83,8 @@ pub enum UnavailableReason {
     SettingsChanged,
     /// The gateway has no memory left for the request.
     Busy,
+    /// An account or a bucket has exceeded its limit on requests per second.
+    RateLimit,
     /// The process has not joined its cluster yet.
     Starting,
     /// The process is stopping.
@@ -96,6 +101,8 @@ pub enum UnavailableReason {
     KeyProvider,
     /// A cluster key cannot be decrypted: the master key is missing or wrong.
     MasterKey,
+    /// The directory that must confirm the user of a session is unreachable.
+    IdentityProvider,
 }
 
 impl UnavailableReason {
@@ -108,6 +115,7 @@ impl UnavailableReason {
             Self::Overtaken => "overtaken",
             Self::SettingsChanged => "settings-changed",
             Self::Busy => "busy",
+            Self::RateLimit => "rate-limit",
             Self::Starting => "starting",
             Self::Stopping => "stopping",
             Self::SealedSecret => "sealed-secret",
@@ -116,6 +124,7 @@ impl UnavailableReason {
             Self::MetadataDamaged => "metadata-damaged",
             Self::KeyProvider => "key-provider",
             Self::MasterKey => "master-key",
+            Self::IdentityProvider => "identity-provider",
         }
     }
 }
@@ -140,6 +149,7 @@ impl ApiError {
             reason: Some(reason),
             cause: Some(cause.to_string()),
             delete_marker: None,
+            denied_by: None,
             is_injected: false,
         }
     }
@@ -174,6 +184,7 @@ impl ApiError {
             reason: None,
             cause: Some(cause.to_string()),
             delete_marker: None,
+            denied_by: None,
             is_injected: false,
         }
     }
@@ -186,6 +197,7 @@ impl ApiError {
             reason: Some(UnavailableReason::Busy),
             cause: None,
             delete_marker: None,
+            denied_by: None,
             is_injected: false,
         }
     }
@@ -221,6 +233,7 @@ impl ApiError {
             reason: None,
             cause: Some(cause),
             delete_marker: None,
+            denied_by: None,
             is_injected: false,
         }
     }
@@ -346,6 +359,7 @@ impl From<S3Error> for ApiError {
             reason: None,
             cause: None,
             delete_marker: None,
+            denied_by: None,
             is_injected: false,
         }
     }
@@ -421,7 +435,22 @@ impl From<KeyError> for ApiError {
             | KeyError::Damaged
             | KeyError::Exists(_)
             | KeyError::InvalidName
+            | KeyError::Reserved
             | KeyError::BuiltIn => Self::internal(error.to_string()),
+        }
+    }
+}
+
+impl From<IdentityError> for ApiError {
+    fn from(error: IdentityError) -> Self {
+        match error {
+            IdentityError::Metadata(error) => error.into(),
+            IdentityError::Key(cause) => {
+                let cause = format!("decrypt the secret of an access key: {cause}");
+                Self::unavailable(UnavailableReason::SealedSecret, &cause)
+            }
+            // An unreadable record; the other errors concern changes, which S3 requests do not make.
+            other => Self::internal(other.to_string()),
         }
     }
 }
@@ -522,7 +551,7 @@ impl From<Refusal> for ApiError {
                     .detail("PartNumber", number.to_string())
                     .into();
             }
-            Refusal::QuotaExceeded => Code::QuotaExceeded,
+            Refusal::QuotaExceeded | Refusal::OwnerQuotaExceeded { .. } => Code::QuotaExceeded,
             Refusal::InvalidObjectState => {
                 return Self::with_message(
                     Code::InvalidObjectState,

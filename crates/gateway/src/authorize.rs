@@ -11,20 +11,21 @@
 
 pub(crate) mod action;
 mod bucket_access;
+mod caller;
 pub(crate) mod context;
+mod denial;
+mod explain;
 mod permission_check;
 mod upload_conditions;
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use cairn_iam::acl::CannedAcl;
-use cairn_iam::authorization::{Decision, Request as IamRequest, decide};
+use cairn_iam::Resource;
 use cairn_iam::context::Context;
 use cairn_iam::ownership::Ownership;
-use cairn_iam::requester::{IdentityPermissions, Principal, Requester};
-use cairn_iam::user_names::{UserNames, split_tenant};
-use cairn_iam::{Action, CanonicalId, Identity, Resource};
-use cairn_s3::auth::Verified;
+use cairn_iam::user_names::split_tenant;
+use cairn_identity::IdentityService;
+use cairn_quota::RateLimiter;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::S3Error;
@@ -33,14 +34,16 @@ use cairn_s3::operations::Operation;
 use cairn_s3::route::{RequestTarget, Route};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::settings::BucketSettings;
 use http::request::Parts;
 
 use crate::api_error::ApiError;
+use crate::identities::account_of_owner;
 use crate::request_engine::RequestEngine;
 use crate::rules::{BucketRules, RulesCache};
-use action::{HeaderAction, header_actions};
 pub(crate) use bucket_access::{BucketAccess, SettingsRetries, upload_key};
-use context::RequestEnvironment;
+pub(crate) use caller::RequestCaller;
+pub use explain::explain;
 pub(crate) use permission_check::PermissionCheck;
 pub(crate) use upload_conditions::completed_version;
 
@@ -49,23 +52,6 @@ pub(crate) use upload_conditions::completed_version;
 ///
 /// Source: AWS, `DeleteBucketOwnershipControls`.
 const DEFAULT_OWNERSHIP: Ownership = Ownership::ObjectWriter;
-
-/// Caller of a request, with the properties of the request that ACLs and policies depend on.
-#[derive(Debug)]
-pub(crate) struct RequestCaller {
-    /// Account that signed the request; `None` for an anonymous caller.
-    identity: Option<Identity>,
-    /// Names by which the `Principal` element of a policy can refer to the caller.
-    names: UserNames,
-    /// Canned ACL in the headers. If it is `bucket-owner-full-control` and the bucket's object ownership is
-    /// `BucketOwnerPreferred`, a new object belongs to the bucket owner.
-    canned_acl: Option<CannedAcl>,
-    /// Whether the caller accepts the charges of a requester-pays bucket (`x-amz-request-payer`).
-    accepts_charges: bool,
-    /// Values of the policy condition keys for this request. They are collected on demand, because most buckets have
-    /// no policy.
-    conditions: LazyLock<Context, Box<dyn FnOnce() -> Context + Send>>,
-}
 
 /// Request that has passed the authorization checks that run before its operation. Some operations check
 /// further permissions themselves: see `AuthorizationStage::WithinOperation`.
@@ -109,8 +95,7 @@ impl AuthorizationStage {
             Operation::HeadBucket
             | Operation::GetBucketLocation
             | Operation::DeleteBucket
-            // The next four operations reject requests that contradict the bucket's other settings.
-            | Operation::TagResource
+            // The next three operations reject requests that contradict the bucket's other settings.
             | Operation::PutBucketAcl
             | Operation::PutBucketOwnershipControls
             | Operation::PutBucketPolicy => Self::BeforeOperationWithFreshRules,
@@ -128,6 +113,7 @@ impl AuthorizationStage {
             | Operation::AbortMultipartUpload
             | Operation::ListParts
             | Operation::DeleteObjects
+            | Operation::TagResource
             // Browsers send preflight requests without a signature; the bucket's CORS rules decide.
             | Operation::OptionsBucket
             | Operation::OptionsObject => Self::WithinOperation,
@@ -136,104 +122,23 @@ impl AuthorizationStage {
     }
 }
 
-impl RequestCaller {
-    /// Creates the caller of a request whose signature was verified, or which has none.
-    pub(crate) fn new(
-        verified: &Verified,
-        parts: &Parts,
-        route: &Route,
-        environment: RequestEnvironment<'_>,
-    ) -> Self {
-        let identity = verified.identity();
-        let names = identity.map(|identity| UserNames::new(&identity.id, &identity.tenant));
-        let canned_acl = parts.headers.get("x-amz-acl");
-        let canned_acl = canned_acl.and_then(|acl| acl.to_str().ok());
-        let (headers, query, operation) =
-            (parts.headers.clone(), route.query.clone(), route.operation);
-        let (caller, method) = (verified.caller().clone(), verified.signature_method());
-        let RequestEnvironment {
-            client,
-            encryption,
-            region,
-            now,
-        } = environment;
-        let region = region.to_owned();
-        let conditions = move || {
-            let environment = RequestEnvironment {
-                client,
-                encryption,
-                region: &region,
-                now,
-            };
-            context::request_conditions(&headers, &query, operation, (&caller, method), environment)
-        };
-        Self {
-            names: names.unwrap_or_default(),
-            canned_acl: canned_acl.and_then(|acl| CannedAcl::parse(acl.trim())),
-            accepts_charges: (parts.headers.get("x-amz-request-payer"))
-                .is_some_and(|payer| payer == "requester"),
-            conditions: LazyLock::new(Box::new(conditions)),
-            identity: identity.cloned(),
-        }
-    }
-
-    /// Returns the id of the caller's account; `None` for an anonymous caller.
-    pub(crate) fn account(&self) -> Option<&CanonicalId> {
-        self.identity.as_ref().map(|identity| &identity.id)
-    }
-
-    /// Authorizes an action that does not depend on an existing bucket: creating a bucket, or listing the
-    /// caller's buckets.
-    ///
-    /// # Errors
-    /// `AccessDenied`.
-    pub(crate) fn authorize(&self, action: Action, resource: Resource<'_>) -> Result<(), ApiError> {
-        let decision = decide(&IamRequest {
-            requester: &self.requester(),
-            action,
-            resource,
-            bucket: None,
-            object: None,
-            context: &self.conditions,
-        });
-        tracing::debug!(%action, %decision, "authorization decided");
-        match decision {
-            Decision::Allow(_) => Ok(()),
-            Decision::Deny(_) => Err(Code::AccessDenied.into()),
-        }
-    }
-
-    /// Converts the caller to the form that the IAM function `decide` takes.
-    fn requester(&self) -> Requester<'_> {
-        match &self.identity {
-            None => Requester::Anonymous,
-            Some(identity) => Requester::Principal(Principal {
-                owner: &identity.id,
-                account: &self.names.tenant,
-                arns: &self.names.arns,
-                permissions: if identity.is_root {
-                    IdentityPermissions::ClusterRoot
-                } else {
-                    IdentityPermissions::Account
-                },
-            }),
-        }
-    }
-}
-
 /// Authorizes each request against the rules of its bucket. Clones share the cache of rules.
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
     dialect: Dialect,
+    identities: IdentityService,
     rules: RulesCache,
+    limits: RateLimiter,
 }
 
 impl Authorizer {
     /// Creates an authorizer with an empty cache.
-    pub(crate) fn new(dialect: Dialect) -> Self {
+    pub(crate) fn new(dialect: Dialect, identities: IdentityService, limits: RateLimiter) -> Self {
         Self {
             dialect,
+            identities,
             rules: RulesCache::default(),
+            limits,
         }
     }
 
@@ -260,8 +165,8 @@ impl Authorizer {
                     bucket: None,
                 });
             }
-            RequestTarget::Bucket(bucket) if route.operation == Operation::CreateBucket => {
-                authorize_create_bucket(&caller, parts, route, bucket)?;
+            RequestTarget::Bucket(_) if route.operation == Operation::CreateBucket => {
+                check_bucket_creator(&caller, route)?;
                 return Ok(AuthorizedRequest {
                     caller,
                     bucket: None,
@@ -270,11 +175,11 @@ impl Authorizer {
             RequestTarget::Bucket(bucket) | RequestTarget::Object(bucket, _) => bucket,
         };
         let access = self.bucket_access(&caller, name, engine).await?;
-        let owner = &access.entry().owner;
-        if !route.allows_tenant(split_tenant(owner).0) {
+        let entry = access.entry();
+        if !route.allows_tenant(split_tenant(&entry.owner).0) {
             return Err(Code::NoSuchBucket.into());
         }
-        check_expected_owner(&parts.headers, owner)?;
+        check_expected_owner(&parts.headers, &access.owner_ids(&entry))?;
         self.check_anonymous_upload(&caller, route)?;
         access.check_payer().await?;
         let stage = AuthorizationStage::of(route.operation);
@@ -310,7 +215,11 @@ impl Authorizer {
         if is_anonymous_list && self.dialect.lists_no_buckets_to_anonymous() {
             return Ok(());
         }
-        caller.authorize(route.operation.row().action, Resource::Service)
+        caller.authorize(
+            route.operation.row().action,
+            Resource::Service,
+            &Context::new(),
+        )
     }
 
     /// Creates a `BucketAccess` for the caller, using the bucket's cached rules if there are any. Does not
@@ -354,29 +263,33 @@ impl Authorizer {
         {
             return Ok((current.bucket, cached));
         }
-        let rules = BucketRules::parse(&current.bucket, current.settings, DEFAULT_OWNERSHIP)?;
+        let rules = Box::pin(load_rules(
+            &self.identities,
+            &current.bucket,
+            current.settings,
+        ))
+        .await?;
         let rules = Arc::new(rules);
         self.rules.insert(current.bucket.bucket, &rules);
         Ok((current.bucket, rules))
     }
 }
 
-/// Authorizes `CreateBucket`, including the settings in its headers. If the path names a tenant, it must be
-/// the caller's.
-fn authorize_create_bucket(
-    caller: &RequestCaller,
-    parts: &Parts,
-    route: &Route,
-    bucket: &BucketName,
-) -> Result<(), ApiError> {
-    let for_headers = header_actions(route.operation, &parts.headers);
-    let for_headers = for_headers.into_iter().map(HeaderAction::action);
-    for action in std::iter::once(route.operation.row().action).chain(for_headers) {
-        caller.authorize(action, Resource::Bucket(bucket))?;
+/// Looks up the account of a bucket, and parses the bucket's settings.
+async fn load_rules(
+    identities: &IdentityService,
+    bucket: &BucketEntry,
+    settings: BucketSettings,
+) -> Result<BucketRules, ApiError> {
+    let account = account_of_owner(identities, &bucket.owner).await?;
+    BucketRules::parse(bucket, account, settings, DEFAULT_OWNERSHIP)
+}
+
+/// Rejects `CreateBucket` if the caller is anonymous, or if the path names another tenant than the caller's.
+/// The operation checks the permissions, because they depend on its document.
+fn check_bucket_creator(caller: &RequestCaller, route: &Route) -> Result<(), ApiError> {
+    match caller.account() {
+        Some(owner) if route.allows_tenant(split_tenant(owner.as_str()).0) => Ok(()),
+        _ => Err(Code::AccessDenied.into()),
     }
-    let (tenant, _) = split_tenant(caller.account().map_or("", CanonicalId::as_str));
-    if !route.allows_tenant(tenant) {
-        return Err(Code::AccessDenied.into());
-    }
-    Ok(())
 }

@@ -1,6 +1,7 @@
 //! Server-side encryption: opens the data keys of versions and uploads, and reports their encryption.
 
 mod chosen;
+mod key_access;
 
 use cairn_engine::StageOptions;
 use cairn_keys::{KeyError, key_name};
@@ -13,12 +14,11 @@ use http::HeaderMap;
 
 use crate::Gateway;
 use crate::api_error::ApiError;
+use crate::authorize::RequestCaller;
 use crate::origin::{self, Origin};
 
 pub(crate) use chosen::ChosenEncryption;
-
-/// Account in the ARNs of KMS keys. Keys belong to the cluster, but clients expect twelve digits.
-const KMS_ACCOUNT: &str = "000000000000";
+use key_access::{DECRYPT, authorize_key, key_arn};
 
 impl Gateway {
     /// Rejects an SSE-C key that has crossed a network without TLS, unless the dialect accepts that or the
@@ -41,8 +41,22 @@ impl Gateway {
     /// Returns the data key of a version or an upload; `None` if that is not encrypted.
     ///
     /// # Errors
-    /// The request's SSE-C key is missing, superfluous or wrong, or the key provider fails.
+    /// The caller may not use the KMS key; the request's SSE-C key is missing, superfluous or wrong; or the
+    /// key provider fails.
     pub(crate) async fn open_data_key(
+        &self,
+        caller: &RequestCaller,
+        stored: &ObjectHeaders,
+        customer: Option<&CustomerKey>,
+        usage: CustomerKeyUse,
+    ) -> Result<Option<DataKey>, ApiError> {
+        if let Some(encryption) = &stored.encryption {
+            authorize_key(&self.keys, caller, DECRYPT, &encryption.mode)?;
+        }
+        self.unseal(stored, customer, usage).await
+    }
+
+    async fn unseal(
         &self,
         stored: &ObjectHeaders,
         customer: Option<&CustomerKey>,
@@ -70,7 +84,7 @@ impl Gateway {
         usage: CustomerKeyUse,
     ) -> Result<(), ApiError> {
         if needs_customer_key(stored) || customer.is_some() {
-            self.open_data_key(stored, customer, usage).await?;
+            self.unseal(stored, customer, usage).await?;
         }
         Ok(())
     }
@@ -81,11 +95,12 @@ impl Gateway {
     /// See `open_data_key`.
     pub(crate) async fn part_options(
         &self,
+        caller: &RequestCaller,
         upload: &ObjectHeaders,
         customer: Option<&CustomerKey>,
         part: u16,
     ) -> Result<StageOptions, ApiError> {
-        let key = self.open_data_key(upload, customer, CustomerKeyUse::Upload);
+        let key = self.open_data_key(caller, upload, customer, CustomerKeyUse::Upload);
         Ok(StageOptions {
             storage_class: upload.storage_class,
             encryption: key.await?.zip(upload.encryption.as_deref().cloned()),
@@ -110,10 +125,7 @@ impl Gateway {
     fn reported_key_id(&self, id: &str) -> String {
         let is_expanded = self.config.dialect.reports_kms_key_as_arn() && !id.starts_with("arn:");
         match key_name(id).filter(|_| is_expanded) {
-            Some(name) => format!(
-                "arn:aws:kms:{}:{KMS_ACCOUNT}:key/{name}",
-                self.config.region
-            ),
+            Some(name) => key_arn(&self.config.region, name),
             None => id.to_owned(),
         }
     }

@@ -1,131 +1,77 @@
-//! Look-up of access keys and account names.
+//! Look-up of accounts and their names.
 
-use std::sync::Arc;
-
-use cairn_client::{Identities as ClusterIdentities, IdentityCache};
-use cairn_iam::{Credential, Identity, SecretKey};
-use cairn_kms::{KeyRing, Purpose};
+use cairn_iam::{AccountNumber, CanonicalId};
+use cairn_identity::{Directory, IdentityService};
+use cairn_identity_api::IdentityApi;
 use cairn_s3::output::Owner;
-use cairn_types::account::{AccessKeyId, Account, CanonicalId, IssuedKey};
 
-use crate::api_error::{ApiError, UnavailableReason};
+use crate::api_error::ApiError;
 
-/// Accounts that may sign requests: the root user of the configuration and the users stored in the cluster.
-#[derive(Debug, Clone)]
+/// Users, roles and sessions of the cluster, and the API that manages them.
+#[derive(Debug)]
 pub struct Identities {
-    /// Access key id of the root user.
-    pub root_key: String,
-    /// Secret key and account of the root user.
-    pub root: Credential,
-    /// Additional access keys, with their secrets, that sign as the root user. If a stored user has the same
-    /// access key, the key belongs to that user instead.
-    pub further_root_keys: Vec<(String, SecretKey)>,
-    /// Users stored in the cluster.
-    pub users: IdentityCache,
-    /// Keys that encrypt the users' secret keys. Without them only the root user can sign.
-    pub master_key: Option<KeyRing>,
+    /// Source of the credentials and permissions of all callers.
+    pub service: IdentityService,
+    /// Actions of IAM and STS.
+    pub api: IdentityApi,
 }
 
 impl Identities {
-    /// Looks up the credential of an access key. Returns `None` if the key is unknown or inactive, or its
-    /// user is suspended.
-    ///
-    /// Uses cached users only if they are at most two seconds old. A key that is not among them is looked up
-    /// again in the cluster's current users, so that a new key works at once. `root_key` needs no
-    /// metadata.
-    ///
-    /// # Errors
-    /// The metadata is unavailable, or the secret key cannot be decrypted.
-    pub(crate) async fn credential(&self, key: &str) -> Result<Option<Credential>, ApiError> {
-        if key == self.root_key {
-            return Ok(Some(self.root.clone()));
-        }
-        if let Some((_, secret)) = self.further_root_keys.iter().find(|(id, _)| id == key) {
-            return self.further_root_credential(key, secret).await;
-        }
-        // A failure is not final here: the cached secret may be sealed under a master key that has just been
-        // removed.
-        if let Some(users) = self.users.fresh()
-            && let Ok(Some(credential)) = self.user_credential(&users, key)
-        {
-            return Ok(Some(credential));
-        }
-        let users = self.users.refresh().await?;
-        self.user_credential(&users, key)
+    /// Returns the canonical id of the cluster's root user.
+    pub(crate) fn root_id(&self) -> &CanonicalId {
+        &self.service.config().root.identity.id
     }
 
     /// Returns an owner with the account's display name, which is empty if the account no longer exists.
     pub(crate) fn owner(&self, id: &str) -> Owner {
-        let root = &self.root.identity;
-        if id == root.id.as_str() {
-            return Owner::from(&**root);
+        if id == self.root_id().as_str() {
+            return Owner::from(&*self.service.config().root.identity);
         }
-        let users = self.users.last_known();
+        let directory = self.service.last_known();
         let account = CanonicalId::parse(id).ok();
-        let account = account.and_then(|id| users.account(&id));
+        let account = account.and_then(|id| directory.accounts().account(&id));
         Owner {
             id: id.to_owned(),
             display_name: account
                 .map_or_else(String::new, |entry| entry.account.display_name.clone()),
         }
     }
+}
 
-    /// Returns the credential for one of `further_root_keys`. If a stored user has the same access key, the
-    /// key never signs as root, even while it is inactive or its user is suspended.
-    async fn further_root_credential(
-        &self,
-        key: &str,
-        secret: &SecretKey,
-    ) -> Result<Option<Credential>, ApiError> {
-        let users = self.users.current().await?;
-        if AccessKeyId::parse(key).is_ok_and(|id| users.key(&id).is_some()) {
-            return self.user_credential(&users, key);
-        }
-        Ok(Some(Credential {
-            secret: secret.clone(),
-            identity: Arc::clone(&self.root.identity),
-        }))
+/// Runs `search` on the cached identities. If it fails, runs it again on the latest ones, so that an outdated
+/// cache never causes a rejection.
+///
+/// # Errors
+/// The outer error means that the metadata is unavailable.
+pub(crate) async fn search_directory<T, E>(
+    service: &IdentityService,
+    search: impl Fn(&Directory) -> Result<T, E>,
+) -> Result<Result<T, E>, ApiError> {
+    if let Ok(found) = search(&*service.current().await?) {
+        return Ok(Ok(found));
     }
+    Ok(search(&*service.latest().await?))
+}
 
-    fn user_credential(
-        &self,
-        users: &ClusterIdentities,
-        key: &str,
-    ) -> Result<Option<Credential>, ApiError> {
-        let Ok(key) = AccessKeyId::parse(key) else {
-            return Ok(None);
-        };
-        let Some((account, issued)) = users.key(&key) else {
-            return Ok(None);
-        };
-        if account.is_suspended || !issued.is_active {
-            return Ok(None);
-        }
-        let secret = self.decrypt_secret(account, issued).map_err(|cause| {
-            let cause = format!("decrypt the secret of an access key: {cause}");
-            ApiError::unavailable(UnavailableReason::SealedSecret, &cause)
-        })?;
-        let identity = Arc::new(Identity {
-            id: account.id.clone(),
-            tenant: account.tenant.clone(),
-            display_name: account.display_name.clone(),
-            is_root: false,
-        });
-        Ok(Some(Credential { secret, identity }))
-    }
-
-    fn decrypt_secret(&self, account: &Account, issued: &IssuedKey) -> Result<SecretKey, String> {
-        let master_key = self.master_key.as_ref();
-        let master_key = master_key.ok_or("this gateway has no master key")?;
-        let purpose = Purpose::AccessKeySecret {
-            account: &account.id,
-            key: &issued.id,
-        };
-        let secret = master_key.open(purpose, issued.secret.as_bytes());
-        let secret = secret.map_err(|error| error.to_string())?;
-        let secret = std::str::from_utf8(secret.expose());
-        Ok(SecretKey::new(
-            secret.map_err(|_| "the secret is not UTF-8")?,
-        ))
-    }
+/// Returns the account that the buckets of an owner belong to. Needs the metadata only if the owner's id has
+/// the form of an account number, which the id of a standalone user may have too.
+///
+/// # Errors
+/// The metadata is unavailable.
+pub(crate) async fn account_of_owner(
+    service: &IdentityService,
+    owner: &str,
+) -> Result<AccountNumber, ApiError> {
+    let (Ok(number), Ok(owner)) = (AccountNumber::parse(owner), CanonicalId::parse(owner)) else {
+        return Ok(AccountNumber::default());
+    };
+    let is_account_root = |directory: &Directory| {
+        let entry = directory.accounts().account(&owner);
+        entry.map(|entry| entry.account.is_account_root).ok_or(())
+    };
+    Ok(match search_directory(service, is_account_root).await? {
+        Ok(false) => AccountNumber::default(),
+        // The buckets of a removed account must not pass to the default account.
+        Ok(true) | Err(()) => number,
+    })
 }

@@ -5,13 +5,14 @@
 //! `proxies` finds the client behind a load balancer. A gateway is stateless: any gateway can serve any
 //! request.
 //!
-//! `active_storage` is a second API, which computes on the arrays in objects.
+//! `active_storage` is a second API, which computes on the arrays in objects. `query_api` serves IAM and STS.
 //!
 //! `dev` and `faults` contain the features that only `cairn dev` has.
 
 mod acl;
 mod active_storage;
 mod api_error;
+mod authenticate;
 mod authorize;
 mod body_drain;
 mod bucket_headers;
@@ -34,6 +35,8 @@ mod ops;
 mod origin;
 mod pipeline;
 mod proxies;
+mod query_api;
+mod rate_limit;
 mod request_body;
 mod request_engine;
 mod request_id;
@@ -55,6 +58,7 @@ use cairn_engine::Engine;
 use cairn_engine::budget::Budget;
 use cairn_keys::Keys;
 use cairn_lifecycle::Day;
+use cairn_quota::RateLimiter;
 use cairn_runtime::metrics::{Counter, Gauge};
 use cairn_runtime::{Metrics, SharedClock, timer_now};
 use cairn_s3::auth::Authenticator;
@@ -66,10 +70,12 @@ use tokio::time::Instant;
 pub use active_storage::{ActiveStorageConfig, Endpoint};
 pub use api_error::{ApiError, UnavailableReason};
 use authorize::Authorizer;
+pub use authorize::explain;
 use body_drain::DrainedBody;
 pub use dev::{ControlHandler, DevOptions, is_reserved_bucket_name};
 pub use identities::Identities;
 pub use proxies::TrustedProxies;
+use query_api::QueryAuthenticators;
 use request_body::{RequestBody, UnreadFlag};
 pub use response_body::{ResponseBody, StreamError};
 pub use tls::{Tls, TlsError};
@@ -124,9 +130,11 @@ pub struct Signatures {
 pub struct Gateway {
     engine: Engine,
     authorizer: Authorizer,
+    limits: RateLimiter,
     identities: Identities,
     keys: Keys,
     authenticator: Authenticator,
+    query_authenticators: QueryAuthenticators,
     addressing: Addressing,
     config: GatewayConfig,
     clock: SharedClock,
@@ -152,12 +160,15 @@ impl Gateway {
     ) -> Self {
         let addressing =
             Addressing::new(config.domains.iter().cloned()).with_dialect(config.dialect);
+        let limits = RateLimiter::new(engine.buckets().meta().clone(), metrics.clone());
         Self {
-            authorizer: Authorizer::new(config.dialect),
+            authorizer: Authorizer::new(config.dialect, identities.service.clone(), limits.clone()),
+            limits,
             engine,
             identities,
             keys,
             authenticator: authenticator(&config, &addressing),
+            query_authenticators: QueryAuthenticators::new(&config.region),
             addressing,
             documents: Budget::new(DOCUMENT_BUDGET_BYTES, Gauge::default()),
             received_bytes: metrics.counter("cairn_http_received_bytes_total", &[]),

@@ -413,10 +413,10 @@ impl<'a> OperationContext<'a> {
         input: ObjectSettingsInput,
     ) -> Result<RequestedSettings, ApiError> {
         let now = self.gateway.clock.now();
-        RequestedSettings::resolve(&self.gateway.identities, input, now).await
+        RequestedSettings::resolve(self.gateway, input, now).await
     }
 
-    /// Returns the account that signed the request.
+    /// Returns the user or session that signed the request.
     ///
     /// # Errors
     /// `AccessDenied` for an anonymous caller.

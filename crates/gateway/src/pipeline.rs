@@ -7,24 +7,24 @@
 //!
 //! Every result, including errors and panics, becomes a response that is counted and logged.
 //!
-//! Requests of the active storage API leave this path at its start, for the module `active_storage`.
+//! Requests of the active storage API leave this path at its start, for the module `active_storage`, and those
+//! of IAM and STS for `query_api`.
 //!
 //! `cairn dev` adds some paths and steps of its own, which are in the module `dev`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_s3::auth::{RequestClaim, Verified};
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::{ErrorContext, ErrorFormat};
-use cairn_s3::form::Fields;
 use cairn_s3::input::write_condition_name;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_s3::route::{Addressing, Route};
 use cairn_s3::{query_headers, unsupported};
 use cairn_types::outcome::Outcome;
+use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use tracing::field::{Empty, display};
@@ -43,6 +43,7 @@ use crate::listen::ListenerKind;
 use crate::ops::{self, OperationContext, post_object};
 use crate::origin::Origin;
 use crate::proxies::ConnectionSource;
+use crate::query_api::{QueryFailure, is_query_request, presumed_service};
 use crate::request_body::RequestBody;
 use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
@@ -59,8 +60,11 @@ pub(crate) const EFFECT_HEADER: &str = "x-cairn-effect";
 /// has already begun, the value is sent in the XML element `Effect` instead.
 const NO_EFFECT: &str = "none";
 
+/// Header that names the statement or the rule that denied a request.
+pub(crate) const DENIED_BY_HEADER: &str = "x-cairn-denied-by";
+
 /// Metric label of requests that could not be routed to an operation.
-const UNKNOWN_OPERATION: &str = "unknown";
+pub(crate) const UNKNOWN_OPERATION: &str = "unknown";
 
 /// Body or form of a request.
 enum RequestPayload {
@@ -90,10 +94,16 @@ impl Gateway {
         let received_at = self.clock.monotonic();
         let (mut parts, body) = request.into_parts();
         if let Some(route) = ActiveStorageRoute::of(&parts, source.listener(), &self.addressing) {
-            return Ok(Box::pin(self.serve_active_storage(route, (parts, body), source)).await);
+            return Ok(self
+                .serve_active_storage(route, (parts, body), source)
+                .boxed()
+                .await);
         }
         let origin = source.origin_of(&parts.headers);
         parts.extensions.insert(origin);
+        if is_query_request(&parts, &self.addressing) {
+            return Ok(self.serve_query(parts, body, origin).boxed().await);
+        }
         if let Some(endpoint) = DevEndpoint::of(self, &parts).await {
             return Ok(Box::pin(endpoint.serve(parts, body)).await);
         }
@@ -105,9 +115,10 @@ impl Gateway {
             dev: DevRequest::default(),
         };
         // Boxed: the future holds the state of the largest operation, and would be moved together with the
-        // connection's future.
-        let processing =
-            Box::pin(self.process(&mut parts, body, &engine, (request_id, origin), &mut record));
+        // connection's future. Erasing its type keeps the check for `Send` within the compiler's recursion limit.
+        let processing = self
+            .process(&mut parts, body, &engine, (request_id, origin), &mut record)
+            .boxed();
         let mut response = match catch_panic(processing).instrument(span.clone()).await {
             Ok(response) => response,
             Err(error) => {
@@ -227,37 +238,6 @@ impl Gateway {
         Ok(routed?)
     }
 
-    /// Authenticates the caller of a request by the signature in its headers or query. Without a signature,
-    /// the caller is anonymous.
-    async fn authenticate(&self, parts: &Parts, query: &Query) -> Result<Verified, ApiError> {
-        let claim = self.authenticator.parse_claim(parts, query)?;
-        self.verify_claim(&claim).await
-    }
-
-    /// Looks up the access key of a parsed signature, and verifies the signature.
-    pub(crate) async fn verify_claim(
-        &self,
-        claim: &RequestClaim<'_>,
-    ) -> Result<Verified, ApiError> {
-        let now = self.clock.now();
-        let credential = match claim.access_key() {
-            Some(access_key) => self.identities.credential(access_key).await?,
-            None => None,
-        };
-        Ok(self.authenticator.verify_claim(claim, credential, now)?)
-    }
-
-    /// Authenticates the caller of a form upload by the signature in its fields. Without a signature, the
-    /// caller is anonymous.
-    pub(crate) async fn authenticate_form(&self, fields: &Fields) -> Result<Verified, ApiError> {
-        let claim = self.authenticator.parse_form_claim(fields)?;
-        let credential = match claim.access_key() {
-            Some(access_key) => self.identities.credential(access_key).await?,
-            None => None,
-        };
-        Ok(self.authenticator.verify_form_claim(&claim, credential)?)
-    }
-
     /// Adds `x-amz-delete-marker: false` to a `NoSuchKey` response if the key has no delete marker. Only for
     /// GET and HEAD in the Ceph dialect, as in Ceph's gateway (RGW).
     fn add_rgw_delete_marker_header(
@@ -275,7 +255,7 @@ impl Gateway {
 
     /// Increments the request counter. Returns a `RequestMetrics` that records the duration and the bytes
     /// sent while the response goes out.
-    fn count_request(
+    pub(crate) fn count_request(
         &self,
         span: Span,
         operation: &'static str,
@@ -325,6 +305,8 @@ pub(crate) fn starting_response(parts: &Parts, listener: ListenerKind) -> Respon
     let route = ActiveStorageRoute::of(parts, listener, &Addressing::default());
     let mut response = if route.is_some() {
         active_storage::unlogged_error_response(error)
+    } else if is_query_request(parts, &Addressing::default()) {
+        QueryFailure::from(error).to_response(presumed_service(parts), request_id)
     } else {
         let format = ErrorFormat::of(parts, Dialect::default());
         unlogged_error_response(&error, parts, &format, request_id)
@@ -358,10 +340,13 @@ fn unlogged_error_response(
     response
 }
 
-/// Adds `x-cairn-reason` for a temporary error.
+/// Adds `x-cairn-reason` for a temporary error, and `x-cairn-denied-by` for a denial.
 pub(crate) fn add_reason(headers: &mut HeaderMap, error: &ApiError) {
     if let Some(reason) = error.reason {
         headers.insert("x-cairn-reason", HeaderValue::from_static(reason.name()));
+    }
+    if let Some(denied_by) = &error.denied_by {
+        headers.insert(DENIED_BY_HEADER, HeaderValue::clone(denied_by));
     }
 }
 
@@ -389,11 +374,13 @@ fn error_context<'a>(format: &'a ErrorFormat, request_id: &'a str) -> ErrorConte
     }
 }
 
-/// Logs server errors. `NotImplemented` is not logged: it has a 5xx status, but is the client's mistake.
+/// Logs server errors. `NotImplemented` and exceeded rates have a 5xx status, but are the client's mistakes.
 /// Injected errors are not logged either, because their fault rule has already logged them.
 pub(crate) fn log_error(error: &ApiError) {
     let code = error.code();
-    if code.status().is_server_error() && code != Code::NotImplemented && !error.is_injected {
+    let is_client_fault =
+        code == Code::NotImplemented || error.reason == Some(UnavailableReason::RateLimit);
+    if code.status().is_server_error() && !is_client_fault && !error.is_injected {
         let cause = error.cause.as_deref().unwrap_or("");
         let reason = error.reason.map(UnavailableReason::name);
         tracing::warn!(
@@ -472,6 +459,16 @@ mod tests {
             text.contains("<Reason>no-metadata-leader</Reason>"),
             "{text}"
         );
+    }
+
+    #[tokio::test]
+    async fn starting_gateway_responds_to_sts_in_the_query_form() {
+        let request = Request::get("/?Action=GetCallerIdentity").body(()).unwrap();
+        let response = starting_response(&request.into_parts().0, ListenerKind::S3);
+        assert_eq!(response.status(), 503);
+        assert_eq!(response.headers()["x-cairn-reason"], "starting");
+        let text = response.into_body().collect().await.unwrap().to_bytes();
+        assert!(text.starts_with(b"<ErrorResponse"), "{text:?}");
     }
 
     #[test]

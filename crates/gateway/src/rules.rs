@@ -6,12 +6,12 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use cairn_iam::CanonicalId;
 use cairn_iam::acl::Acl;
 use cairn_iam::authorization::BucketFacts;
 use cairn_iam::ownership::Ownership;
 use cairn_iam::policy::{Attachment, Policy};
 use cairn_iam::public_access::PublicAccessBlock;
+use cairn_iam::{AccountNumber, CanonicalId};
 use cairn_lifecycle::Configuration;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::root::BucketEntry;
@@ -22,6 +22,7 @@ use cairn_s3::xml::encryption::parse_encryption;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
 use cairn_s3::xml::switches::{Payer, parse_request_payment};
+use cairn_s3::xml::tagging::parse_tagging;
 
 use crate::api_error::ApiError;
 
@@ -38,6 +39,10 @@ pub(crate) struct BucketRules {
     pub(crate) settings: BucketSettings,
     /// Owner of the bucket.
     pub(crate) owner: CanonicalId,
+    /// Account that the owner belongs to.
+    pub(crate) account: AccountNumber,
+    /// Tags of the bucket, sorted. A key can repeat: see `Dialect::accepts_repeated_tag_keys`.
+    pub(crate) tags: Vec<(String, String)>,
     /// Decides who owns new objects, and whether ACLs are enabled.
     pub(crate) ownership: Ownership,
     pub(crate) public_access: PublicAccessBlock,
@@ -57,6 +62,7 @@ impl BucketRules {
     /// incomplete rules.
     pub(crate) fn parse(
         bucket: &BucketEntry,
+        account: AccountNumber,
         settings: BucketSettings,
         default_ownership: Ownership,
     ) -> Result<Self, ApiError> {
@@ -83,6 +89,8 @@ impl BucketRules {
             payer: payer(&settings)?,
             encryption: encryption(&settings)?,
             lifecycle: lifecycle(&settings)?,
+            tags: tags(&settings)?,
+            account,
             acl: settings.acl.clone().unwrap_or_else(|| Acl::private(&owner)),
             owner,
             policy,
@@ -100,6 +108,8 @@ impl BucketRules {
         let policy = self.settings.policy.as_ref();
         BucketFacts {
             owner: &self.owner,
+            account: &self.account,
+            tags: &self.tags,
             tenant: "",
             policy: self.policy.as_ref(),
             acl: &self.acl,
@@ -118,7 +128,12 @@ impl BucketRules {
         let documents: usize = documents.map(|document| document.text().len()).sum();
         let lifecycle = self.lifecycle.as_ref();
         let lifecycle = lifecycle.map_or(0, |parsed| size_of_val(parsed.rules.as_slice()));
-        RULES_BYTES + policy + documents + lifecycle
+        let tags: usize = self
+            .tags
+            .iter()
+            .map(|tag| size_of_val(tag) + tag.0.len() + tag.1.len())
+            .sum();
+        RULES_BYTES + policy + documents + lifecycle + tags
     }
 }
 
@@ -160,6 +175,14 @@ fn encryption(settings: &BucketSettings) -> Result<BucketEncryption, ApiError> {
     };
     parse_encryption(document.text())
         .map_err(|error| ApiError::internal(format!("parse the encryption of a bucket: {error}")))
+}
+
+fn tags(settings: &BucketSettings) -> Result<Vec<(String, String)>, ApiError> {
+    let Some(document) = settings.documents.get(&DocumentKind::Tagging) else {
+        return Ok(Vec::new());
+    };
+    parse_tagging(document.text())
+        .map_err(|error| ApiError::internal(format!("parse the tags of a bucket: {error}")))
 }
 
 fn lifecycle(settings: &BucketSettings) -> Result<Option<Configuration>, ApiError> {
@@ -243,7 +266,15 @@ mod tests {
 
     fn rules(epoch: u64) -> Arc<BucketRules> {
         let settings = settings(epoch, None);
-        Arc::new(BucketRules::parse(&bucket(), settings, Ownership::ObjectWriter).unwrap())
+        Arc::new(
+            BucketRules::parse(
+                &bucket(),
+                AccountNumber::default(),
+                settings,
+                Ownership::ObjectWriter,
+            )
+            .unwrap(),
+        )
     }
 
     #[test]
@@ -260,12 +291,23 @@ mod tests {
     #[test]
     fn malformed_policy_is_an_error() {
         let ownership = Ownership::ObjectWriter;
-        let broken = BucketRules::parse(&bucket(), settings(1, Some("{")), ownership);
+        let broken = BucketRules::parse(
+            &bucket(),
+            AccountNumber::default(),
+            settings(1, Some("{")),
+            ownership,
+        );
         let error = broken.unwrap_err();
         assert_eq!(error.code(), cairn_s3::code::Code::InternalError);
         let policy = r#"{"Statement": {"Effect": "Allow", "Principal": "*",
             "Action": "s3:GetObject", "Resource": "arn:aws:s3:::bucket/*"}}"#;
-        let rules = BucketRules::parse(&bucket(), settings(1, Some(policy)), ownership).unwrap();
+        let rules = BucketRules::parse(
+            &bucket(),
+            AccountNumber::default(),
+            settings(1, Some(policy)),
+            ownership,
+        )
+        .unwrap();
         assert!(rules.as_iam_bucket().policy.unwrap().is_public());
     }
 
@@ -274,7 +316,12 @@ mod tests {
         let text = r#"{"Statement": {"Effect": "Deny", "Principal": {"AWS": "123456789012"},
             "Action": "s3:GetObject", "Resource": "arn:aws:s3:::bucket/*",
             "Condition": {"Null": {"aws:SourceIps": true}}}}"#;
-        let rules = BucketRules::parse(&bucket(), settings(1, Some(text)), Ownership::ObjectWriter);
+        let rules = BucketRules::parse(
+            &bucket(),
+            AccountNumber::default(),
+            settings(1, Some(text)),
+            Ownership::ObjectWriter,
+        );
         let policy = rules.unwrap().policy.unwrap();
         assert!(policy.check_keys().is_err() && policy.check_principals([]).is_err());
     }

@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Buckets, IdentityCache, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Config, Dependencies, Engine};
+use cairn_federation::{Federation, FederationConfig};
 use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
+use cairn_identity::{IdentityConfig, IdentityService, Limits};
+use cairn_identity_api::IdentityApi;
+use cairn_identity_api::sts::Sts;
 use cairn_keys::{Keys, KeysConfig};
 use cairn_lifecycle::Day;
 use cairn_rpc::identity::{CallerIdentity, Role};
@@ -58,21 +62,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         metrics: metrics.clone(),
     };
     let keys = Keys::new(meta.clone(), None, KeysConfig::default(), &metrics);
-    let identities = Identities {
-        root_key: "root".to_owned(),
-        root: Credential {
-            secret: SecretKey::new("secret"),
-            identity: Arc::new(Identity {
-                id: CanonicalId::parse("root").unwrap(),
-                tenant: String::new(),
-                display_name: "root".to_owned(),
-                is_root: true,
-            }),
-        },
-        further_root_keys: Vec::new(),
-        users: IdentityCache::new(meta),
-        master_key: None,
-    };
+    let identities = identities(meta, keys.clone(), clock);
     let config = GatewayConfig {
         region: "us-east-1".to_owned(),
         dialect: Dialect::Aws,
@@ -90,4 +80,23 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
     };
     let engine = Engine::new(parts, Config::default());
     Gateway::new(engine, identities, keys, config, Arc::clone(clock), metrics)
+}
+
+fn identities(meta: MetaClient, keys: Keys, clock: &SharedClock) -> Identities {
+    let config = IdentityConfig {
+        root_key: "root".to_owned(),
+        root: Credential {
+            secret: SecretKey::new("secret"),
+            identity: Arc::new(Identity::root(CanonicalId::parse("root").unwrap())),
+        },
+        further_root_keys: Vec::new(),
+        is_ceph: false,
+        limits: Limits::default(),
+        configured_providers: Vec::new(),
+    };
+    let service = IdentityService::new(meta, keys, config);
+    let federation = Federation::new(FederationConfig::default(), Arc::clone(clock), Tasks::new());
+    let sts = Sts::new(federation.unwrap(), Arc::clone(clock));
+    let api = IdentityApi::new(service.clone(), sts, Dialect::Aws);
+    Identities { service, api }
 }

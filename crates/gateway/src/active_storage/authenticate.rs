@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use cairn_engine::budget::Reservation;
-use cairn_s3::auth::{BasicClaim, SignatureVersion, Verified};
+use cairn_s3::auth::{BasicClaim, SignatureVersion, Verified, session_token};
 use cairn_s3::body::{BodyDeclaration, PayloadForm, VerifiedBody};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -20,6 +20,7 @@ use sha2::{Digest, Sha256};
 
 use super::error::ActiveStorageError;
 use crate::api_error::ApiError;
+use crate::authenticate::S3_SERVICE;
 use crate::origin::{Encryption, Origin};
 use crate::request_body::RequestBody;
 use crate::{Gateway, document_body};
@@ -77,8 +78,13 @@ impl Gateway {
         }
         if let Some(claim) = BasicClaim::parse(&parts.headers)? {
             self.require_tls(origin, BASIC_NEEDS_TLS)?;
-            let credential = self.identities.credential(claim.access_key()).await?;
-            return Ok(claim.verify(credential)?);
+            let query = Query::default();
+            let (key, token) = (
+                Some(claim.access_key()),
+                session_token(&parts.headers, &query)?,
+            );
+            let verify = |credential| claim.verify(credential);
+            return Ok(self.verify_signer(S3_SERVICE, key, token, verify).await?.0);
         }
         let verified = self.verify_signature(parts, body).await?;
         let payload = verified.payload();

@@ -60,7 +60,12 @@ pub(super) async fn reduce(
         // Boxed because this future is large.
         let version = Box::pin(meant_version(access, url)).await?;
         check_readable(&version)?;
-        let key = gateway.open_data_key(&version.headers, customer, CustomerKeyUse::Version);
+        let key = gateway.open_data_key(
+            access.caller(),
+            &version.headers,
+            customer,
+            CustomerKeyUse::Version,
+        );
         let key = key.await?;
         let request = ReduceRequest {
             range: document.range(version.len)?,

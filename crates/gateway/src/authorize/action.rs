@@ -1,6 +1,7 @@
 //! IAM actions that a request needs permission for.
 
 use cairn_iam::Action;
+use cairn_iam::authorization::AllowReason;
 use cairn_s3::operations::Operation;
 use http::HeaderMap;
 
@@ -32,17 +33,41 @@ pub(crate) fn versioned_action(action: Action, names_version: bool) -> Action {
     }
 }
 
+/// Whether an action, or its versioned variant, is decided with the owner, the ACL and the tags of the existing
+/// object.
+pub(super) fn depends_on_object(action: Action) -> bool {
+    let mut pairs = VERSIONED_ACTIONS.iter();
+    let pair = pairs.find(|(plain, on_version)| [plain, on_version].contains(&&action));
+    let is_checked_with_version = [
+        Operation::GetObjectLegalHold,
+        Operation::GetObjectRetention,
+        Operation::RestoreObject,
+    ]
+    .iter()
+    .any(|operation| operation.row().action == action);
+    is_checked_with_version
+        || pair.is_some_and(|(plain, _)| *plain != Operation::DeleteObject.row().action)
+}
+
 /// Additional IAM action that a write request needs permission for because of one of its headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum HeaderAction {
-    /// The action is not checked if an ACL allows the write. ACLs cannot grant the action separately, so
-    /// their write permission includes it.
+    /// If an ACL allows the write, only the caller's own account has to allow the action. ACLs cannot grant
+    /// the action separately, so their write permission includes it.
     IncludedInAclWrite(Action),
     /// The action is checked even if an ACL allows the write.
     Separate(Action),
 }
 
 impl HeaderAction {
+    /// Whether the grant of the write is also the bucket's grant of this action.
+    pub(super) const fn is_included_in(self, write: &AllowReason) -> bool {
+        matches!(
+            (self, write),
+            (Self::IncludedInAclWrite(_), AllowReason::Acl(_))
+        )
+    }
+
     pub(super) const fn action(self) -> Action {
         match self {
             Self::IncludedInAclWrite(action) | Self::Separate(action) => action,
@@ -80,22 +105,6 @@ pub(super) fn header_actions(operation: Operation, headers: &HeaderMap) -> Vec<H
             }
             if has("x-amz-object-lock-legal-hold") {
                 actions.push(HeaderAction::Separate(Action::new("s3:PutObjectLegalHold")));
-            }
-        }
-        Operation::CreateBucket => {
-            if has_acl {
-                actions.push(HeaderAction::Separate(Action::new("s3:PutBucketAcl")));
-            }
-            if has("x-amz-object-ownership") {
-                let action = Action::new("s3:PutBucketOwnershipControls");
-                actions.push(HeaderAction::Separate(action));
-            }
-            if has("x-amz-bucket-object-lock-enabled") {
-                let action = Action::new("s3:PutBucketObjectLockConfiguration");
-                actions.push(HeaderAction::Separate(action));
-                actions.push(HeaderAction::Separate(Action::new(
-                    "s3:PutBucketVersioning",
-                )));
             }
         }
         _ => {}
@@ -160,10 +169,5 @@ mod tests {
         assert_eq!(needed(Operation::UploadPart, &["x-amz-acl"]), []);
         let lock = ["x-amz-object-lock-mode", "x-amz-object-lock-legal-hold"];
         assert_eq!(needed(put, &lock).len(), 2);
-        let bucket = needed(Operation::CreateBucket, &["x-amz-acl"]);
-        assert_eq!(
-            bucket,
-            [HeaderAction::Separate(Action::new("s3:PutBucketAcl"))]
-        );
     }
 }

@@ -1,13 +1,16 @@
 //! Permission checks for one request on one bucket. Tracks the bucket's rules and the permissions granted so
 //! far, and provides the settings guard.
 
+mod stored;
+
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use cairn_client::Indexed;
 use cairn_engine::Engine;
 use cairn_iam::authorization::{AllowReason, Decision, DenyReason, Request as IamRequest, decide};
 use cairn_iam::context::Context;
-use cairn_iam::{Action, CanonicalId, Resource};
+use cairn_iam::{Action, CanonicalId};
+use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_s3::code::Code;
 use cairn_s3::input::{UploadInput, bypasses_governance};
 use cairn_s3::operations::Operation;
@@ -17,14 +20,14 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::SettingsGuard;
 use cairn_types::namespace::data::UploadKey;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::object::ObjectVersion;
 use cairn_types::settings::ObjectSettings;
+use cairn_types::tag::Tags;
 use cairn_types::version::NamedVersion;
 use http::HeaderMap;
 
-use super::action::{
-    BYPASS_GOVERNANCE, HeaderAction, compares_etag, header_actions, versioned_action,
-};
+use super::action::{BYPASS_GOVERNANCE, compares_etag, header_actions, versioned_action};
+use super::context::tag_conditions;
+use super::denial::denied;
 use super::permission_check::{ObjectAttributes, PermissionCheck};
 use super::upload_conditions::{INHERITED_KEYS, continued_upload, inherited_conditions};
 use super::{Authorizer, RequestCaller};
@@ -32,9 +35,6 @@ use crate::acl::RequestedSettings;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::request_engine::RequestEngine;
 use crate::rules::BucketRules;
-
-const GET_OBJECT: Action = Action::new("s3:GetObject");
-const LIST_BUCKET: Action = Action::new("s3:ListBucket");
 
 /// Maximum number of times that one metadata call is retried after the bucket's settings have changed.
 const SETTINGS_RETRIES_MAX: usize = 8;
@@ -53,6 +53,8 @@ pub(crate) struct BucketAccess {
     upload: OnceLock<UploadInput>,
     /// Condition keys of that upload. They are looked up once a policy needs them.
     inherited: OnceLock<Context>,
+    /// Whether the request has been counted toward the bucket's rate.
+    is_charged: AtomicBool,
 }
 
 struct AccessState {
@@ -95,6 +97,7 @@ impl BucketAccess {
             engine,
             upload: OnceLock::new(),
             inherited: OnceLock::new(),
+            is_charged: AtomicBool::new(false),
             state: Mutex::new(AccessState {
                 entry,
                 rules,
@@ -116,6 +119,24 @@ impl BucketAccess {
     /// Returns the bucket's entry in the cluster's directory of buckets.
     pub(crate) fn entry(&self) -> Arc<BucketEntry> {
         Arc::clone(&self.lock().entry)
+    }
+
+    /// Returns the values by which a request can name the expected owner of a bucket. The number of the
+    /// default account does not match the bucket of another standalone user, because any such user could have
+    /// taken the bucket's name.
+    pub(crate) fn owner_ids<'a>(&self, bucket: &'a BucketEntry) -> [&'a str; 2] {
+        let root = &self.authorizer.identities.config().root.identity;
+        let mut trusted = std::iter::once(root).chain(&self.caller.identity);
+        let is_default =
+            trusted.any(|user| user.id.as_str() == bucket.owner && user.account().is_default());
+        [
+            &bucket.owner,
+            if is_default {
+                DEFAULT_ACCOUNT
+            } else {
+                &bucket.owner
+            },
+        ]
     }
 
     /// Returns the bucket rules that this request currently uses for permission checks.
@@ -199,12 +220,25 @@ impl BucketAccess {
         tracing::debug!(action = %check.action, %decision, "authorization decided");
         match decision {
             Decision::Allow(grant) => {
+                self.charge_once().await?;
                 self.lock().granted.push(check);
                 Ok(grant)
             }
-            Decision::Deny(DenyReason::ReservedForOwner) => Err(Code::MethodNotAllowed.into()),
-            Decision::Deny(_) => Err(Code::AccessDenied.into()),
+            Decision::Deny(reason) => Err(self.denied(&check, &reason)),
         }
+    }
+
+    /// Counts the request toward the bucket's rate, unless that has happened.
+    async fn charge_once(&self) -> Result<(), ApiError> {
+        if !self.is_charged.load(Ordering::Relaxed) {
+            let (bucket, quota) = {
+                let state = self.lock();
+                (state.entry.bucket, state.rules.settings.quota)
+            };
+            self.authorizer.limits.charge_bucket(bucket, quota).await?;
+            self.is_charged.store(true, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     /// Authorizes an operation from the request's head. Also checks the extra permissions that headers
@@ -222,28 +256,25 @@ impl BucketAccess {
             self.upload.get_or_init(|| upload);
             self.inherit_conditions().await?;
         }
-        let check = |action, object| PermissionCheck {
+        let check = |action| PermissionCheck {
             key: route.target.key().cloned(),
-            object,
             ..PermissionCheck::on_bucket(action)
         };
         let names_version = route.query.contains("versionId");
         let action = versioned_action(route.operation.row().action, names_version);
-        let grant = self.authorize(check(action, None)).await?;
+        let grant = self.authorize(check(action)).await?;
         for header_action in header_actions(route.operation, headers) {
-            let is_included = matches!(header_action, HeaderAction::IncludedInAclWrite(_));
-            if is_included && matches!(grant, AllowReason::Acl(_)) {
-                continue;
-            }
-            let new_object = ObjectAttributes::private(&self.new_object_owner());
-            self.authorize(check(header_action.action(), Some(new_object)))
-                .await?;
+            self.authorize_setting(
+                check(header_action.action()),
+                header_action.is_included_in(&grant),
+            )
+            .await?;
         }
         let bypasses_governance = route.operation == Operation::DeleteObject
             && names_version
             && bypasses_governance(headers);
         if bypasses_governance {
-            self.authorize(check(BYPASS_GOVERNANCE, None)).await?;
+            self.authorize(check(BYPASS_GOVERNANCE)).await?;
         }
         if let Some(key) = route.target.key()
             && compares_etag(route.operation, headers)
@@ -258,126 +289,49 @@ impl BucketAccess {
         Ok(())
     }
 
-    /// Authorizes the ETag condition of a write or a deletion. The condition refers to `version`, or to the
-    /// current version if that is `None`. The caller must be allowed to read that version, because a match
-    /// confirms a guess of its content. If it does not exist, it is treated as an object of the caller.
-    ///
-    /// Cost: one look-up. If the bucket has no policy, the root identity and the bucket owner need none.
+    /// Authorizes a copy again with the tags that it takes over from its source, as if the request had them.
     ///
     /// # Errors
-    /// `AccessDenied`, or errors of the look-up.
-    ///
-    /// Source: AWS, "How to perform conditional deletes"; "How to prevent object overwrites with conditional
-    /// writes".
-    pub(crate) async fn authorize_etag_comparison(
+    /// Those of `authorize`.
+    pub(crate) async fn authorize_copied_tags(
         &self,
         key: &ObjectKey,
-        version: Option<NamedVersion>,
-        conditions: &Context,
+        tags: &Tags,
     ) -> Result<(), ApiError> {
-        let mut check =
-            PermissionCheck::on_object(versioned_action(GET_OBJECT, version.is_some()), key)
-                .with_version(version)
-                .with_conditions(conditions);
-        // Policies may depend on the object's tags, and ACLs belong to the object.
-        if self.rules().settings.policy.is_some() || !self.decide(&check).0.is_allowed() {
-            let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-                Ok(engine.objects().head(&bucket, key, version).await?)
-            };
-            check.object = Some(match self.retry_on_settings_change(look_up).await {
-                Ok(object) => ObjectAttributes::of_version(&object.value, &self.rules().owner),
-                Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => {
-                    ObjectAttributes::private(&self.new_object_owner())
-                }
-                Err(error) => return Err(error),
+        if tags.is_empty() {
+            return Ok(());
+        }
+        let conditions = tag_conditions(tags);
+        let [write, tagging] =
+            [Operation::CopyObject, Operation::PutObjectTagging].map(|operation| {
+                PermissionCheck::on_object(operation.row().action, key).with_conditions(&conditions)
             });
-        }
-        self.authorize(check).await.map(drop)
+        let is_included = matches!(self.authorize(write).await?, AllowReason::Acl(_));
+        self.authorize_setting(tagging, is_included).await
     }
 
-    /// Looks up `version`, or the current version if it is `None`, and authorizes `action` on it. If
-    /// `version` is given, the versioned variant of the action is checked (see `versioned_action`). If
-    /// `with_content` is false, the returned record has no inline bytes or extents.
-    ///
-    /// # Errors
-    /// `AccessDenied` if the action is denied, or if the version does not exist and the caller may not list
-    /// the bucket. Also returns the errors of the look-up.
-    pub(crate) async fn authorized_version(
+    /// Authorizes a setting of a new object. If the setting `is_included` in the write permission of an ACL,
+    /// only the caller's own policies can still deny it.
+    async fn authorize_setting(
         &self,
-        key: &ObjectKey,
-        version: Option<NamedVersion>,
-        action: Action,
-        with_content: bool,
-    ) -> Result<Indexed<ObjectVersion>, ApiError> {
-        self.authorized_version_with(key, version, action, with_content, &Context::new())
-            .await
-    }
-
-    /// Like `authorized_version`, but also takes condition keys that come from the request's body.
-    pub(crate) async fn authorized_version_with(
-        &self,
-        key: &ObjectKey,
-        version: Option<NamedVersion>,
-        action: Action,
-        with_content: bool,
-        conditions: &Context,
-    ) -> Result<Indexed<ObjectVersion>, ApiError> {
-        let action = versioned_action(action, version.is_some());
-        let check = PermissionCheck::on_object(action, key)
-            .with_version(version)
-            .with_conditions(conditions);
-        let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-            let objects = engine.objects();
-            Ok(if with_content {
-                objects.get(&bucket, key, version).await?
-            } else {
-                objects.head(&bucket, key, version).await?
-            })
-        };
-        match self.retry_on_settings_change(look_up).await {
-            Ok(object) => {
-                let owner = &self.rules().owner;
-                let check = PermissionCheck {
-                    object: Some(ObjectAttributes::of_version(&object.value, owner)),
-                    ..check
-                };
-                self.authorize(check).await?;
-                Ok(object)
-            }
-            Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => {
-                Err(self.missing_object_error(key, check, error).await)
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Authorizes an action on an upload. If the bucket's rules do not allow it, looks up the upload, because
-    /// its initiator may list its parts and abort it.
-    ///
-    /// # Errors
-    /// `AccessDenied`, also if the look-up fails; or the current rules cannot be fetched.
-    pub(crate) async fn authorize_upload(
-        &self,
-        input: &UploadInput,
-        action: Action,
+        mut check: PermissionCheck,
+        is_included: bool,
     ) -> Result<(), ApiError> {
-        let check = PermissionCheck::on_object(action, &input.key);
-        let denied = match self.authorize(check.clone()).await {
-            Err(error) if error.code() == Code::AccessDenied => error,
-            decided => return decided.map(drop),
-        };
-        let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-            let upload = upload_key(&bucket, input);
-            Ok(engine.uploads().info(&bucket, &upload).await?)
-        };
-        let Ok(upload) = self.retry_on_settings_change(look_up).await else {
-            return Err(denied);
-        };
-        let bucket_owner = &self.rules().owner;
-        let initiator = upload.value.initiator.as_ref().unwrap_or(bucket_owner);
-        let object = Some(ObjectAttributes::private(initiator));
-        let allowed = self.authorize(PermissionCheck { object, ..check });
-        allowed.await.map(drop)
+        check.object = Some(ObjectAttributes::private(&self.new_object_owner()));
+        if !is_included {
+            return self.authorize(check).await.map(drop);
+        }
+        if !self.caller.has_policies() {
+            return Ok(());
+        }
+        self.with_request(&check, |request, _| match decide(request) {
+            Decision::Allow(_) => Ok(()),
+            Decision::Deny(reason) if reason.is_final() => Err(denied(request, &reason)),
+            Decision::Deny(_) => {
+                self.caller
+                    .authorize(check.action, request.resource, &check.conditions)
+            }
+        })
     }
 
     /// Rejects anonymous callers that lack permission for `action`. Runs before the list of objects is read from
@@ -408,10 +362,11 @@ impl BucketAccess {
     ) -> Result<ObjectSettings, ApiError> {
         let owner_and_acl = || {
             let rules = self.rules();
-            let writer = match &self.caller.identity {
-                // With ACLs disabled, the bucket owner owns all objects, so root writes on the owner's behalf.
-                Some(caller) if caller.is_root && !rules.ownership.has_acls() => Some(&rules.owner),
-                _ => self.caller.account(),
+            // With ACLs disabled, the bucket owner owns all objects, so root writes on the owner's behalf.
+            let writer = if self.caller.acts_for_cluster_root() && !rules.ownership.has_acls() {
+                Some(&rules.owner)
+            } else {
+                self.caller.writer(&rules)
             };
             rules.new_object_owner_and_acl(writer, &requested.acl)
         };
@@ -436,33 +391,11 @@ impl BucketAccess {
         (owner != self.rules().owner).then_some(owner)
     }
 
-    /// Chooses the error to return for a missing object. Returns `missing` if the caller may list the key,
-    /// and neither a policy nor the public access block denies `check`. Otherwise returns `AccessDenied`, so
-    /// that the caller does not learn whether the object exists.
-    async fn missing_object_error(
-        &self,
-        key: &ObjectKey,
-        check: PermissionCheck,
-        missing: ApiError,
-    ) -> ApiError {
-        if is_denied_regardless_of_acl(&self.decide(&check).0)
-            && let Err(denied) = self.authorize(check).await
-        {
-            return denied;
-        }
-        let mut list = PermissionCheck::on_bucket(LIST_BUCKET);
-        list.conditions.add_text("s3:prefix", key.as_str());
-        match self.authorize(list).await {
-            Ok(_) => missing,
-            Err(denied) => denied,
-        }
-    }
-
     /// Returns the owner of an object that the caller creates. Objects of anonymous callers belong to the
     /// bucket owner.
     fn new_object_owner(&self) -> CanonicalId {
         let rules = self.rules();
-        let (writer, canned_acl) = (self.caller.account(), self.caller.canned_acl);
+        let (writer, canned_acl) = (self.caller.writer(&rules), self.caller.canned_acl);
         let owner = (rules.ownership).owner_of_new(writer, &rules.owner, canned_acl);
         owner.clone()
     }
@@ -491,19 +424,21 @@ impl BucketAccess {
             return false;
         }
         let rules = self.rules();
-        rules.payer == Payer::Requester && self.caller.account() != Some(&rules.owner)
+        rules.payer == Payer::Requester && self.caller.writer(&rules) != Some(&rules.owner)
     }
 
     /// Returns whether the charges for the request are covered, for one of these reasons:
     /// - The bucket owner pays for all requests.
-    /// - The caller is the bucket owner or the cluster's root identity.
+    /// - The caller belongs to the bucket owner's account, or acts for the cluster's root identity.
     /// - The caller is not anonymous, and accepts the charges.
     fn has_payer(&self) -> bool {
         let rules = self.rules();
         rules.payer == Payer::BucketOwner
-            || self.caller.identity.as_ref().is_some_and(|caller| {
-                caller.is_root || caller.id == rules.owner || self.caller.accepts_charges
-            })
+            || self.caller.acts_for_cluster_root()
+            || self
+                .caller
+                .writer(&rules)
+                .is_some_and(|writer| *writer == rules.owner || self.caller.accepts_charges)
     }
 
     /// Fetches the current rules of the bucket for all further checks. Does not repeat earlier checks.
@@ -531,12 +466,13 @@ impl BucketAccess {
         Ok(self.rules())
     }
 
-    /// Looks up the condition keys of the request's upload, if the policy in use refers to them.
+    /// Looks up the condition keys of the request's upload, if a policy in use refers to them.
     async fn inherit_conditions(&self) -> Result<(), ApiError> {
         let rules = self.rules();
+        let (policy, identity) = (rules.as_iam_bucket().policy, self.caller.identity.as_ref());
         if let (Some(upload), None) = (self.upload.get(), self.inherited.get())
-            && let Some(policy) = rules.as_iam_bucket().policy
-            && policy.uses_any_key(&INHERITED_KEYS)
+            && (policy.is_some_and(|policy| policy.uses_any_key(&INHERITED_KEYS))
+                || identity.is_some_and(|identity| identity.uses_any_key(&INHERITED_KEYS)))
         {
             let (engine, bucket) = (self.engine.get(), self.entry());
             // Boxed, so that the look-up does not enlarge the future of every request.
@@ -556,56 +492,51 @@ impl BucketAccess {
         }
         self.inherit_conditions().await?;
         let granted = self.lock().granted.clone();
-        let denied = |check: &&PermissionCheck| !self.decide(check).0.is_allowed();
-        match granted.iter().find(denied) {
-            None => Ok(()),
-            Some(check) => {
+        for check in &granted {
+            if let Decision::Deny(reason) = self.decide(check).0 {
                 tracing::debug!(action = %check.action, "request denied after a settings change");
-                Err(Code::AccessDenied.into())
+                return Err(self.denied(check, &reason));
             }
         }
+        Ok(())
     }
 
     /// Evaluates `check` against the rules in use. Also returns whether those rules were fetched after the
     /// request began.
     fn decide(&self, check: &PermissionCheck) -> (Decision, bool) {
+        self.with_request(check, |request, is_fresh| (decide(request), is_fresh))
+    }
+
+    /// Returns the error for a denied check.
+    fn denied(&self, check: &PermissionCheck, reason: &DenyReason) -> ApiError {
+        self.with_request(check, |request, _| denied(request, reason))
+    }
+
+    /// Calls `evaluate` with all inputs of the decision about `check`, and with `AccessState::is_fresh`.
+    fn with_request<T>(
+        &self,
+        check: &PermissionCheck,
+        evaluate: impl FnOnce(&IamRequest<'_>, bool) -> T,
+    ) -> T {
         let (entry, rules, is_fresh) = {
             let state = self.lock();
             let (entry, rules) = (Arc::clone(&state.entry), Arc::clone(&state.rules));
             (entry, rules, state.is_fresh)
         };
-        let resource = match &check.key {
-            Some(key) => Resource::Object(&entry.name, key),
-            None => Resource::Bucket(&entry.name),
-        };
-        let decision = decide(&IamRequest {
-            requester: &self.caller.requester(),
-            action: check.action,
-            resource,
-            bucket: Some(rules.as_iam_bucket()),
-            object: check.object.as_ref().map(ObjectAttributes::as_iam_object),
-            context: &self.conditions(check, &rules),
-        });
-        (decision, is_fresh)
-    }
-
-    /// Returns all condition keys for a check; none if the bucket has no policy that could test them.
-    fn conditions(&self, check: &PermissionCheck, rules: &BucketRules) -> Context {
-        if rules.settings.policy.is_none() {
-            return Context::new();
-        }
-        let mut conditions = self.caller.conditions.clone();
+        let mut conditions = self
+            .caller
+            .conditions(rules.as_iam_bucket().policy, &check.conditions);
         if let Some(inherited) = self.inherited.get() {
             for key in INHERITED_KEYS {
-                conditions.remove(key);
+                conditions.to_mut().remove(key);
             }
-            conditions.overlay(inherited);
+            conditions.to_mut().overlay(inherited);
         }
-        conditions.overlay(&check.conditions);
-        for key in ["aws:ResourceAccount", "s3:ResourceAccount"] {
-            conditions.add_text(key, rules.owner.as_str());
-        }
-        conditions
+        let requester = self.caller.requester();
+        evaluate(
+            &check.request(&requester, &entry.name, &rules, &conditions),
+            is_fresh,
+        )
     }
 
     fn lock(&self) -> MutexGuard<'_, AccessState> {
@@ -644,21 +575,6 @@ pub(crate) fn upload_key(bucket: &BucketEntry, input: &UploadInput) -> UploadKey
         bucket: bucket.bucket,
         key: input.key.clone(),
         upload: input.upload,
-    }
-}
-
-/// Whether a policy or the public access block denies the action, or the action is reserved for the bucket
-/// owner. The object's owner and ACL then do not matter.
-fn is_denied_regardless_of_acl(decision: &Decision) -> bool {
-    match decision {
-        Decision::Deny(
-            DenyReason::ByBucketPolicy(_)
-            | DenyReason::ByIdentityPolicy(_)
-            | DenyReason::PublicAccessRestricted
-            | DenyReason::ReservedForOwner,
-        ) => true,
-        Decision::Deny(DenyReason::NotGranted | DenyReason::NotGrantedByOwnAccount)
-        | Decision::Allow(_) => false,
     }
 }
 
@@ -715,7 +631,13 @@ mod tests {
             ranges: Vec::new(),
         };
         let settings = BucketSettings::from(InitialSettings::default());
-        let rules = BucketRules::parse(&entry, settings, Ownership::ObjectWriter).unwrap();
+        let rules = BucketRules::parse(
+            &entry,
+            cairn_iam::AccountNumber::default(),
+            settings,
+            Ownership::ObjectWriter,
+        )
+        .unwrap();
         let access = BucketAccess::new(
             gateway.authorizer.clone(),
             Arc::new(RequestCaller::new(&verified, &parts, &route, environment)),

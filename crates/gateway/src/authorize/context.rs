@@ -3,8 +3,7 @@
 use std::net::IpAddr;
 
 use cairn_iam::context::{Context, Value};
-use cairn_iam::user_names::UserNames;
-use cairn_s3::auth::{Caller, SignatureMethod};
+use cairn_s3::auth::SignatureMethod;
 use cairn_s3::date::{parse_amz_date, parse_iso8601};
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
@@ -13,7 +12,7 @@ use cairn_types::lock::{LegalHold, Retention};
 use cairn_types::namespace::data::ETagCondition;
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
-use http::{HeaderMap, HeaderName, header};
+use http::HeaderMap;
 
 use crate::origin::Encryption;
 
@@ -49,13 +48,15 @@ const PREFIXED_HEADERS: [&str; 15] = [
     "x-amz-website-redirect-location",
 ];
 
-/// Headers whose condition key is listed explicitly instead of being derived from the header's name.
-const MAPPED_HEADERS: [(HeaderName, &str); 4] = [
-    (header::IF_MATCH, "s3:if-match"),
-    (header::IF_NONE_MATCH, "s3:if-none-match"),
-    (header::USER_AGENT, "aws:UserAgent"),
-    (header::REFERER, "aws:Referer"),
+/// Headers of conditional requests with their condition keys.
+const CONDITION_HEADERS: [(&str, &str); 2] = [
+    ("if-match", "s3:if-match"),
+    ("if-none-match", "s3:if-none-match"),
 ];
+
+/// Headers that describe the client with their condition keys.
+const CLIENT_HEADERS: [(&str, &str); 2] =
+    [("user-agent", "aws:UserAgent"), ("referer", "aws:Referer")];
 
 /// Object lock headers with their condition keys.
 const LOCK_HEADERS: [(&str, &str); 3] = [
@@ -70,19 +71,20 @@ const LOCK_HEADERS: [(&str, &str); 3] = [
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// Collects the values of the policy condition keys for a request. Keys that depend on the request's body are
-/// added later, by each `PermissionCheck`.
+/// added later, by each `PermissionCheck`, and those of the caller and the resource by the IAM function `decide`.
 ///
 /// Source: AWS, "Actions, resources, and condition keys for Amazon S3"; "AWS global condition context keys".
 pub(super) fn request_conditions(
     headers: &HeaderMap,
     query: &Query,
     operation: Operation,
-    caller: (&Caller, Option<SignatureMethod>),
+    signature: Option<SignatureMethod>,
     environment: RequestEnvironment<'_>,
 ) -> Context {
-    let mut context = Context::new();
-    add_environment(&mut context, environment);
-    add_caller(&mut context, query, caller, environment.now);
+    let mut context = environment_conditions(headers, environment);
+    if let Some(method) = signature {
+        add_signature(&mut context, query, method, environment.now);
+    }
     add_headers(&mut context, headers);
     // Only these operations apply the lock and tagging headers. In other operations the headers have no
     // effect, so they must not satisfy a policy condition.
@@ -141,7 +143,23 @@ pub(crate) fn delete_entry_conditions(etag: Option<&ETagCondition>) -> Context {
     context
 }
 
-fn add_environment(context: &mut Context, environment: RequestEnvironment<'_>) {
+/// Returns the condition keys for the tags that `CreateBucket` or `TagResource` gives a bucket.
+pub(crate) fn bucket_tag_conditions(tags: &Tags) -> Context {
+    let tags = tags
+        .iter()
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let mut context = Context::new();
+    context.add_request_tags(&tags.collect::<Vec<_>>());
+    context
+}
+
+/// Returns the condition keys for the client, its connection and the time, which all APIs have.
+pub(crate) fn environment_conditions(
+    headers: &HeaderMap,
+    environment: RequestEnvironment<'_>,
+) -> Context {
+    let mut context = Context::new();
+    add_mapped_headers(&mut context, headers, &CLIENT_HEADERS);
     let now = environment.now;
     if let Some(client) = environment.client {
         context.add("aws:SourceIp", Value::Address(client));
@@ -156,36 +174,12 @@ fn add_environment(context: &mut Context, environment: RequestEnvironment<'_>) {
     context.add("aws:CurrentTime", Value::Time(now));
     let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
     context.add("aws:EpochTime", Value::Number(seconds));
+    context
 }
 
-/// Adds the condition keys for the caller's account and signature. Each user counts as a separate account.
-fn add_caller(
-    context: &mut Context,
-    query: &Query,
-    (caller, method): (&Caller, Option<SignatureMethod>),
-    now: Timestamp,
-) {
-    let user = match caller {
-        Caller::Anonymous => {
-            context.add_text("aws:PrincipalType", "Anonymous");
-            context.add_text("aws:PrincipalAccount", "anonymous");
-            context.add_text("aws:userid", "anonymous");
-            return;
-        }
-        Caller::Signed(_, identity) | Caller::Presigned(_, identity) => identity,
-    };
-    context.add_text("aws:PrincipalType", "Account");
-    context.add_text("aws:PrincipalAccount", user.id.as_str());
-    for arn in UserNames::new(&user.id, &user.tenant).arns {
-        context.add("aws:PrincipalArn", Value::Text(arn));
-    }
-    context.add("aws:PrincipalIsAWSService", Value::Flag(false));
-    context.add_text("aws:userid", user.id.as_str());
-    context.add_text("aws:username", &user.display_name);
-    if let Some(method) = method {
-        context.add_text("s3:authType", method.location.name());
-        context.add_text("s3:signatureversion", method.version.name());
-    }
+fn add_signature(context: &mut Context, query: &Query, method: SignatureMethod, now: Timestamp) {
+    context.add_text("s3:authType", method.location.name());
+    context.add_text("s3:signatureversion", method.version.name());
     if let Some(signed) = query.get("X-Amz-Date").and_then(parse_amz_date) {
         let age = now.as_millis().saturating_sub(signed.as_millis());
         let age = i64::try_from(age).unwrap_or(i64::MAX);
@@ -199,11 +193,7 @@ fn add_headers(context: &mut Context, headers: &HeaderMap) {
             context.add_text(&format!("s3:{name}"), &text);
         }
     }
-    for (name, key) in MAPPED_HEADERS {
-        if let Some(text) = text(headers, name.as_str()) {
-            context.add_text(key, &text);
-        }
-    }
+    add_mapped_headers(context, headers, &CONDITION_HEADERS);
     if let Some(source) = text(headers, "x-amz-copy-source") {
         // If the copy source is malformed, its raw text is used. That is harmless, because the operation
         // rejects it before anything is copied.
@@ -214,11 +204,7 @@ fn add_headers(context: &mut Context, headers: &HeaderMap) {
 
 /// Adds the condition keys for the lock and the tags of a new object.
 fn add_object_settings(context: &mut Context, headers: &HeaderMap, now: Timestamp) {
-    for (name, key) in LOCK_HEADERS {
-        if let Some(text) = text(headers, name) {
-            context.add_text(key, &text);
-        }
-    }
+    add_mapped_headers(context, headers, &LOCK_HEADERS);
     if let Some(until) = text(headers, "x-amz-object-lock-retain-until-date")
         && let Some(until) = parse_iso8601(&until)
     {
@@ -228,6 +214,14 @@ fn add_object_settings(context: &mut Context, headers: &HeaderMap, now: Timestam
         && let Ok(tags) = Query::parse(Some(&tags))
     {
         add_tags(context, tags.iter());
+    }
+}
+
+fn add_mapped_headers(context: &mut Context, headers: &HeaderMap, keys: &[(&str, &str)]) {
+    for (name, key) in keys {
+        if let Some(text) = text(headers, name) {
+            context.add_text(key, &text);
+        }
     }
 }
 
@@ -262,13 +256,18 @@ fn add_query(context: &mut Context, query: &Query, operation: Operation) {
             context.add_text("s3:max-keys", text);
         }
     }
+    if operation == Operation::UntagResource {
+        for (_, key) in query.iter().filter(|(name, _)| *name == "tagKeys") {
+            context.add_text("aws:TagKeys", key);
+        }
+    }
     if let Some(version) = query.get_nonempty("versionId") {
         context.add_text("s3:VersionId", version);
     }
 }
 
 /// Returns all values of a header joined with commas, which is also how operations read it.
-fn text(headers: &HeaderMap, name: &str) -> Option<String> {
+pub(super) fn text(headers: &HeaderMap, name: &str) -> Option<String> {
     let values = headers.get_all(name).iter();
     let values = values.map(|value| String::from_utf8_lossy(value.as_bytes()).trim().to_owned());
     values.reduce(|joined, value| joined + "," + &value)
@@ -276,24 +275,21 @@ fn text(headers: &HeaderMap, name: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use cairn_iam::{AccessKey, CanonicalId, Identity};
     use cairn_s3::auth::{SignatureLocation, SignatureVersion};
     use cairn_s3::route::Addressing;
 
     use super::*;
 
     const NOW: Timestamp = Timestamp::from_millis(1_800_000_000_000);
-    const ANONYMOUS: Sender = (Caller::Anonymous, None);
+    const ANONYMOUS: Sender = None;
 
-    type Sender = (Caller, Option<SignatureMethod>);
+    type Sender = Option<SignatureMethod>;
 
-    fn by_header() -> Sender {
+    fn by_header() -> SignatureMethod {
         signed(SignatureLocation::Header, SignatureVersion::Four)
     }
 
-    fn context(sender: &Sender, target: &str, headers: &[(&str, &str)]) -> Context {
+    fn context(sender: Sender, target: &str, headers: &[(&str, &str)]) -> Context {
         let method = if target.contains("list") {
             "GET"
         } else {
@@ -311,8 +307,6 @@ mod tests {
             region: "us-east-1",
             now: NOW,
         };
-        let (caller, method) = sender;
-        let sender = (caller, *method);
         request_conditions(
             &parts.headers,
             &route.query,
@@ -322,19 +316,8 @@ mod tests {
         )
     }
 
-    fn signed(location: SignatureLocation, version: SignatureVersion) -> Sender {
-        let key = AccessKey::parse("key").unwrap();
-        let identity = Arc::new(Identity {
-            id: CanonicalId::parse("testid").unwrap(),
-            tenant: String::new(),
-            display_name: "tester".to_owned(),
-            is_root: false,
-        });
-        let method = Some(SignatureMethod { version, location });
-        match location {
-            SignatureLocation::Query => (Caller::Presigned(key, identity), method),
-            _ => (Caller::Signed(key, identity), method),
-        }
+    fn signed(location: SignatureLocation, version: SignatureVersion) -> SignatureMethod {
+        SignatureMethod { version, location }
     }
 
     fn text(context: &Context, key: &str) -> Option<String> {
@@ -347,32 +330,30 @@ mod tests {
 
     #[test]
     fn address_time_and_signature_are_condition_keys() {
-        let anonymous = context(&ANONYMOUS, "/bucket/key", &[]);
+        let anonymous = context(ANONYMOUS, "/bucket/key", &[]);
         let address = Value::Address(IpAddr::from([192, 0, 2, 7]));
         assert_eq!(anonymous.get("aws:SourceIp"), [address]);
         assert_eq!(anonymous.get("aws:SecureTransport"), [Value::Flag(false)]);
         assert_eq!(anonymous.get("aws:CurrentTime"), [Value::Time(NOW)]);
         assert_eq!(text(&anonymous, "s3:authType"), None);
-        let userid = text(&anonymous, "aws:userid");
-        assert_eq!(userid.as_deref(), Some("anonymous"));
 
         for (location, kind) in [
             (SignatureLocation::Header, "REST-HEADER"),
             (SignatureLocation::Form, "POST"),
         ] {
             let sent = signed(location, SignatureVersion::Four);
-            let context = context(&sent, "/bucket/key", &[]);
+            let context = context(Some(sent), "/bucket/key", &[]);
             assert_eq!(text(&context, "s3:authType").as_deref(), Some(kind));
             let version = text(&context, "s3:signatureversion");
             assert_eq!(version.as_deref(), Some("AWS4-HMAC-SHA256"));
         }
         let old = signed(SignatureLocation::Header, SignatureVersion::Two);
-        let old = context(&old, "/bucket/key", &[]);
+        let old = context(Some(old), "/bucket/key", &[]);
         assert_eq!(text(&old, "s3:signatureversion").as_deref(), Some("AWS"));
 
         let target = "/bucket/key?X-Amz-Signature=s&X-Amz-Date=20270115T075900Z";
         let by_query = signed(SignatureLocation::Query, SignatureVersion::Four);
-        let by_query = context(&by_query, target, &[]);
+        let by_query = context(Some(by_query), target, &[]);
         let kind = text(&by_query, "s3:authType");
         assert_eq!(kind.as_deref(), Some("REST-QUERY-STRING"));
         assert_eq!(by_query.get("s3:signatureAge"), [Value::Number(60_000)]);
@@ -391,7 +372,7 @@ mod tests {
             ("referer", "http://example.com/"),
             ("if-none-match", "*"),
         ];
-        let context = context(&by_header(), "/bucket/key", &headers);
+        let context = context(Some(by_header()), "/bucket/key", &headers);
         for (key, value) in [
             ("s3:x-amz-acl", "public-read"),
             ("s3:x-amz-grant-read", "id=1"),
@@ -413,7 +394,7 @@ mod tests {
     #[test]
     fn only_list_requests_have_prefix_delimiter_and_max_keys() {
         let query = "list-type=2&prefix=a&delimiter=/&max-keys=7";
-        let listing = context(&ANONYMOUS, &format!("/bucket?{query}"), &[]);
+        let listing = context(ANONYMOUS, &format!("/bucket?{query}"), &[]);
         for (key, value) in [
             ("s3:prefix", "a"),
             ("s3:delimiter", "/"),
@@ -421,7 +402,7 @@ mod tests {
         ] {
             assert_eq!(text(&listing, key).as_deref(), Some(value), "{key}");
         }
-        let other = context(&ANONYMOUS, "/bucket/key?prefix=a&versionId=null", &[]);
+        let other = context(ANONYMOUS, "/bucket/key?prefix=a&versionId=null", &[]);
         assert_eq!(text(&other, "s3:prefix"), None);
         assert_eq!(text(&other, "s3:VersionId").as_deref(), Some("null"));
     }

@@ -1,12 +1,15 @@
 //! Input of a permission decision: the action, and the object that it concerns.
 
 use cairn_iam::acl::Acl;
-use cairn_iam::authorization::ObjectFacts;
+use cairn_iam::authorization::{ObjectFacts, Request as IamRequest};
 use cairn_iam::context::Context;
-use cairn_iam::{Action, CanonicalId};
-use cairn_types::name::ObjectKey;
+use cairn_iam::requester::Requester;
+use cairn_iam::{Action, CanonicalId, Resource};
+use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::object::ObjectVersion;
 use cairn_types::version::NamedVersion;
+
+use crate::rules::BucketRules;
 
 /// Permission to check: an action on a bucket or on one of its objects.
 #[derive(Debug, Clone)]
@@ -53,8 +56,39 @@ impl PermissionCheck {
         self
     }
 
+    /// Adds the attributes of the stored version that the action concerns.
+    pub(crate) fn with_object(
+        mut self,
+        version: &ObjectVersion,
+        bucket_owner: &CanonicalId,
+    ) -> Self {
+        self.object = Some(ObjectAttributes::of_version(version, bucket_owner));
+        self
+    }
+
+    /// Returns the input of the IAM function `decide`. `context` must include `conditions`.
+    pub(super) fn request<'a>(
+        &'a self,
+        requester: &'a Requester<'a>,
+        bucket: &'a BucketName,
+        rules: &'a BucketRules,
+        context: &'a Context,
+    ) -> IamRequest<'a> {
+        IamRequest {
+            requester,
+            action: self.action,
+            resource: match &self.key {
+                Some(key) => Resource::Object(bucket, key),
+                None => Resource::Bucket(bucket),
+            },
+            bucket: Some(rules.as_iam_bucket()),
+            object: self.object.as_ref().map(ObjectAttributes::as_iam_object),
+            context,
+        }
+    }
+
     /// Creates a check for the bucket itself.
-    pub(super) fn on_bucket(action: Action) -> Self {
+    pub(crate) fn on_bucket(action: Action) -> Self {
         Self {
             action,
             key: None,
@@ -89,7 +123,7 @@ impl ObjectAttributes {
         }
     }
 
-    pub(super) fn as_iam_object(&self) -> ObjectFacts<'_> {
+    fn as_iam_object(&self) -> ObjectFacts<'_> {
         ObjectFacts {
             owner: &self.owner,
             acl: &self.acl,

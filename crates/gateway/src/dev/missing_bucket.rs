@@ -2,6 +2,7 @@
 
 use cairn_client::{MutateError, QueryError};
 use cairn_iam::Resource;
+use cairn_iam::context::Context;
 use cairn_iam::user_names::split_tenant;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;
@@ -45,7 +46,9 @@ pub(super) async fn create(
         Err(error) => return Err(error.into()),
     }
     let action = Operation::CreateBucket.row().action;
-    let may_create = caller.authorize(action, Resource::Bucket(name)).is_ok()
+    let may_create = caller
+        .authorize(action, Resource::Bucket(name), &Context::new())
+        .is_ok()
         && route.allows_tenant(split_tenant(owner.as_str()).0)
         && create_bucket::check_name(&gateway.config, name).is_ok();
     if !may_create {

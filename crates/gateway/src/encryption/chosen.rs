@@ -12,10 +12,11 @@ use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::storage_class::StorageClass;
 use http::HeaderMap;
 
+use super::key_access::{GENERATE_DATA_KEY, authorize_key};
 use super::wrapping_key;
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
-use crate::authorize::BucketAccess;
+use crate::authorize::{BucketAccess, RequestCaller};
 
 /// Encryption of an object or an upload that is not committed yet.
 pub(crate) struct ChosenEncryption {
@@ -36,7 +37,8 @@ impl ChosenEncryption {
     /// cases the current rules are fetched.
     ///
     /// # Errors
-    /// The bucket blocks the requested form, the key provider fails, or the current rules deny the request.
+    /// The bucket blocks the requested form, the caller may not use the KMS key, the key provider fails, or the
+    /// current rules deny the request.
     pub(crate) async fn choose(
         gateway: &Gateway,
         access: &BucketAccess,
@@ -45,7 +47,13 @@ impl ChosenEncryption {
     ) -> Result<Self, ApiError> {
         let is_inline = len.is_some_and(|len| gateway.engine.is_inline(len));
         let cached = access.rules();
-        let chosen = Self::generate(&gateway.keys, requested, &cached.encryption).await;
+        let chosen = Self::generate(
+            &gateway.keys,
+            access.caller(),
+            requested,
+            &cached.encryption,
+        )
+        .await;
         if matches!(&chosen, Ok(chosen) if chosen.sealed.is_some() || is_inline) {
             return chosen;
         }
@@ -53,7 +61,13 @@ impl ChosenEncryption {
         if current.encryption == cached.encryption {
             return chosen;
         }
-        Self::generate(&gateway.keys, requested, &current.encryption).await
+        Self::generate(
+            &gateway.keys,
+            access.caller(),
+            requested,
+            &current.encryption,
+        )
+        .await
     }
 
     /// Returns the sealed data key for `ObjectHeaders::encryption`.
@@ -73,10 +87,11 @@ impl ChosenEncryption {
     /// Adapts the encryption of a staged body to the bucket's configuration, if that has changed.
     ///
     /// # Errors
-    /// The bucket blocks the requested form, or the key provider fails. A temporary error if the encryption
-    /// was reported already, or if the body is on disks without encryption.
+    /// Those of `choose`. A temporary error if the encryption was reported already, or if the body is
+    /// on disks without encryption.
     pub(crate) async fn revise(
         &mut self,
+        caller: &RequestCaller,
         bucket: &BucketEncryption,
         staged: &mut StagedBody,
     ) -> Result<(), ApiError> {
@@ -94,6 +109,7 @@ impl ChosenEncryption {
         let key = (self.sealed.as_ref()).map_or_else(DataKey::generate, |(key, _)| key.clone());
         // Encrypted bytes stay encrypted, even if the cluster's default is off.
         let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
+        authorize_key(&self.keys, caller, GENERATE_DATA_KEY, &mode)?;
         let encryption = self.keys.seal(&key, mode, None).await?;
         if !staged.set_encryption(&key, encryption.clone()) {
             return Err(too_late());
@@ -113,12 +129,14 @@ impl ChosenEncryption {
 
     async fn generate(
         keys: &Keys,
+        caller: &RequestCaller,
         requested: &RequestedEncryption,
         bucket: &BucketEncryption,
     ) -> Result<Self, ApiError> {
         let named = requested.mode_in(bucket)?;
         let sealed = if named.is_some() || keys.encrypts_by_default().await? {
             let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
+            authorize_key(keys, caller, GENERATE_DATA_KEY, &mode)?;
             let customer = requested.customer_key().map(wrapping_key);
             Some(keys.generate(mode, customer.as_ref()).await?)
         } else {

@@ -30,7 +30,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let declaration = context.body_declaration()?;
     let document = context.read_document(body, declaration, parse_access_control);
     let input = PutBucketAclInput::parse(&context.request(), document.await?)?;
-    let requested = RequestedAcl::resolve(&context.gateway.identities, input.acl).await?;
+    let requested = RequestedAcl::resolve(context.gateway, input.acl).await?;
     let index = bucket_settings::change(context, |rules| {
         rules.check_acl_change(&requested)?;
         let acl = requested.for_bucket(&rules.owner)?;

@@ -1,10 +1,8 @@
 //! `GetBucketPolicy`, `PutBucketPolicy`, `DeleteBucketPolicy` and `GetBucketPolicyStatus`.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use cairn_client::Identities as ClusterIdentities;
 use cairn_iam::policy::{Attachment, Policy, PolicyError};
+use cairn_identity::Directory;
 use cairn_runtime::text;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -18,7 +16,7 @@ use cairn_types::settings::{BucketPolicy, Document, SettingChange};
 use super::bucket_settings;
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
-use crate::identities::Identities;
+use crate::identities::{Identities, search_directory};
 use crate::request_body::RequestBody;
 
 /// Returns the bucket policy, byte for byte as it was stored.
@@ -108,19 +106,16 @@ fn parse(
     Ok(policy)
 }
 
-/// Checks that all principals in a policy exist. Tries the cached users first; if that fails, fetches the
-/// users and tries again.
+/// Checks that all principals in a policy exist.
 async fn check_principals(identities: &Identities, policy: &Policy) -> Result<(), ApiError> {
-    let check = |users: Option<Arc<ClusterIdentities>>| {
-        let entries = users.iter().flat_map(|users| users.entries());
+    let check = |directory: &Directory| {
+        let entries = directory.accounts().entries().iter();
         let users = entries.map(|entry| (&entry.account.id, entry.account.tenant.as_str()));
-        policy.check_principals(users.chain([(&identities.root.identity.id, "")]))
+        let users = users.chain([(identities.root_id(), "")]);
+        policy.check_principals_with(users, |arn| directory.has_principal(arn))
     };
-    if check(identities.users.fresh()).is_ok() {
-        return Ok(());
-    }
-    let users = identities.users.refresh().await?;
-    check(Some(users)).map_err(|error| malformed(&error).into())
+    let checked = search_directory(&identities.service, check).await?;
+    checked.map_err(|error| malformed(&error).into())
 }
 
 fn malformed(error: &PolicyError) -> S3Error {

@@ -4,9 +4,8 @@ use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::PutBucketTaggingInput;
 use cairn_s3::output::bucket_tags_stored;
-use cairn_s3::xml::tagging::{parse_tagging, write_tagging};
+use cairn_s3::xml::tagging::{parse_tagging, write_tag_pairs};
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
-use cairn_types::tag::Tags;
 
 use super::bucket_settings;
 use super::{OperationContext, OperationResult, with_index};
@@ -25,14 +24,16 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         .read_document(body, declaration, parse_tagging)
         .await?;
     let tags = PutBucketTaggingInput::parse(&context.request(), pairs)?.tags;
-    let document = document(&tags)?;
+    let document = document(tags.iter().map(|(key, value)| (&**key, &**value)))?;
     let index = bucket_settings::change(context, |_| {
         Ok(SettingChange::Document {
             kind: KIND,
             document: document.clone(),
         })
     });
-    Ok(with_index(index.await?, bucket_tags_stored()))
+    let mut response = with_index(index.await?, bucket_tags_stored());
+    *response.status_mut() = context.request().dialect.bucket_tagging_status();
+    Ok(response)
 }
 
 /// Removes the bucket's tags. Succeeds if there are none.
@@ -41,7 +42,10 @@ pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
 }
 
 /// Returns the document that stores the tags of a bucket; `None` if there are no tags.
-pub(super) fn document(tags: &Tags) -> Result<Option<Document>, S3Error> {
-    let text = (!tags.is_empty()).then(|| write_tagging(tags));
+pub(super) fn document<'a>(
+    tags: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Result<Option<Document>, S3Error> {
+    let mut tags = tags.peekable();
+    let text = tags.peek().is_some().then(|| write_tag_pairs(tags));
     text.map(bucket_settings::document).transpose()
 }

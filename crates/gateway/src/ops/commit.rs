@@ -56,7 +56,7 @@ pub(super) async fn commit(
         let rules = access.rules();
         object
             .encryption
-            .revise(&rules.encryption, &mut staged)
+            .revise(access.caller(), &rules.encryption, &mut staged)
             .await?;
         let described = ObjectMetadata {
             headers: ObjectHeaders {

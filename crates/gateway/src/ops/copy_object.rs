@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use cairn_client::Indexed;
 use cairn_engine::{CopyFrom, CopySource as CopyBytes, ReadError};
 use cairn_iam::Action;
 use cairn_s3::code::Code;
@@ -11,8 +12,10 @@ use cairn_s3::error::S3Error;
 use cairn_s3::input::{
     CopyObjectInput, CopySource, MetadataDirective, TaggingDirective, check_expected_source_owner,
 };
+use cairn_s3::operations::Operation;
 use cairn_s3::output::{object_copied, set_committed_version, set_copied_version, set_version};
 use cairn_types::checksum::ChecksumAlgorithm;
+use cairn_types::namespace::data::Committed;
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
 use cairn_types::version::{NamedVersion, Versioning};
 use http::HeaderMap;
@@ -20,11 +23,14 @@ use http::HeaderMap;
 use super::commit::{NewObject, commit};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
+use crate::authorize::PermissionCheck;
+use crate::authorize::action::versioned_action;
 use crate::bucket_headers::add_bucket_charge;
 use crate::cold_tier::check_readable;
 use crate::copy_body::CopyBody;
 use crate::delayed_response::CompletedWork;
 use crate::encryption::ChosenEncryption;
+use crate::rules::BucketRules;
 
 /// Maximum length of a copied object: 5 GiB. Larger ones need `UploadPartCopy`.
 const COPY_LEN_MAX: u64 = 5 << 30;
@@ -42,24 +48,38 @@ pub(super) struct CopyOriginal {
 }
 
 /// Opens a copy source: authorizes the caller to read the object and checks the request's conditions. The
-/// callback `range` maps the object's length to the byte range to copy.
+/// callback `range` maps the object's length to the byte range to copy. With `copies_tags`, reading the
+/// object's tags is authorized too.
 pub(super) async fn open_source(
     context: OperationContext<'_>,
     source: &CopySource,
+    copies_tags: bool,
     range: impl Fn(u64) -> Result<Range<u64>, S3Error>,
 ) -> Result<CopyOriginal, ApiError> {
     let with_source = |error: ApiError| error.with_copy_source(source);
     let (authorizer, caller) = (&context.gateway.authorizer, &context.authorized.caller);
     let access = authorizer.bucket_access(caller, &source.bucket, context.request_engine);
     let access = access.await.map_err(with_source)?;
-    check_expected_source_owner(&context.parts.headers, &access.entry().owner)?;
+    check_expected_source_owner(&context.parts.headers, &access.owner_ids(&access.entry()))?;
     access.check_payer().await.map_err(with_source)?;
     for _ in context.request_engine.read_attempts() {
         let found = access.authorized_version(&source.key, source.version, GET_OBJECT, true);
         let version = found.await.map_err(with_source)?.value;
+        if copies_tags && !version.settings.tags.is_empty() {
+            let action = versioned_action(
+                Operation::GetObjectTagging.row().action,
+                source.version.is_some(),
+            );
+            let check =
+                PermissionCheck::on_object(action, &source.key).with_version(source.version);
+            access
+                .authorize(check.with_object(&version, &access.rules().owner))
+                .await?;
+        }
         check_readable(&version)?;
         let (gateway, customer) = (context.gateway, source.customer_key.as_ref());
-        let key = gateway.open_data_key(&version.headers, customer, CustomerKeyUse::Version);
+        let key =
+            gateway.open_data_key(caller, &version.headers, customer, CustomerKeyUse::Version);
         let key = key.await?;
         let now = context.gateway.clock.now();
         source.conditions.check_copy_source(&version, now)?;
@@ -100,11 +120,13 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let target = context.target(&input.key)?;
     let mut settings = context.resolve_settings(input.settings).await?;
     access.new_object_settings(&settings).await?;
+    // Roots and standalone users have always copied tags without the permissions that AWS requires for that.
+    let checks_tags = input.tagging == TaggingDirective::Copy && access.caller().is_iam_principal();
     let CopyOriginal {
         version,
         bytes,
         mut response_headers,
-    } = open_source(context, &input.source, full_range).await?;
+    } = open_source(context, &input.source, checks_tags, full_range).await?;
     quota::check_len(&access, Some(bytes.len())).await?;
     let headers = match input.metadata {
         MetadataDirective::Copy => ObjectHeaders {
@@ -118,6 +140,11 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         TaggingDirective::Copy => version.settings.tags,
         TaggingDirective::Replace(tags) => tags,
     };
+    if checks_tags {
+        access
+            .authorize_copied_tags(&input.key, &settings.tags)
+            .await?;
+    }
     let original_checksum = version.checksum.as_ref();
     let algorithm = input
         .checksum
@@ -140,22 +167,31 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let work = async move {
         let staged = access.engine().stage(&target, len, body, &options).await?;
         let stored = commit(&access, &mut object, staged).await?;
-        let mut headers = HeaderMap::new();
-        set_committed_version(&mut headers, &stored.value);
-        object.report_expiration(&mut headers, &access.rules(), &stored.value);
-        // With versioning suspended, S3 returns the version id `null` for a copy, but not for `PutObject`.
-        if access.rules().settings.versioning == Some(Versioning::Suspended) {
-            set_version(&mut headers, NamedVersion::Null);
-        }
-        Ok(CompletedWork {
-            index: stored.index,
-            element: object_copied(&stored.value),
-            headers,
-        })
+        Ok(completed(&access.rules(), &object, &stored))
     };
     context
         .respond_delayed(Box::pin(work), response_headers)
         .await
+}
+
+/// Returns the end of the response for a committed copy.
+fn completed(
+    rules: &BucketRules,
+    object: &NewObject,
+    stored: &Indexed<Committed>,
+) -> CompletedWork {
+    let mut headers = HeaderMap::new();
+    set_committed_version(&mut headers, &stored.value);
+    object.report_expiration(&mut headers, rules, &stored.value);
+    // With versioning suspended, S3 returns the version id `null` for a copy, but not for `PutObject`.
+    if rules.settings.versioning == Some(Versioning::Suspended) {
+        set_version(&mut headers, NamedVersion::Null);
+    }
+    CompletedWork {
+        index: stored.index,
+        element: object_copied(&stored.value),
+        headers,
+    }
 }
 
 /// Selects all bytes of an object.

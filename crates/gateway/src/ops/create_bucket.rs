@@ -1,13 +1,13 @@
 //! `CreateBucket`.
 
 use cairn_client::MutateError;
-use cairn_iam::acl::Acl;
+use cairn_iam::acl::{Acl, CannedAcl};
 use cairn_iam::ownership::Ownership;
 use cairn_iam::public_access::PublicAccessBlock;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::BucketRecreation;
 use cairn_s3::error::S3Error;
-use cairn_s3::input::CreateBucketInput;
+use cairn_s3::input::{AclInput, CreateBucketInput};
 use cairn_s3::operations::Operation;
 use cairn_s3::output::bucket_created;
 use cairn_s3::xml::create_bucket::parse_create_bucket;
@@ -20,22 +20,19 @@ use cairn_types::settings::InitialSettings;
 use super::{OperationContext, OperationResult, bucket_settings, bucket_tagging};
 use crate::acl::{RequestedAcl, acl_error};
 use crate::api_error::ApiError;
+use crate::authorize::context::bucket_tag_conditions;
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 use crate::{GatewayConfig, is_reserved_bucket_name};
 
-/// Creates a bucket that belongs to the caller.
+/// Creates a bucket that belongs to the caller's account.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let declaration = context.body_declaration()?;
     let configuration = context
         .read_document(body, declaration, parse_create_bucket)
         .await?;
     let input = CreateBucketInput::parse(&context.request(), configuration)?;
-    if !input.tags.is_empty() {
-        let action = Operation::TagResource.row().action;
-        let caller = &context.authorized.caller;
-        caller.authorize(action, context.route.target.resource())?;
-    }
+    authorize(context, &input)?;
     let config = &context.gateway.config;
     check_name(config, &input.bucket)?;
     let accepts_any_location = config
@@ -59,6 +56,41 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Authorizes the creation, and each setting that the request gives the bucket.
+///
+/// Source: AWS, `CreateBucket`, section "Permissions".
+fn authorize(context: OperationContext<'_>, input: &CreateBucketInput) -> Result<(), ApiError> {
+    let mut conditions = bucket_tag_conditions(&input.tags);
+    if let Some(location) = &input.location {
+        conditions.add_text("s3:LocationConstraint", location);
+    }
+    let is_private = matches!(
+        input.acl,
+        AclInput::Unspecified | AclInput::Canned(CannedAcl::Private)
+    );
+    let checks_ownership = context
+        .request()
+        .dialect
+        .authorizes_ownership_of_new_bucket();
+    let (caller, resource) = (&context.authorized.caller, context.route.target.resource());
+    for (is_needed, operation) in [
+        (true, Operation::CreateBucket),
+        (!is_private, Operation::PutBucketAcl),
+        (
+            checks_ownership && input.ownership.is_some(),
+            Operation::PutBucketOwnershipControls,
+        ),
+        (input.is_lock_enabled, Operation::PutObjectLockConfiguration),
+        (input.is_lock_enabled, Operation::PutBucketVersioning),
+        (!input.tags.is_empty(), Operation::TagResource),
+    ] {
+        if is_needed {
+            caller.authorize(operation.row().action, resource, &conditions)?;
+        }
+    }
+    Ok(())
 }
 
 /// Checks that a new bucket may have this name.
@@ -138,7 +170,7 @@ async fn initial_settings(
     input: &CreateBucketInput,
 ) -> Result<InitialSettings, ApiError> {
     let owner = &context.signer()?.id;
-    let requested = RequestedAcl::resolve(&context.gateway.identities, input.acl.clone()).await?;
+    let requested = RequestedAcl::resolve(context.gateway, input.acl.clone()).await?;
     let acl = requested.for_bucket(owner)?;
     let dialect = context.request().dialect;
     let ownership = input.ownership.or(dialect.ownership_of_new_bucket());
@@ -152,7 +184,7 @@ async fn initial_settings(
     Ok(InitialSettings {
         acl: acl.filter(|acl| *acl != Acl::private(owner)),
         is_lock_enabled: input.is_lock_enabled,
-        tags: bucket_tagging::document(&input.tags)?,
+        tags: bucket_tagging::document(input.tags.iter())?,
         ..access_settings(&context.gateway.config, ownership)?
     })
 }

@@ -21,7 +21,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let create = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let mut upload = NewUpload {
             settings: access.new_object_settings(settings).await?,
-            initiator: (access.caller().account())
+            initiator: (access.caller().writer(&access.rules()))
                 .filter(|account| account.as_str() != bucket.owner)
                 .cloned(),
             ..requested.clone()

@@ -66,7 +66,9 @@ async fn read(
     let plan = input.plan(&object.value, gateway.clock.now())?;
     let (customer, usage) = (input.customer_key.as_ref(), CustomerKeyUse::Version);
     let key = if with_content && plan != ReadPlan::NotModified {
-        gateway.open_data_key(stored, customer, usage).await?
+        gateway
+            .open_data_key(access.caller(), stored, customer, usage)
+            .await?
     } else {
         gateway.check_customer_key(stored, customer, usage).await?;
         None

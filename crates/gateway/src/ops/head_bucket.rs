@@ -9,7 +9,8 @@ use super::{OperationContext, OperationResult, with_index};
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = BucketInput::parse(&context.request())?;
     let bucket = context.engine().buckets().fetch(&input.bucket).await?;
-    check_expected_owner(&context.parts.headers, &bucket.value.owner)?;
+    let owner_ids = context.bucket_access()?.owner_ids(&bucket.value);
+    check_expected_owner(&context.parts.headers, &owner_ids)?;
     let mut response = bucket_head(&input.bucket);
     if requests_statistics(&context.request()) {
         let counters = context.engine().buckets().counters(&bucket.value).await?;

@@ -9,8 +9,8 @@ use crate::response_body::ResponseBody;
 /// Returns a page of the caller's buckets, sorted by name.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     if requests_usage(&context.request()) {
-        context.signer()?;
-        return Ok(account_usage().map(ResponseBody::full));
+        let quota = context.gateway.limits.quota_of(&context.signer()?.id);
+        return Ok(account_usage(quota).map(ResponseBody::full));
     }
     let input = ListBucketsInput::parse(&context.request())?;
     let region = &context.gateway.config.region;

@@ -41,7 +41,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let declaration = context.body_declaration()?;
     let document = context.read_document(body, declaration, parse_access_control);
     let input = PutObjectAclInput::parse(&context.request(), document.await?)?;
-    let requested = &RequestedAcl::resolve(&context.gateway.identities, input.acl).await?;
+    let requested = &RequestedAcl::resolve(context.gateway, input.acl).await?;
     let (key, access) = (&input.key, context.bucket_access()?);
     // Fetch the current rules first, because outdated cached rules could reject a valid ACL.
     access.refresh_rules().await?;

@@ -6,12 +6,14 @@ use std::time::Duration;
 use cairn_runtime::random;
 use cairn_s3::input::TagChange;
 use cairn_s3::output::{bucket_tags_stored, setting};
-use cairn_s3::xml::tagging::{parse_tag_resource, parse_tagging, write_resource_tags};
-use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
+use cairn_s3::xml::tagging::{parse_tag_resource, write_resource_tags};
+use cairn_types::settings::{DocumentKind, SettingChange};
 use cairn_types::tag::Tags;
 
 use super::{OperationContext, OperationResult, bucket_settings, bucket_tagging, with_index};
 use crate::api_error::{ApiError, UnavailableReason};
+use crate::authorize::PermissionCheck;
+use crate::authorize::context::bucket_tag_conditions;
 use crate::request_body::RequestBody;
 use crate::rules::BucketRules;
 
@@ -20,14 +22,26 @@ const BACKOFF_MAX_MS: u64 = 100;
 
 pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
     let current = bucket_settings::read(context).await?;
-    let text = write_resource_tags(&stored_tags(&current.value.settings)?);
+    let text = write_resource_tags(&stored_tags(&context.bucket_access()?.rules())?);
     Ok(with_index(current.index, setting(text)))
 }
 
 pub(super) async fn tag(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let pairs = context.read_document(body, declaration, parse_tag_resource);
-    store(context, &TagChange::set(pairs.await?)?).await
+    let reading = async {
+        let declaration = context.body_declaration()?;
+        let pairs = context.read_document(body, declaration, parse_tag_resource);
+        Ok::<_, ApiError>(TagChange::set(pairs.await?)?)
+    };
+    let change = reading.await;
+    let mut check = PermissionCheck::on_bucket(context.action());
+    if let Ok(TagChange::Set(tags)) = &change {
+        check.conditions = bucket_tag_conditions(tags);
+    }
+    let access = context.bucket_access()?;
+    // Outdated tags must not cause a rejection. A denial comes before an error in the document.
+    access.fresh_rules().await?;
+    access.authorize(check).await?;
+    store(context, &change?).await
 }
 
 pub(super) async fn untag(context: OperationContext<'_>) -> OperationResult {
@@ -38,10 +52,10 @@ pub(super) async fn untag(context: OperationContext<'_>) -> OperationResult {
 /// tags were read, the settings guard rejects the write, and the change is retried until the deadline.
 async fn store(context: OperationContext<'_>, change: &TagChange) -> OperationResult {
     let new_setting = |rules: &BucketRules| {
-        let tags = change.apply(&stored_tags(&rules.settings)?)?;
+        let tags = change.apply(&stored_tags(rules)?)?;
         Ok(SettingChange::Document {
             kind: DocumentKind::Tagging,
-            document: bucket_tagging::document(&tags)?,
+            document: bucket_tagging::document(tags.iter())?,
         })
     };
     loop {
@@ -57,11 +71,10 @@ async fn store(context: OperationContext<'_>, change: &TagChange) -> OperationRe
     }
 }
 
-fn stored_tags(settings: &BucketSettings) -> Result<Tags, ApiError> {
-    let Some(document) = settings.documents.get(&DocumentKind::Tagging) else {
-        return Ok(Tags::default());
-    };
-    let pairs = parse_tagging(document.text()).ok();
-    let tags = pairs.and_then(|pairs| Tags::new(pairs, Tags::MAX_PER_BUCKET).ok());
+/// Returns the tags of a bucket. This API has one value per key, so a repeated key keeps its first value.
+fn stored_tags(rules: &BucketRules) -> Result<Tags, ApiError> {
+    let mut pairs = rules.tags.clone();
+    pairs.dedup_by(|later, first| later.0 == first.0);
+    let tags = Tags::new(pairs, Tags::MAX_PER_BUCKET).ok();
     tags.ok_or_else(|| ApiError::internal("the stored tags of a bucket are malformed".to_owned()))
 }

@@ -15,7 +15,12 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let info = context.upload_info(&input.target).await?;
     input.check_against(&info)?;
     let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
-    let options = gateway.part_options(&info.headers, customer, input.number);
+    let options = gateway.part_options(
+        &context.authorized.caller,
+        &info.headers,
+        customer,
+        input.number,
+    );
     let options = options.await?;
     let access = context.bucket_access()?;
     quota::check_len(access, len).await?;

@@ -25,7 +25,12 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = UploadPartCopyInput::parse(&context.request())?;
     let info = context.upload_info(&input.target).await?;
     let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
-    let options = gateway.part_options(&info.headers, customer, input.number);
+    let options = gateway.part_options(
+        &context.authorized.caller,
+        &info.headers,
+        customer,
+        input.number,
+    );
     let options = options.await?;
     let access = Arc::clone(context.bucket_access()?);
     let target = context.target(&input.target.key)?;
@@ -34,7 +39,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         bytes,
         mut response_headers,
         ..
-    } = open_source(context, &input.source, selected).await?;
+    } = open_source(context, &input.source, false, selected).await?;
     let encryption = info.headers.encryption.as_deref();
     gateway.report_encryption(&mut response_headers, encryption, customer);
     let len = bytes.len();

@@ -1,0 +1,93 @@
+//! Authentication of callers. All APIs and all kinds of signatures go through `Gateway::verify_signer`, so a
+//! revoked key or session is rejected everywhere.
+
+use std::sync::Arc;
+
+use cairn_iam::Credential;
+use cairn_identity::{LookupError, Signer};
+use cairn_identity_api::sts::SessionCheckError;
+use cairn_s3::auth::{RequestClaim, Verified};
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
+use cairn_s3::form::Fields;
+use cairn_s3::query::Query;
+use http::request::Parts;
+
+use crate::Gateway;
+use crate::api_error::{ApiError, UnavailableReason};
+
+/// Name of S3 in the record of a key's last use.
+pub(crate) const S3_SERVICE: &str = "s3";
+
+impl Gateway {
+    /// Authenticates the caller of a request by the signature in its headers or query. Without a signature,
+    /// the caller is anonymous.
+    pub(crate) async fn authenticate(
+        &self,
+        parts: &Parts,
+        query: &Query,
+    ) -> Result<Verified, ApiError> {
+        let claim = self.authenticator.parse_claim(parts, query)?;
+        self.verify_claim(&claim).await
+    }
+
+    /// Verifies a parsed signature for S3.
+    pub(crate) async fn verify_claim(
+        &self,
+        claim: &RequestClaim<'_>,
+    ) -> Result<Verified, ApiError> {
+        let now = self.clock.now();
+        let verify = |credential| self.authenticator.verify_claim(claim, credential, now);
+        let (key, token) = (claim.access_key(), claim.session_token());
+        Ok(self.verify_signer(S3_SERVICE, key, token, verify).await?.0)
+    }
+
+    /// Authenticates the caller of a form upload by the signature in its fields. Without a signature, the
+    /// caller is anonymous.
+    pub(crate) async fn authenticate_form(&self, fields: &Fields) -> Result<Verified, ApiError> {
+        let claim = self.authenticator.parse_form_claim(fields)?;
+        let verify = |credential| self.authenticator.verify_form_claim(&claim, credential);
+        let (key, token) = (claim.access_key(), claim.session_token());
+        Ok(self.verify_signer(S3_SERVICE, key, token, verify).await?.0)
+    }
+
+    /// Looks up an access key with its session token, and calls `verify` with the credential, or with `None`
+    /// if the key is absent or unknown. Only a verified request counts as a use of the key, and towards the
+    /// request rate of its account.
+    ///
+    /// # Errors
+    /// Those of `verify`; `InvalidToken`, `ExpiredToken`, `SlowDown`; or the identities are unavailable.
+    pub(crate) async fn verify_signer(
+        &self,
+        service: &'static str,
+        access_key: Option<&str>,
+        token: Option<&str>,
+        verify: impl FnOnce(Option<Credential>) -> Result<Verified, S3Error>,
+    ) -> Result<(Verified, Option<Arc<Signer>>), ApiError> {
+        let Some(access_key) = access_key else {
+            return Ok((verify(None)?, None));
+        };
+        let signer = match self.identities.service.signer(access_key, token).await {
+            Ok(signer) => signer,
+            Err(LookupError::UnknownKey) => return Ok((verify(None)?, None)),
+            Err(LookupError::InvalidToken) => return Err(Code::InvalidToken.into()),
+            Err(LookupError::ExpiredToken) => return Err(Code::ExpiredToken.into()),
+            Err(LookupError::Failed(error)) => return Err(error.into()),
+        };
+        let verified = verify(Some(signer.credential.clone()))?;
+        if signer.federation().is_some() {
+            // Boxed, so that a call of the provider does not enlarge the future of every request.
+            let confirmed = Box::pin(self.identities.api.confirm_session(&signer)).await;
+            confirmed.map_err(|error| match error {
+                SessionCheckError::Ended => Code::InvalidToken.into(),
+                SessionCheckError::Unavailable => {
+                    let cause = "the directory cannot confirm the user of a session";
+                    ApiError::unavailable(UnavailableReason::IdentityProvider, &cause)
+                }
+            })?;
+        }
+        self.identities.service.record_use(&signer, service);
+        self.charge_account(verified.identity()).await?;
+        Ok((verified, Some(signer)))
+    }
+}

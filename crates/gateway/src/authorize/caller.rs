@@ -1,0 +1,212 @@
+//! Caller of a request, and the decisions that depend on no bucket's rules.
+
+use std::borrow::Cow;
+use std::sync::{Arc, LazyLock};
+
+use cairn_iam::acl::CannedAcl;
+use cairn_iam::authorization::{
+    Decision, Request as IamRequest, decide, decide_action, disclose_action,
+};
+use cairn_iam::context::Context;
+use cairn_iam::policy::Policy;
+use cairn_iam::requester::Requester;
+use cairn_iam::{Action, CanonicalId, Identity, Resource};
+use cairn_s3::auth::Verified;
+use cairn_s3::operations::Operation;
+use cairn_s3::route::Route;
+use http::request::Parts;
+
+use super::context::{self, RequestEnvironment};
+use super::denial::{access_denied, denied, is_iam_principal};
+use crate::api_error::ApiError;
+use crate::rules::BucketRules;
+
+/// Caller of a request, with the properties of the request that ACLs and policies depend on.
+#[derive(Debug)]
+pub(crate) struct RequestCaller {
+    /// User or session that signed the request; `None` for an anonymous caller.
+    pub(super) identity: Option<Arc<Identity>>,
+    region: Arc<str>,
+    /// Canned ACL in the headers. If it is `bucket-owner-full-control` and the bucket's object ownership is
+    /// `BucketOwnerPreferred`, a new object belongs to the bucket owner.
+    pub(super) canned_acl: Option<CannedAcl>,
+    /// Whether the caller accepts the charges of a requester-pays bucket (`x-amz-request-payer`).
+    pub(super) accepts_charges: bool,
+    /// Values of the policy condition keys for this request. They are collected on demand, because most policies
+    /// have no conditions.
+    conditions: LazyLock<Context, Box<dyn FnOnce() -> Context + Send>>,
+}
+
+impl RequestCaller {
+    /// Creates the caller of a request whose signature was verified, or which has none.
+    pub(crate) fn new(
+        verified: &Verified,
+        parts: &Parts,
+        route: &Route,
+        environment: RequestEnvironment<'_>,
+    ) -> Self {
+        let canned_acl = parts.headers.get("x-amz-acl");
+        let canned_acl = canned_acl.and_then(|acl| acl.to_str().ok());
+        let (mut headers, query, operation) =
+            (parts.headers.clone(), route.query.clone(), route.operation);
+        // A copy ignores this header unless it replaces the tags, so the header must not satisfy a condition.
+        // Decisions about other callers stay as they were released.
+        if operation == Operation::CopyObject
+            && verified.identity().is_some_and(is_iam_principal)
+            && context::text(&headers, "x-amz-tagging-directive").as_deref() != Some("REPLACE")
+        {
+            headers.remove("x-amz-tagging");
+        }
+        let method = verified.signature_method();
+        let RequestEnvironment {
+            client,
+            encryption,
+            region,
+            now,
+        } = environment;
+        let region = Arc::<str>::from(region);
+        let shared_region = Arc::clone(&region);
+        let conditions = move || {
+            let environment = RequestEnvironment {
+                client,
+                encryption,
+                region: &shared_region,
+                now,
+            };
+            context::request_conditions(&headers, &query, operation, method, environment)
+        };
+        Self {
+            region,
+            canned_acl: canned_acl.and_then(|acl| CannedAcl::parse(acl.trim())),
+            accepts_charges: (parts.headers.get("x-amz-request-payer"))
+                .is_some_and(|payer| payer == "requester"),
+            conditions: LazyLock::new(Box::new(conditions)),
+            identity: verified.caller().identity().cloned(),
+        }
+    }
+
+    /// Returns the owner of the buckets that the caller creates; `None` for an anonymous caller.
+    /// IAM users and sessions share this id with their account's root, so it proves no permission.
+    pub(crate) fn account(&self) -> Option<&CanonicalId> {
+        self.identity.as_ref().map(|identity| &identity.id)
+    }
+
+    /// Returns the owner in whose name the caller writes to a bucket; `None` for an anonymous caller.
+    pub(crate) fn writer<'a>(&'a self, rules: &'a BucketRules) -> Option<&'a CanonicalId> {
+        Some(rules.as_iam_bucket().writer(self.identity.as_ref()?))
+    }
+
+    /// Whether the caller is the cluster's root user or one of its sessions.
+    pub(super) fn acts_for_cluster_root(&self) -> bool {
+        self.identity
+            .as_deref()
+            .is_some_and(Identity::acts_for_cluster_root)
+    }
+
+    /// Whether the caller has an identity policy, a boundary or a session policy.
+    pub(super) fn has_policies(&self) -> bool {
+        self.identity.as_deref().is_some_and(Identity::has_policies)
+    }
+
+    /// Returns the region of the server.
+    pub(crate) fn region(&self) -> &str {
+        &self.region
+    }
+
+    /// Whether the caller is an IAM user or a session.
+    pub(crate) fn is_iam_principal(&self) -> bool {
+        self.identity.as_deref().is_some_and(is_iam_principal)
+    }
+
+    /// Authorizes an action by the permissions from the caller's own account alone, such as creating a bucket.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(crate) fn authorize(
+        &self,
+        action: Action,
+        resource: Resource<'_>,
+        conditions: &Context,
+    ) -> Result<(), ApiError> {
+        let request = IamRequest {
+            requester: &self.requester(),
+            action,
+            resource,
+            bucket: None,
+            object: None,
+            context: &self.conditions(None, conditions),
+        };
+        let decision = decide(&request);
+        tracing::debug!(%action, %decision, "authorization decided");
+        match decision {
+            Decision::Allow(_) => Ok(()),
+            Decision::Deny(reason) => Err(denied(&request, &reason)),
+        }
+    }
+
+    /// Authorizes an action on a KMS key. Without `needs_grant`, only an explicit denial counts. For anonymous
+    /// callers, the bucket's rules decide alone.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(crate) fn authorize_kms(
+        &self,
+        action: Action,
+        key_arn: &str,
+        needs_grant: bool,
+    ) -> Result<(), ApiError> {
+        let Some(identity) = &self.identity else {
+            return Ok(());
+        };
+        let mut further = Context::new();
+        further.add_text(
+            "kms:ViaService",
+            &format!("s3.{}.amazonaws.com", self.region),
+        );
+        let context = self.conditions(None, &further);
+        let decision = decide_action(identity, action, key_arn, &context);
+        tracing::debug!(%action, %decision, "authorization decided");
+        match decision {
+            Decision::Deny(reason) if needs_grant || reason.is_final() => {
+                let denied_by = disclose_action(identity, &context, &reason);
+                Err(access_denied(
+                    identity,
+                    &reason.message(identity, action, key_arn),
+                    denied_by,
+                ))
+            }
+            Decision::Allow(_) | Decision::Deny(_) => Ok(()),
+        }
+    }
+
+    /// Whether a policy of the caller or the policy of a bucket has a condition or a variable.
+    fn needs_context(&self, bucket_policy: Option<&Policy>) -> bool {
+        bucket_policy.is_some_and(Policy::needs_context)
+            || self
+                .identity
+                .as_deref()
+                .is_some_and(Identity::needs_context)
+    }
+
+    /// Returns the condition keys of the request's head, overridden by `further`. Leaves out the former if no
+    /// policy can refer to them.
+    pub(super) fn conditions<'a>(
+        &'a self,
+        bucket_policy: Option<&Policy>,
+        further: &'a Context,
+    ) -> Cow<'a, Context> {
+        if !self.needs_context(bucket_policy) {
+            return Cow::Borrowed(further);
+        }
+        let mut conditions = Cow::Borrowed(&*self.conditions);
+        if *further != Context::new() {
+            conditions.to_mut().overlay(further);
+        }
+        conditions
+    }
+
+    /// Converts the caller to the form that the IAM function `decide` takes.
+    pub(super) fn requester(&self) -> Requester<'_> {
+        self.identity.as_deref().into()
+    }
+}

@@ -1,0 +1,60 @@
+//! Errors for denied requests.
+
+use cairn_iam::authorization::{Decision, DenyReason, Request as IamRequest, decide, disclose};
+use cairn_iam::{Identity, Subject};
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
+use http::HeaderValue;
+
+use crate::api_error::ApiError;
+
+/// Whether a caller is an IAM user or a session, not a root or a standalone user with a lasting key.
+pub(super) fn is_iam_principal(identity: &Identity) -> bool {
+    identity.session().is_some() || matches!(identity.subject(), Subject::User(_))
+}
+
+/// Returns the error for a denied action of S3.
+pub(super) fn denied(request: &IamRequest<'_>, reason: &DenyReason) -> ApiError {
+    if *reason == DenyReason::ReservedForOwner {
+        return Code::MethodNotAllowed.into();
+    }
+    let Some(identity) = request.requester.principal() else {
+        return Code::AccessDenied.into();
+    };
+    // The reason must not show an outsider whether the object exists.
+    let is_outsider = request
+        .bucket
+        .is_some_and(|bucket| bucket.writer(identity) != bucket.owner);
+    let without_object = IamRequest {
+        object: None,
+        ..*request
+    };
+    if is_outsider
+        && request.object.is_some()
+        && let Decision::Deny(reason) = decide(&without_object)
+    {
+        return denied(&without_object, &reason);
+    }
+    let message = reason.message(identity, request.action, request.resource);
+    access_denied(identity, &message, disclose(request, reason))
+}
+
+/// Returns `AccessDenied`. Only IAM users and sessions get `message`, because programs of other callers may rely
+/// on the standard text. `denied_by` is the reason if the caller may see it.
+pub(super) fn access_denied(
+    identity: &Identity,
+    message: &str,
+    denied_by: Option<String>,
+) -> ApiError {
+    let mut error = S3Error::new(Code::AccessDenied);
+    if is_iam_principal(identity) {
+        // An object's key may contain characters that XML parsers reject.
+        let is_rejected = |letter: char| matches!(letter, ..' ' | '\u{fffe}' | '\u{ffff}');
+        error = error.replace_message(message.replace(is_rejected, "?"));
+    }
+    let denied_by = denied_by.and_then(|text| HeaderValue::try_from(text).ok());
+    ApiError {
+        denied_by: denied_by.map(Box::new),
+        ..error.into()
+    }
+}

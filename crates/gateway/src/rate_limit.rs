@@ -1,0 +1,46 @@
+//! Rejection of requests beyond the rate of an account or a bucket.
+//!
+//! An account is charged once its signature is verified, and a bucket once it has granted a permission. So
+//! nobody can use up a rate without credentials or rights.
+
+use cairn_iam::Identity;
+use cairn_quota::RateError;
+use cairn_runtime::Tasks;
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
+
+use crate::Gateway;
+use crate::api_error::{ApiError, UnavailableReason};
+
+impl Gateway {
+    /// Starts the task without which the rates of accounts do not apply.
+    pub fn watch_limits(&self, tasks: &Tasks) {
+        self.limits.watch(tasks);
+    }
+
+    /// Counts a request toward the rate of the account that has signed it.
+    ///
+    /// # Errors
+    /// `SlowDown`, or the metadata is unavailable.
+    pub(crate) async fn charge_account(&self, signer: Option<&Identity>) -> Result<(), ApiError> {
+        match signer {
+            Some(signer) => Ok(self.limits.charge_account(&signer.id).await?),
+            None => Ok(()),
+        }
+    }
+}
+
+impl From<RateError> for ApiError {
+    fn from(error: RateError) -> Self {
+        let reason = UnavailableReason::RateLimit;
+        match error {
+            RateError::Exceeded => Self {
+                reason: Some(reason),
+                ..S3Error::new(Code::SlowDown)
+                    .detail("Reason", reason.name())
+                    .into()
+            },
+            RateError::Unavailable(error) => error.into(),
+        }
+    }
+}
