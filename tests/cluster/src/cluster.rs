@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use cairn_dev_tests::caller::Caller;
 use cairn_dev_tests::client::S3Client;
 use cairn_dev_tests::metrics::Scrape;
 use cairn_dev_tests::scratch::Scratch;
@@ -128,6 +129,15 @@ impl Cluster {
     /// Creates a client for each gateway.
     pub fn clients(&self) -> Vec<S3Client> {
         self.description().clients()
+    }
+
+    /// Returns the cluster's root user, once for each gateway.
+    pub fn roots(&self) -> Vec<Caller> {
+        let description = self.description();
+        let gateways = description.of_role(Role::Gateway);
+        gateways
+            .map(|gateway| Caller::new(gateway.address, description.signer()))
+            .collect()
     }
 
     /// Runs the cluster script and returns its standard output.

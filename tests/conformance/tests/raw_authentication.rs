@@ -193,6 +193,7 @@ fn date_header_is_accepted_without_amz_date() {
         .header("date", time.http_date())
         .header("x-amz-content-sha256", empty.clone());
     let canonical = cairn_dev_tests::sign::CanonicalRequest {
+        service: "s3",
         method: request.method,
         path: &request.path,
         query: &request.query,

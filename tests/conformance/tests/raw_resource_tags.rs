@@ -8,21 +8,15 @@ use cairn_dev_tests::xml;
 
 const ACCOUNT: &str = "123456789012";
 
-/// Creates an S3 Control request for the tags of a bucket.
-pub(crate) fn tags_request(method: &'static str, bucket: &str) -> Request {
-    let path = format!("/v20180820/tags/arn%3Aaws%3As3%3A%3A%3A{bucket}");
-    Request::new(method, path).header("x-amz-account-id", ACCOUNT)
-}
-
 fn tag(bucket: &Bucket, keys: &[String]) -> Request {
     let element = |key| format!("<Tag><Key>{key}</Key><Value/></Tag>");
     let tags = keys.iter().map(element).collect::<Vec<_>>().concat();
     let document = format!("<TagResourceRequest><Tags>{tags}</Tags></TagResourceRequest>");
-    tags_request("POST", bucket.name()).body(document)
+    Request::resource_tags("POST", bucket.name()).body(document)
 }
 
 fn listed_keys(bucket: &Bucket) -> Vec<String> {
-    let response = endpoint().exchange(tags_request("GET", bucket.name()));
+    let response = endpoint().exchange(Request::resource_tags("GET", bucket.name()));
     assert_eq!(response.status, 200, "{}", response.text());
     xml::texts(&response.body, "Key")
 }
@@ -38,7 +32,7 @@ fn concurrent_changes_of_tags_are_all_applied() {
     let bucket = Bucket::create_blocking();
     let (old, new) = (numbered("old", 12), numbered("new", 12));
     assert_eq!(endpoint().exchange(tag(&bucket, &old)).status, 204);
-    let untag = |key| tags_request("DELETE", bucket.name()).query("tagKeys", key);
+    let untag = |key| Request::resource_tags("DELETE", bucket.name()).query("tagKeys", key);
     let additions = new.chunks(1).map(|keys| tag(&bucket, keys));
     thread::scope(|scope| {
         for request in additions.chain(old.iter().map(untag)) {
@@ -64,7 +58,7 @@ fn invalid_and_excess_tags_change_nothing() {
     }
     assert_eq!(listed_keys(&bucket), keys);
     // After a tag is removed from a full set, another one can be added immediately.
-    let untag = tags_request("DELETE", bucket.name()).query("tagKeys", &keys[0]);
+    let untag = Request::resource_tags("DELETE", bucket.name()).query("tagKeys", &keys[0]);
     assert_eq!(endpoint().exchange(untag).status, 204);
     assert_eq!(
         endpoint()
@@ -78,7 +72,7 @@ fn invalid_and_excess_tags_change_nothing() {
 fn unsigned_tag_requests_are_denied() {
     let bucket = Bucket::create_blocking();
     for method in ["GET", "POST", "DELETE"] {
-        let request = tags_request(method, bucket.name()).host(&endpoint().host);
+        let request = Request::resource_tags(method, bucket.name()).host(&endpoint().host);
         assert_eq!(endpoint().connect().exchange(&request).status, 403);
     }
 }
@@ -93,9 +87,9 @@ async fn control_requests_and_object_requests_are_kept_apart() {
     };
     let other = Request::new("PUT", "/v20180820/configuration/publicAccessBlock");
     assert_eq!(send(other.header("x-amz-account-id", ACCOUNT)), 501);
-    assert_eq!(send(tags_request("PUT", "name")), 405);
+    assert_eq!(send(Request::resource_tags("PUT", "name")), 405);
     assert_eq!(
-        send(tags_request("PUT", "name").without("x-amz-account-id")),
+        send(Request::resource_tags("PUT", "name").without("x-amz-account-id")),
         200
     );
     assert_eq!(bucket.keys().await, ["v20180820/tags/arn:aws:s3:::name"]);

@@ -28,6 +28,7 @@ pub struct S3Client {
     hosts: Arc<[String]>,
     turn: Arc<AtomicUsize>,
     signer: Signer,
+    token: Option<String>,
     timeout: Duration,
     signs_bodies: bool,
 }
@@ -84,6 +85,7 @@ impl S3Client {
             hosts: hosts.into(),
             turn: Arc::default(),
             signer,
+            token: None,
             timeout: REQUEST_TIMEOUT,
             signs_bodies: true,
         }
@@ -94,6 +96,20 @@ impl S3Client {
     #[must_use]
     pub fn with_unsigned_bodies(mut self) -> Self {
         self.signs_bodies = false;
+        self
+    }
+
+    /// Sets other credentials. The connections stay shared with the client's clones.
+    #[must_use]
+    pub fn with_signer(mut self, signer: Signer) -> Self {
+        self.signer = signer;
+        self
+    }
+
+    /// Sets the session token that is sent with every request.
+    #[must_use]
+    pub fn with_token(mut self, token: Option<String>) -> Self {
+        self.token = token;
         self
     }
 
@@ -228,10 +244,13 @@ impl S3Client {
     }
 
     async fn exchange(&self, request: Request, mut on_piece: impl FnMut(&[u8])) -> SendResult {
-        let request = match (self.signs_bodies, &request.payload) {
+        let mut request = match (self.signs_bodies, &request.payload) {
             (false, None) => request.unsigned(),
             _ => request,
         };
+        if let Some(token) = &self.token {
+            request = request.with("x-amz-security-token", token);
+        }
         let host = self.next_host();
         let request = request.signed(&self.signer, host);
         let response = self.pool.request(outgoing(host, &request)).await;

@@ -51,6 +51,38 @@ impl Response {
         (self.status, self.code().unwrap_or_default())
     }
 
+    /// Returns the response if it reports success.
+    ///
+    /// # Panics
+    /// If the status is not 2xx.
+    #[track_caller]
+    pub fn ok(&self) -> &Self {
+        assert_eq!(self.status / 100, 2, "{} {}", self.status, self.text());
+        self
+    }
+
+    /// Returns the text of the first XML element with this name.
+    ///
+    /// # Panics
+    /// If there is no such element.
+    #[track_caller]
+    pub fn field(&self, element: &str) -> String {
+        let Some(text) = xml::text(&self.body, element) else {
+            panic!("no {element} in: {} {}", self.status, self.text());
+        };
+        text
+    }
+
+    /// Checks that the response is an error with this status and code.
+    ///
+    /// # Panics
+    /// If it is not.
+    #[track_caller]
+    pub fn assert_error(&self, status: u16, code: &str) {
+        let expected = (status, code.to_owned());
+        assert_eq!(self.status_and_code(), expected, "{}", self.text());
+    }
+
     /// Returns the body as text, for messages.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()

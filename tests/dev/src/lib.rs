@@ -1,10 +1,11 @@
 //! Harness of the black-box tests. It starts `cairn dev` as a process, sends S3 requests, and writes content
 //! that can be checked from a seed alone. The harness and the product share no code.
 //!
-//! There are three clients:
+//! There are four clients:
 //!
 //! - [`connection`] sends bytes that no library would send.
 //! - [`client`] is lean enough for load.
+//! - [`caller`] blocks, and also calls IAM and STS.
 //! - The conformance crate adds the AWS SDK, which customers use.
 
 #![expect(
@@ -13,6 +14,7 @@
 )]
 
 pub mod body;
+pub mod caller;
 pub mod checksum;
 pub mod client;
 pub mod connection;
@@ -20,6 +22,7 @@ pub mod inline;
 pub mod ledger;
 pub mod lifecycle;
 pub mod metrics;
+pub mod policy;
 pub mod ports;
 pub mod request;
 pub mod rng;

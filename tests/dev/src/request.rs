@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::checksum::sha256_hex;
-use crate::sign::{CanonicalRequest, Signer, SigningTime, UNSIGNED, encode, encode_query};
+use crate::sign::{CanonicalRequest, S3, Signer, SigningTime, UNSIGNED, encode, encode_query};
 
 /// Parts of a request. The signature does not cover headers that are added after signing.
 #[derive(Clone, Debug)]
@@ -20,6 +20,8 @@ pub struct Request {
     pub body: Bytes,
     /// Value of `x-amz-content-sha256`; `None` for the hash of the body.
     pub payload: Option<String>,
+    /// Service that the request is signed for.
+    pub service: &'static str,
 }
 
 impl Request {
@@ -32,6 +34,7 @@ impl Request {
             headers: Vec::new(),
             body: Bytes::new(),
             payload: None,
+            service: S3,
         }
     }
 
@@ -43,6 +46,12 @@ impl Request {
     /// Creates a request for a key of arbitrary bytes, and encodes them.
     pub fn key_bytes(method: &'static str, bucket: &str, key: &[u8]) -> Self {
         Self::new(method, format!("/{bucket}/{}", encode(key, true)))
+    }
+
+    /// Creates an S3 Control request for the tags of a bucket.
+    pub fn resource_tags(method: &'static str, bucket: &str) -> Self {
+        let path = format!("/v20180820/tags/arn%3Aaws%3As3%3A%3A%3A{bucket}");
+        Self::new(method, path).header("x-amz-account-id", "123456789012")
     }
 
     /// Adds a query parameter. Subresources such as `uploads` have an empty value.
@@ -88,6 +97,13 @@ impl Request {
         self
     }
 
+    /// Sets the service that the request is signed for. The default is `s3`.
+    #[must_use]
+    pub fn service(mut self, service: &'static str) -> Self {
+        self.service = service;
+        self
+    }
+
     /// Excludes the body from the signature.
     #[must_use]
     pub fn unsigned(self) -> Self {
@@ -122,9 +138,11 @@ impl Request {
             None => sha256_hex(&self.body),
         };
         let mut request = self.host(host);
-        request = request
-            .with("x-amz-date", time.stamp())
-            .with("x-amz-content-sha256", payload.clone());
+        request = request.with("x-amz-date", time.stamp());
+        // Clients of IAM and STS sign the hash without sending it.
+        if request.service == S3 || request.payload.is_some() {
+            request = request.with("x-amz-content-sha256", payload.clone());
+        }
         let headers: Vec<(String, String)> = request
             .headers
             .iter()
@@ -134,6 +152,7 @@ impl Request {
         let (authorization, signature) = signer.authorization(
             time,
             CanonicalRequest {
+                service: request.service,
                 method: request.method,
                 path: &request.path,
                 query: &request.query,
@@ -159,15 +178,20 @@ impl Request {
         expires_seconds: &str,
     ) -> Self {
         let mut request = self.host(host);
+        let payload = match request.service {
+            S3 => UNSIGNED.to_owned(),
+            _ => sha256_hex(&request.body),
+        };
         request.query = signer.presigned_query(
             time,
             expires_seconds,
             CanonicalRequest {
+                service: request.service,
                 method: request.method,
                 path: &request.path,
                 query: &request.query,
                 headers: &request.headers,
-                payload: UNSIGNED,
+                payload: &payload,
             },
         );
         if !request.body.is_empty() {

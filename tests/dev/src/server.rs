@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::caller::Caller;
 use crate::client::S3Client;
 use crate::metrics::Scrape;
 use crate::scratch::{Scratch, binaries};
@@ -334,6 +335,38 @@ impl Server {
         let ran = self.admin(&["status", "--json"]);
         assert!(!ran.stdout.is_empty(), "{}", ran.stderr);
         ran.stdout
+    }
+
+    /// Returns the cluster's root user.
+    pub fn root(&self) -> Caller {
+        Caller::new(self.options.s3, signer())
+    }
+
+    /// Creates an account with a number of 12 digits, and returns its root.
+    ///
+    /// # Panics
+    /// If `cairn admin` fails.
+    pub fn add_account(&self, name: &str, number: &str) -> Caller {
+        self.add_with_key(name, &["account", "add", name, "--id", number])
+    }
+
+    /// Creates a standalone user, who owns buckets and needs no policy for them.
+    ///
+    /// # Panics
+    /// If `cairn admin` fails.
+    pub fn add_standalone_user(&self, id: &str) -> Caller {
+        self.add_with_key(id, &["user", "add", id])
+    }
+
+    fn add_with_key(&self, name: &str, command: &[&str]) -> Caller {
+        let (access_key, secret_key) = (format!("{name}key"), format!("{name}-secret"));
+        let file = tempfile::NamedTempFile::new().expect("create a temporary file");
+        std::fs::write(&file, &secret_key).expect("write the secret key");
+        let path = file.path().to_string_lossy();
+        let key = ["--access-key", &access_key, "--secret-key-file", &path];
+        let ran = self.admin(&[command, &key].concat());
+        assert!(ran.status.success(), "{}", ran.stderr);
+        self.root().with_key(&access_key, &secret_key)
     }
 
     /// Runs `cairn admin` with these arguments and the root credentials against this server.

@@ -20,6 +20,9 @@ pub const STREAMING_TRAILER: &str = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"
 /// `x-amz-content-sha256` of an aws-chunked body without chunk signatures, with trailing headers.
 pub const STREAMING_UNSIGNED_TRAILER: &str = "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
 
+/// Service in the credential scope of S3 requests.
+pub const S3: &str = "s3";
+
 /// Credentials and region that sign requests.
 #[derive(Clone, Debug)]
 pub struct Signer {
@@ -38,6 +41,8 @@ pub struct SigningTime(Timestamp);
 /// Parts of a request that a signature covers.
 #[derive(Clone, Copy, Debug)]
 pub struct CanonicalRequest<'a> {
+    /// Service of the credential scope: `s3`, `iam` or `sts`.
+    pub service: &'a str,
     /// Method in upper case.
     pub method: &'a str,
     /// Path as sent, encoded once.
@@ -103,7 +108,7 @@ impl Signer {
         let value = format!(
             "AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={}, Signature={signature}",
             self.access_key,
-            self.scope(time),
+            self.scope(time, request.service),
             signed_headers(request.headers),
         );
         (value, signature)
@@ -117,7 +122,7 @@ impl Signer {
         request: CanonicalRequest<'_>,
     ) -> Vec<(String, String)> {
         let mut query = request.query.to_vec();
-        let credential = format!("{}/{}", self.access_key, self.scope(time));
+        let credential = format!("{}/{}", self.access_key, self.scope(time, request.service));
         for (name, value) in [
             ("X-Amz-Algorithm", "AWS4-HMAC-SHA256".to_owned()),
             ("X-Amz-Credential", credential),
@@ -151,8 +156,8 @@ impl Signer {
 
     /// Signs the Base64 policy of a form with Signature Version 4. Returns the signature and its credential.
     pub fn form_signature(&self, time: SigningTime, policy: &str) -> (String, String) {
-        let credential = format!("{}/{}", self.access_key, self.scope(time));
-        (self.mac(time, policy), credential)
+        let credential = format!("{}/{}", self.access_key, self.scope(time, S3));
+        (self.mac(time, S3, policy), credential)
     }
 
     /// Signs one chunk of an aws-chunked body; `previous` is the signature of the previous chunk.
@@ -160,11 +165,11 @@ impl Signer {
         let text = format!(
             "AWS4-HMAC-SHA256-PAYLOAD\n{}\n{}\n{previous}\n{}\n{}",
             time.stamp(),
-            self.scope(time),
+            self.scope(time, S3),
             sha256_hex(b""),
             sha256_hex(chunk)
         );
-        self.mac(time, &text)
+        self.mac(time, S3, &text)
     }
 
     /// Signs the trailing headers, each formatted as `name:value\n`; `previous` is the signature of the last
@@ -173,14 +178,14 @@ impl Signer {
         let text = format!(
             "AWS4-HMAC-SHA256-TRAILER\n{}\n{}\n{previous}\n{}",
             time.stamp(),
-            self.scope(time),
+            self.scope(time, S3),
             sha256_hex(trailer.as_bytes())
         );
-        self.mac(time, &text)
+        self.mac(time, S3, &text)
     }
 
-    fn scope(&self, time: SigningTime) -> String {
-        format!("{}/{}/s3/aws4_request", time.date(), self.region)
+    fn scope(&self, time: SigningTime, service: &str) -> String {
+        format!("{}/{}/{service}/aws4_request", time.date(), self.region)
     }
 
     fn signature(&self, time: SigningTime, request: CanonicalRequest<'_>) -> String {
@@ -188,16 +193,16 @@ impl Signer {
         let text = format!(
             "AWS4-HMAC-SHA256\n{}\n{}\n{}",
             time.stamp(),
-            self.scope(time),
+            self.scope(time, request.service),
             sha256_hex(canonical.as_bytes())
         );
-        self.mac(time, &text)
+        self.mac(time, request.service, &text)
     }
 
-    fn mac(&self, time: SigningTime, text: &str) -> String {
+    fn mac(&self, time: SigningTime, service: &str, text: &str) -> String {
         let seed = format!("AWS4{}", self.secret_key);
         let mut key = hmac(seed.as_bytes(), time.date().as_bytes());
-        for step in [self.region.as_str(), "s3", "aws4_request"] {
+        for step in [self.region.as_str(), service, "aws4_request"] {
             key = hmac(&key, step.as_bytes());
         }
         hex::encode(hmac(&key, text.as_bytes()))
@@ -318,6 +323,7 @@ mod tests {
         let (_, signature) = signer.authorization(
             time,
             CanonicalRequest {
+                service: S3,
                 method: "GET",
                 path: "/test.txt",
                 query: &[],
@@ -343,6 +349,7 @@ mod tests {
         let (_, signature) = signer.authorization(
             time,
             CanonicalRequest {
+                service: S3,
                 method: "GET",
                 path: "/",
                 query: &pairs(&[("prefix", "J"), ("max-keys", "2")]),
@@ -364,6 +371,7 @@ mod tests {
             time,
             "86400",
             CanonicalRequest {
+                service: S3,
                 method: "GET",
                 path: "/test.txt",
                 query: &[],
@@ -392,6 +400,7 @@ mod tests {
         let (_, seed) = signer.authorization(
             time,
             CanonicalRequest {
+                service: S3,
                 method: "PUT",
                 path: "/examplebucket/chunkObject.txt",
                 query: &[],

@@ -5,7 +5,7 @@ use std::future::Future;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::client::{Outcome, S3Client, outcome};
 use cairn_dev_tests::scratch::Scratch;
-use cairn_dev_tests::server::Options;
+use cairn_dev_tests::server::{Options, Server};
 use tokio::runtime::Runtime;
 
 pub(crate) const KIB: u64 = 1024;
@@ -18,6 +18,17 @@ pub(crate) fn six_disks(label: &str) -> (Scratch, Options) {
     let scratch = Scratch::new(label);
     let options = Options::new(&scratch, scratch.disks(6));
     (scratch, options)
+}
+
+/// Starts a server with one directory and these environment variables.
+pub(crate) fn one_disk_server(label: &str, environment: &[(&str, &str)]) -> (Scratch, Server) {
+    let scratch = Scratch::new(label);
+    let mut options = Options::new(&scratch, scratch.disks(1));
+    for (name, value) in environment {
+        options = options.env(name, value);
+    }
+    let server = Server::start(&options);
+    (scratch, server)
 }
 
 /// Creates a runtime for the clients of a test. It has only two threads, because the server needs the CPU

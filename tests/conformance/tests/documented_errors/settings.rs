@@ -4,7 +4,6 @@ use cairn_conformance::{Bucket, unique_name};
 use cairn_dev_tests::request::Request;
 
 use super::{ErrorCase, ErrorsOf, MALFORMED, bucket_request};
-use crate::raw_resource_tags::tags_request;
 
 const CORS: &str = "<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule>\
                     </CORSConfiguration>";
@@ -38,7 +37,7 @@ fn missing_resource_cases() -> [ErrorCase; 3] {
         ("UntagResource", "DELETE"),
     ];
     operations.map(|(operation, method)| {
-        let request = tags_request(method, &unique_name());
+        let request = Request::resource_tags(method, &unique_name());
         let message = "The specified resource doesn't exist.";
         ErrorsOf(operation).error(request, 404, "NoSuchResource", message)
     })

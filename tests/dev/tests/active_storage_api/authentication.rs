@@ -105,6 +105,7 @@ fn signature_covers_the_body() {
     // Botocore's `SigV4Auth` signs the hash of the body, but does not send it.
     let unsigned = request().host(&host).header("x-amz-date", now.stamp());
     let canonical = CanonicalRequest {
+        service: "s3",
         method: "POST",
         path: &unsigned.path,
         query: &[],

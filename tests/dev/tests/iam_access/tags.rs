@@ -1,0 +1,113 @@
+//! Tags of buckets and objects in the conditions of identity policies. No bucket has a policy.
+
+use cairn_dev_tests::request::Request;
+use cairn_dev_tests::xml;
+
+use super::{Account, allowing, conditional, copy, get, put};
+
+fn team_tag(team: &str) -> String {
+    format!("<Tag><Key>team</Key><Value>{team}</Value></Tag>")
+}
+
+fn set_tags(tags: &str) -> Request {
+    put("/bucket")
+        .query("tagging", "")
+        .body(format!("<Tagging><TagSet>{tags}</TagSet></Tagging>"))
+}
+
+#[test]
+fn changed_bucket_tags_decide_the_next_request() {
+    let account = Account::start(&[]);
+    for key in ["aws:ResourceTag/team", "s3:BucketTag/team"] {
+        account.permit(&[conditional("Allow", "s3:*", key, "red")]);
+        for (team, status) in [("red", 200), ("blue", 403)] {
+            account.root.send(set_tags(&team_tag(team))).ok();
+            let requests = [put("/bucket/key"), get("/bucket/key"), get("/bucket")];
+            assert_eq!(account.statuses(requests), [status; 3], "{key}");
+        }
+    }
+}
+
+#[test]
+fn ceph_dialect_keeps_all_values_of_a_repeated_bucket_tag() {
+    let account = Account::start(&[("CAIRN_S3_DIALECT", "ceph")]);
+    account
+        .root
+        .send(set_tags(&["red", "blue"].map(team_tag).concat()))
+        .ok();
+    account.permit(&[conditional("Allow", "s3:*", "s3:BucketTag/team", "red")]);
+    let values = |request| xml::texts(&account.ann.send(request).ok().body, "Value");
+    assert_eq!(values(get("/bucket").query("tagging", "")), ["blue", "red"]);
+    assert_eq!(values(Request::resource_tags("GET", "bucket")), ["blue"]);
+}
+
+#[test]
+fn policy_can_prescribe_the_tags_that_a_user_gives_and_removes() {
+    let account = Account::start(&[]);
+    account.permit(&[
+        conditional("Allow", "s3:*", "aws:RequestTag/team", "red"),
+        conditional("Allow", "s3:UntagResource", "aws:TagKeys", "red"),
+    ]);
+    for (team, expected) in [("blue", [403; 3]), ("red", [200, 204, 204])] {
+        let document = |root| format!("<{root}><Tags>{}</Tags></{root}>", team_tag(team));
+        let requests = [
+            put("/new").body(document("CreateBucketConfiguration")),
+            Request::resource_tags("POST", "bucket").body(document("TagResourceRequest")),
+            Request::resource_tags("DELETE", "bucket").query("tagKeys", team),
+        ];
+        assert_eq!(account.statuses(requests), expected);
+    }
+}
+
+#[test]
+fn denial_by_object_tag_covers_copies_and_etag_conditions() {
+    let account = Account::start(&[]);
+    account.permit(&[
+        allowing("s3:*"),
+        conditional("Deny", "s3:GetObject", "s3:ExistingObjectTag/team", "blue"),
+    ]);
+    for (tags, status) in [("team=red", 200), ("team=blue", 403)] {
+        let stored = account
+            .root
+            .send(put("/bucket/key").header("x-amz-tagging", tags));
+        let guess = put("/bucket/key").header("if-match", stored.header("etag").unwrap());
+        assert_eq!(
+            account.statuses([get("/bucket/key"), copy("bucket/key"), guess]),
+            [status; 3]
+        );
+    }
+}
+
+#[test]
+fn copying_tags_needs_the_permissions_to_read_and_write_them() {
+    let account = Account::start(&[]);
+    account
+        .root
+        .send(put("/bucket/key").header("x-amz-tagging", "team=red"))
+        .ok();
+    let without_tags = copy("bucket/key").header("x-amz-tagging-directive", "REPLACE");
+    for (action, status) in [
+        ("s3:GetObjectTagging", 403),
+        ("s3:PutObjectTagging", 403),
+        ("s3:*Tagging", 200),
+    ] {
+        account.permit(&["s3:GetObject", "s3:PutObject", action].map(allowing));
+        assert_eq!(
+            account.statuses([copy("bucket/key"), without_tags.clone()]),
+            [status, 200],
+            "{action}"
+        );
+    }
+}
+
+#[test]
+fn tags_that_a_copy_ignores_satisfy_no_condition() {
+    let account = Account::start(&[]);
+    account.permit(&[
+        allowing("s3:GetObject"),
+        conditional("Allow", "s3:Put*", "s3:RequestObjectTag/team", "red"),
+    ]);
+    let ignored = copy("bucket/key").header("x-amz-tagging", "team=red");
+    let applied = ignored.clone().header("x-amz-tagging-directive", "REPLACE");
+    assert_eq!(account.statuses([ignored, applied]), [403, 200]);
+}
