@@ -105,7 +105,7 @@ fn check_objects(server: &Server) {
 }
 
 /// Returns the number of data files and logs that contain `text`.
-fn files_with(options: &Options, text: &str) -> usize {
+pub(crate) fn files_with(options: &Options, text: &str) -> usize {
     let directories = [options.disks.clone(), vec![options.home.clone()]].concat();
     files(&directories)
         .iter()

@@ -62,7 +62,7 @@ async fn names_arns_and_keys_are_unique_among_all_kinds_of_users() {
         ));
     }
     let moved = edit(&cluster.service, &alice, |user| {
-        user.entity.path = "/team/".into()
+        user.entity.path = "/team/".into();
     });
     assert!(is_name_taken(&moved.await));
     cluster
@@ -143,7 +143,7 @@ async fn full_account_can_shrink_and_suspend_and_does_not_limit_others() {
     let service = cluster.process(|config| config.limits.account_bytes = 500);
     let grow = || {
         edit(&service, &user, |user| {
-            user.entity.tags.push(Tag::default())
+            user.entity.tags.push(Tag::default());
         })
     };
     let (quota, limit) = ("BytesPerAccount", 500);

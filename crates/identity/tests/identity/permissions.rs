@@ -24,7 +24,7 @@ async fn team(cluster: &Cluster) -> (User, Group, ManagedPolicy) {
         .await;
     cluster
         .edit(&group, |group| {
-            group.permissions.attached.push(policy.entity.id.clone())
+            group.permissions.attached.push(policy.entity.id.clone());
         })
         .await;
     cluster
@@ -44,7 +44,7 @@ async fn signer_is_resolved_again_only_after_a_change_that_concerns_it() {
     assert!(Arc::ptr_eq(&first, &cluster.signer("alice").await));
     cluster
         .edit(&policy, |policy| {
-            policy.default_version = policy.add_version(DENY.into(), 0)
+            policy.default_version = policy.add_version(DENY.into(), 0);
         })
         .await;
     let second = cluster.signer("alice").await;
@@ -67,7 +67,7 @@ async fn unreadable_record_or_policy_takes_the_permissions_only_of_its_users() {
         let damage = async |id: &str| {
             cluster
                 .write(root_id(), &format!("{damaged}/{id}"), b"\xff")
-                .await
+                .await;
         };
         match damaged {
             "user" => damage(&alice.entity.id).await,

@@ -142,7 +142,7 @@ async fn chained_session_ends_with_everything_that_it_came_from() {
                 "inactive key" => {
                     cluster
                         .edit(&user, |user| user.keys[0].is_active = false)
-                        .await
+                        .await;
                 }
                 "same key again" => {
                     cluster.edit(&user, |user| user.keys.clear()).await;
@@ -157,7 +157,7 @@ async fn chained_session_ends_with_everything_that_it_came_from() {
                 _ => {
                     cluster
                         .edit(&account, |root| root.is_suspended = true)
-                        .await
+                        .await;
                 }
             }
             assert_eq!(
