@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 
 use crate::expiry::ExpiryArgs;
+use crate::identity::IdentityArgs;
 
 /// Load tool for S3 endpoints: open and closed loop, HDR histograms, and the server's own counters.
 #[derive(Debug, Parser)]
@@ -78,6 +79,8 @@ pub(crate) enum Command {
     Encryption(EncryptionArgs),
     /// Measure reads and writes before and while a lifecycle rule expires many objects.
     Expiry(ExpiryArgs),
+    /// Measure the cost of session tokens and of many users with policies, always on a new cluster.
+    Identity(IdentityArgs),
 }
 
 /// Operation of a measurement.

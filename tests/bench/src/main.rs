@@ -18,6 +18,7 @@ mod cluster;
 mod counters;
 mod encryption;
 mod expiry;
+mod identity;
 mod keys;
 mod load;
 mod memory;
@@ -79,6 +80,7 @@ async fn perform(args: Args) -> Result<(), Failure> {
         Command::ActiveStorage(figures) => active_storage::perform(&target, &figures).await?,
         Command::Encryption(rounds) => encryption::perform(&target, &rounds).await?,
         Command::Expiry(expiry) => expiry::perform(&target, &expiry).await?,
+        Command::Identity(sizes) => identity::perform(&sizes).await?,
     };
     report::print(&reports, json)?;
     let failed: u64 = reports.iter().map(report::Report::failed).sum();
