@@ -30,7 +30,7 @@ quota = { bytes = 100, objects = 1 }
 "#;
 
 /// Adds a provisioning file with the content `buckets` to the options of a server.
-fn provisioned(scratch: &Scratch, options: Options, buckets: &str) -> Options {
+pub(crate) fn provisioned(scratch: &Scratch, options: Options, buckets: &str) -> Options {
     let file = scratch.path().join("provision.toml");
     fs::write(&file, buckets).unwrap();
     options.args(&["--provision", file.to_str().unwrap()])
@@ -41,7 +41,7 @@ fn start(scratch: &Scratch) -> Server {
     Server::start(&provisioned(scratch, options, BUCKETS))
 }
 
-fn put(bucket: &str, key: &str, len: u64) -> Request {
+pub(crate) fn put(bucket: &str, key: &str, len: u64) -> Request {
     Request::key("PUT", bucket, key).body(Pattern::of(key, 0, len).bytes())
 }
 

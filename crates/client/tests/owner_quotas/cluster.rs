@@ -27,6 +27,7 @@ use tokio::time::sleep;
 use tonic::Status;
 
 pub(crate) const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
+pub(crate) const LATE_READ_DELAY: Duration = Duration::from_millis(1_400);
 const DATA_GROUPS: u16 = 3;
 
 #[derive(Clone)]
@@ -45,6 +46,8 @@ pub(crate) struct Groups {
     /// Totals that a command has raised above `limit`.
     pub(crate) violations: Vec<Usage>,
     pub(crate) calls: usize,
+    /// Group whose next query is delayed by `LATE_READ_DELAY`.
+    pub(crate) late_read: Option<GroupId>,
     buckets: BTreeSet<(GroupId, BucketId)>,
     random: u64,
 }
@@ -57,6 +60,7 @@ impl Cluster {
             totals: Vec::new(),
             violations: Vec::new(),
             calls: 0,
+            late_read: None,
             buckets: BTreeSet::new(),
             random: seed,
         };
@@ -170,6 +174,10 @@ impl MetadataNode for Cluster {
 
     async fn query(&self, group: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
         self.groups().calls += 1;
+        let late = self.groups().late_read.take_if(|late| *late == group);
+        if late.is_some() {
+            sleep(LATE_READ_DELAY).await;
+        }
         self.delay().await;
         Ok(self.groups().query(group, &query))
     }

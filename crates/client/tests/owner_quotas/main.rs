@@ -22,7 +22,7 @@ use cairn_types::object::{Content, NewObject, ObjectHeaders};
 use cairn_types::settings::{InitialSettings, ObjectSettings, Quota};
 use futures::future::join_all;
 
-use crate::cluster::{Cluster, NOW, meta_node};
+use crate::cluster::{Cluster, LATE_READ_DELAY, NOW, meta_node};
 
 /// Owner of all buckets of a cluster. Its buckets 0, 1 and 2 start in different groups.
 struct Owner {
@@ -210,6 +210,22 @@ async fn many_writers_fill_the_quota_exactly() {
     owner.limit(bytes(500)).await;
     let results = join_all((0..200).map(|key| owner.fits(key % 3, key, 10))).await;
     assert_eq!(results.into_iter().filter(|fits| *fits).count(), 50);
+}
+
+#[tokio::test(start_paused = true)]
+async fn object_that_moves_between_groups_is_not_counted_twice() {
+    let owner = Owner::new(0).await;
+    owner.limit(bytes(100)).await;
+    assert!(owner.fits(0, 0, 50).await);
+    let target = owner.buckets.lookup(&bucket_name(1)).await.unwrap();
+    owner.cluster.groups().late_read = Some(target.group_of(""));
+    // The other writer reads the source before the move, and the target after it.
+    let moving = async {
+        tokio::time::sleep(LATE_READ_DELAY / 3).await;
+        owner.delete(0, 0).await.unwrap();
+        owner.fits(1, 0, 50).await
+    };
+    assert_eq!(tokio::join!(moving, owner.fits(2, 0, 50)), (true, true));
 }
 
 #[tokio::test(start_paused = true)]

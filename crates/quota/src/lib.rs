@@ -1,0 +1,200 @@
+//! Limits on the requests per second of accounts and buckets, for all gateways together.
+//!
+//! The leader of the root group has a token bucket for each limit, and every admitted request uses one of its
+//! tokens. A gateway fetches tokens for the requests that are waiting, and a few more. Tokens never expire, so
+//! none is wasted, and the clocks of gateways do not matter.
+//!
+//! Limits on bytes and objects are enforced by the metadata instead: see [`cairn_types::namespace::quota`].
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use cairn_client::{Buckets, MetaClient, QueryError, Quotas};
+use cairn_runtime::{Metrics, Tasks};
+use cairn_types::account::CanonicalId;
+use cairn_types::id::{BucketId, Epoch};
+use cairn_types::namespace::IDENTITY_VERSION;
+use cairn_types::namespace::quota::OwnerQuotas;
+use cairn_types::settings::Quota;
+use quick_cache::sync::Cache;
+use tokio::sync::Mutex;
+
+/// Interval at which a gateway looks for changed quotas of accounts.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Time for which a request waits for the leader of the root group.
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Minimum time between a call that got too few tokens and the next call. It protects the leader from a flood.
+const EMPTY_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A gateway keeps at most the rate divided by this number as spare tokens.
+const SPARE_DIVISOR: u32 = 50;
+
+/// Maximum number of limits for which a gateway keeps spare tokens.
+const LIMITS_MAX: usize = 10_000;
+
+/// Admits requests within their rates. Clones share everything.
+#[derive(Clone)]
+pub struct RateLimiter {
+    shared: Arc<SharedLimiter>,
+}
+
+/// Reason why a request is not admitted.
+#[derive(Debug, thiserror::Error)]
+pub enum RateError {
+    /// No token is left.
+    #[error("the limit on requests per second is exceeded")]
+    Exceeded,
+    /// The leader of the root group does not reply.
+    #[error("fetch tokens for a limit on requests per second")]
+    Unavailable(#[from] QueryError),
+}
+
+struct SharedLimiter {
+    meta: MetaClient,
+    metrics: Metrics,
+    accounts: ArcSwap<OwnerQuotas>,
+    /// Tokens by subject and rate. The lock is held during a call for more, so that requests share the call.
+    tokens: Cache<(Subject, NonZeroU32), Arc<Mutex<Tokens>>>,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Subject {
+    Account(CanonicalId),
+    Bucket(BucketId),
+}
+
+#[derive(Default)]
+struct Tokens {
+    count: u32,
+    /// Time before which no further tokens are fetched, on the monotonic clock.
+    next_call_at: Duration,
+}
+
+impl RateLimiter {
+    /// Creates a limiter. The rates of accounts apply only after a call of `watch`.
+    pub fn new(meta: MetaClient, metrics: Metrics) -> Self {
+        let accounts = OwnerQuotas {
+            epoch: Epoch::new(0),
+            quotas: BTreeMap::new(),
+        };
+        let shared = Arc::new(SharedLimiter {
+            meta,
+            metrics,
+            accounts: ArcSwap::from_pointee(accounts),
+            tokens: Cache::new(LIMITS_MAX),
+        });
+        Self { shared }
+    }
+
+    /// Starts the task that follows the quotas of accounts. While it fails, the last known rates apply.
+    pub fn watch(&self, tasks: &Tasks) {
+        let shared = Arc::clone(&self.shared);
+        tasks.spawn_essential("watch quotas", async move {
+            let quotas = Quotas::new(Buckets::new(shared.meta.clone()));
+            loop {
+                if let Err(error) = shared.refresh(&quotas).await {
+                    tracing::debug!(%error, "failed to refresh the quotas of accounts");
+                }
+                tokio::time::sleep(REFRESH_INTERVAL).await;
+            }
+        });
+    }
+
+    /// Returns the last known quota of an account or a standalone user.
+    pub fn quota_of(&self, owner: &CanonicalId) -> Quota {
+        let accounts = self.shared.accounts.load();
+        accounts.quotas.get(owner).copied().unwrap_or_default()
+    }
+
+    /// Counts a request toward the rate of an account or a standalone user. Does not wait if there is no limit.
+    ///
+    /// # Errors
+    /// The request must be rejected.
+    pub async fn charge_account(&self, owner: &CanonicalId) -> Result<(), RateError> {
+        match self.quota_of(owner).requests_per_second {
+            Some(rate) => Box::pin(self.shared.charge(Subject::Account(owner.clone()), rate)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Counts a request toward the rate in the quota of a bucket. Does not wait if there is no limit.
+    ///
+    /// # Errors
+    /// The request must be rejected.
+    pub async fn charge_bucket(&self, bucket: BucketId, quota: Quota) -> Result<(), RateError> {
+        match quota.requests_per_second {
+            Some(rate) => Box::pin(self.shared.charge(Subject::Bucket(bucket), rate)).await,
+            None => Ok(()),
+        }
+    }
+}
+
+impl std::fmt::Debug for RateLimiter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RateLimiter").finish_non_exhaustive()
+    }
+}
+
+impl SharedLimiter {
+    async fn refresh(&self, quotas: &Quotas) -> Result<(), QueryError> {
+        let known = self.accounts.load().epoch;
+        // Metadata nodes of older releases reject the query.
+        let is_supported = known.get() > 0 || self.meta.apply_version().await? >= IDENTITY_VERSION;
+        if is_supported && let Some(changed) = quotas.fetch_all(known).await? {
+            self.accounts.store(Arc::new(changed));
+        }
+        Ok(())
+    }
+
+    async fn charge(&self, subject: Subject, rate: NonZeroU32) -> Result<(), RateError> {
+        let clock = self.meta.clock();
+        let deadline = clock.monotonic() + TOKEN_TIMEOUT;
+        let key = (subject, rate);
+        let create = || Ok::<_, RateError>(Arc::default());
+        let lock = self.tokens.get_or_insert_with(&key, create)?;
+        let mut tokens = lock.lock().await;
+        // The cache has one reference, and each waiting request has another.
+        let waiting = u32::try_from(Arc::strong_count(&lock) - 1).unwrap_or(u32::MAX);
+        let wanted = waiting.max(1).saturating_add(rate.get() / SPARE_DIVISOR);
+        if tokens.count == 0 && clock.monotonic() >= tokens.next_call_at {
+            let meta = self.meta.with_deadline(deadline);
+            let (granted, wait) = meta.take_tokens(&key.0.name(), rate, wanted).await?;
+            tokens.count = granted;
+            if granted < wanted {
+                tokens.next_call_at = clock.monotonic() + wait.max(EMPTY_INTERVAL);
+            }
+        }
+        // Tokens of requests that were cancelled while they waited are dropped here.
+        let Some(left) = tokens.count.min(wanted).checked_sub(1) else {
+            let labels = [("limit", key.0.kind())];
+            self.metrics
+                .counter("cairn_http_throttled_requests_total", &labels)
+                .inc();
+            return Err(RateError::Exceeded);
+        };
+        tokens.count = left;
+        Ok(())
+    }
+}
+
+impl Subject {
+    const fn kind(&self) -> &'static str {
+        match self {
+            Self::Account(_) => "account",
+            Self::Bucket(_) => "bucket",
+        }
+    }
+
+    /// Returns the name of the token bucket at the leader.
+    fn name(&self) -> String {
+        match self {
+            Self::Account(owner) => format!("account/{}", owner.as_str()),
+            Self::Bucket(bucket) => format!("bucket/{bucket}"),
+        }
+    }
+}
