@@ -10,7 +10,7 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::wait;
 
 const ARGUMENTS: [&str; 4] = ["--meta=3", "--storage=1", "--gateways=2", "--profile=1+0"];
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 fn root_leader(cluster: &Cluster) -> String {
     let status = cluster.wait_for_status("leaders", Status::is_led);
