@@ -256,6 +256,7 @@ async fn shards_of_a_write_above_the_quota_are_removed() {
     let quota = SettingChange::Quota(Quota {
         bytes: Some(500_000),
         objects: None,
+        requests_per_second: None,
     });
     let buckets = cluster.engine.buckets();
     buckets
