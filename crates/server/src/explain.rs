@@ -2,6 +2,7 @@
 
 mod caller;
 mod conditions;
+mod sign_on;
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use cairn_admin::explain::{Explainer, Explanation, Question, Statement};
 use cairn_admin::manage::ChangeError;
 use cairn_client::{Buckets, MetaClient};
-use cairn_iam::authorization::Decision;
+use cairn_iam::authorization::{Decision, TrustCaller};
 use cairn_iam::context::Context;
 use cairn_iam::{Action, Arn, Identity, Resource};
 use cairn_identity::{Directory, IdentityService, ManagedPolicy};
@@ -20,7 +21,7 @@ use cairn_types::name::{BucketName, ObjectKey};
 use crate::config::S3Section;
 use caller::Caller;
 
-/// Actions that the trust policy of a role decides.
+/// Actions of signed requests that the trust policy of a role decides.
 const TRUST_ACTIONS: [Action; 3] = [
     Action::new("sts:AssumeRole"),
     Action::new("sts:TagSession"),
@@ -51,22 +52,31 @@ impl Decider {
     async fn explain(&self, question: Question) -> Result<Explanation, ChangeError> {
         let action = parse_action(&question.action)?;
         let directory = self.identities.latest().await?;
-        let caller = Caller::find(&self.identities, &directory, &question.user)?;
+        let (user, resource) = (question.user.as_str(), question.resource.as_str());
+        let federated = sign_on::find_user(user, action, resource)?;
+        let caller = match federated {
+            Some(_) => Caller::UNSIGNED,
+            None => Caller::find(&self.identities, &directory, user)?,
+        };
         let (identity, now) = (caller.identity.as_ref(), self.meta.clock().now());
         let keys =
             conditions::complete(question.context, action, identity.is_some(), &self.s3, now)?;
         let context = conditions::parse(&keys)?;
         let (decision, resource) = if is_of_s3(action) {
-            self.decide_s3(identity, action, &question.resource, &context)
-                .await?
+            self.decide_s3(identity, action, resource, &context).await?
         } else {
-            let identity =
-                identity.ok_or_else(|| refused(format!("{action} needs a signed request")))?;
-            let decision = decide_iam(&directory, identity, action, &question.resource, &context)?;
-            (decision, question.resource)
+            let sender = identity
+                .map(TrustCaller::Signed)
+                .or(federated.as_ref().map(TrustCaller::Web));
+            let sender =
+                sender.ok_or_else(|| refused(format!("{action} needs a signed request")))?;
+            (
+                decide_iam(&directory, sender, action, resource, &context)?,
+                resource.to_owned(),
+            )
         };
         let request = Explanation {
-            principal: identity.map_or("anonymous", Identity::arn).to_owned(),
+            principal: identity.map_or(user, Identity::arn).to_owned(),
             action: action.to_string(),
             resource,
             context: keys,
@@ -148,7 +158,7 @@ impl Decider {
 /// Decides an action of IAM or STS.
 fn decide_iam(
     directory: &Directory,
-    identity: &Identity,
+    caller: TrustCaller<'_>,
     action: Action,
     resource: &str,
     context: &Context,
@@ -161,22 +171,25 @@ fn decide_iam(
             "the resource must be * or an ARN such as arn:aws:iam::000000000000:role/NAME, not {resource:?}"
         )));
     }
-    if !TRUST_ACTIONS.contains(&action) {
+    if let TrustCaller::Signed(identity) = caller
+        && !TRUST_ACTIONS.contains(&action)
+    {
         return Ok(cairn_identity_api::explain(
             directory, identity, action, resource, context,
         ));
     }
-    sts::explain_assume_role(directory, identity, action, resource, context)?
+    sts::explain_assume_role(directory, caller, action, resource, context)?
         .ok_or_else(|| ChangeError::NoSuch(format!("role {resource} does not exist")))
 }
 
 fn parse_action(typed: &str) -> Result<Action, ChangeError> {
-    let signed = ApiAction::all().filter(|action| action.needs_signature());
-    let mut others = signed.map(ApiAction::permission).chain(TRUST_ACTIONS);
+    let mut others = ApiAction::all()
+        .map(ApiAction::permission)
+        .chain(TRUST_ACTIONS);
     let found = Action::s3(typed)
         .or_else(|| others.find(|action| action.as_str().eq_ignore_ascii_case(typed)));
     found.ok_or_else(|| refused(format!(
-        "cannot explain the action {typed:?}: name one that a user can sign, as policies spell it, such as s3:GetObject, \
+        "cannot explain the action {typed:?}: name one of S3, IAM or STS as policies spell it, such as s3:GetObject, \
          s3:ListBucket, iam:CreateUser or sts:AssumeRole"
     )))
 }

@@ -181,10 +181,7 @@ fn only_the_root_key_reaches_the_admin_api_and_the_test_controls() {
     for (caller, status) in [(user, 403), (session, 403), (account, 403), (root, 200)] {
         for path in ["/admin/v1/accounts", "/admin/v1/stop", "/_cairn/faults"] {
             let request = Request::new("GET", path).service("cairn-admin");
-            let request = request
-                .header("x-amz-content-sha256", "UNSIGNED-PAYLOAD")
-                .unsigned();
-            let response = caller.at(server.options().console).send(request);
+            let response = caller.at(server.options().console).send(request.unsigned());
             assert_eq!(response.status, status, "{} {path}", caller.arn());
         }
     }

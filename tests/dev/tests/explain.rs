@@ -155,6 +155,35 @@ fn every_kind_of_caller_gets_the_decision_of_the_real_request() {
 }
 
 #[test]
+fn sign_on_is_decided_by_the_provider_and_the_claims() {
+    let (_scratch, server) = one_disk_server("explain-sign-on", &[]);
+    let oidc = "arn:aws:iam::000000000000:oidc-provider/login.invalid/Corp";
+    let ways = [
+        (
+            oidc,
+            "sts:AssumeRoleWithWebIdentity",
+            "login.invalid/Corp:groups",
+        ),
+        ("ldap", "sts:AssumeRoleWithLDAPIdentity", "ldap:groups"),
+    ];
+    let trust = document(&ways.map(|(provider, action, key)| {
+        format!(
+            "'Effect':'Allow','Principal':{{'Federated':'{provider}'}},'Action':'{action}',\
+         'Condition':{{'ForAnyValue:StringEquals':{{'{key}':'staff'}}}}"
+        )
+    }));
+    let parameters = [("RoleName", "reader"), ("AssumeRolePolicyDocument", &trust)];
+    server.root().iam("CreateRole", &parameters).ok();
+    for (index, (provider, action, key)) in ways.into_iter().enumerate() {
+        let guest = format!("{provider} {action} {ROLE} --context {key}=guests");
+        assert_eq!(explain(&server, &guest)["allowed"], false);
+        let staff = explain(&server, &format!("{guest} {key}=staff"));
+        assert_eq!(staff["allowed"], true);
+        assert_eq!(staff["statement"]["index"], index);
+    }
+}
+
+#[test]
 fn mistake_in_the_question_is_an_error_and_not_a_denial() {
     let (_scratch, server) = one_disk_server("explain-mistakes", &[]);
     for (question, reason) in [
@@ -164,6 +193,7 @@ fn mistake_in_the_question_is_an_error_and_not_a_denial() {
         ("root s3:GetObject photos/a", "photos does not exist"),
         ("root iam:GetUser alice", "an ARN"),
         (&format!("root sts:AssumeRole {ROLE}"), "does not exist"),
+        ("root sts:AssumeRoleWithWebIdentity *", "OIDC provider"),
         ("anonymous iam:ListUsers *", "signed"),
         ("root iam:ListUsers * --context aws:SorceIp=1", "SorceIp"),
         ("root iam:ListUsers * --context aws:SourceIp=1", "address"),

@@ -2,7 +2,7 @@
 
 use cairn_iam::authorization::{Decision, TrustCaller, TrustRequest, decide_trust};
 use cairn_iam::context::Context;
-use cairn_iam::{Action, Arn, ArnKind, Identity};
+use cairn_iam::{Action, Arn, ArnKind};
 use cairn_identity::{Directory, IdentityError, Role, Tag};
 
 use super::request::SessionRequest;
@@ -64,18 +64,18 @@ impl<'a> Applicant<'a> {
     }
 }
 
-/// Decides one action of an `AssumeRole` call as the call itself does. Returns `None` if the role does not exist.
+/// Decides one action of a call for a role as the call itself does. Returns `None` if the role does not exist.
 ///
 /// # Errors
 /// When the role's trust policy cannot be read.
 pub fn explain_assume_role(
     directory: &Directory,
-    identity: &Identity,
+    caller: TrustCaller<'_>,
     action: Action,
     role_arn: &str,
     context: &Context,
 ) -> Result<Option<Decision>, IdentityError> {
-    let (role, caller) = (directory.by_arn(role_arn), TrustCaller::Signed(identity));
+    let role = directory.by_arn(role_arn);
     role.map(|role| decide(directory, role, caller, action, context))
         .transpose()
 }

@@ -7,13 +7,18 @@ use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService, Role, User};
 
 /// Caller of a described request.
 pub(super) struct Caller {
-    /// `None` for an anonymous caller.
+    /// `None` for a caller without a signature.
     pub(super) identity: Option<Identity>,
     /// Reason why the caller's requests are rejected before any policy is read.
     pub(super) rejection: Option<&'static str>,
 }
 
 impl Caller {
+    pub(super) const UNSIGNED: Self = Self {
+        identity: None,
+        rejection: None,
+    };
+
     /// Takes `typed` for the first of these that exists: `anonymous` or `root`, an ARN, the name of a user, an
     /// access key, an account.
     pub(super) fn find(
@@ -32,12 +37,7 @@ impl Caller {
             ))
         };
         match typed {
-            "anonymous" => {
-                return Ok(Self {
-                    identity: None,
-                    rejection: None,
-                });
-            }
+            "anonymous" => return Ok(Self::UNSIGNED),
             "root" => return Ok(root()),
             _ => {}
         }

@@ -12,6 +12,7 @@ use super::{EXIT_PROBLEMS, print, request};
 #[derive(Debug, Args)]
 pub(crate) struct ExplainArguments {
     /// Caller: the name or ARN of a user, the ARN of a role, an account, an access key, `root` or `anonymous`.
+    /// For a single sign-on, the ARN of the OIDC provider, or `ldap`.
     user: String,
     /// Action as policies spell it, such as `s3:GetObject`, `iam:CreateUser` or `sts:AssumeRole`.
     action: String,
