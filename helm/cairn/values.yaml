@@ -64,6 +64,44 @@ tiers: {}
 #    secretKeyEntry: secret-key
 #    caEntry: ""
 
+# Lets pods exchange the tokens of their service accounts for temporary keys: see "Pods without keys" in
+# docs/kubernetes.md. The gateways then get a token of their own, to fetch the issuer's keys from the API server.
+podIdentity:
+  enabled: false
+  # `kubectl get --raw /.well-known/openid-configuration` shows it. By default
+  # https://kubernetes.default.svc.CLUSTER_DOMAIN. List a public issuer, as of EKS, GKE or AKS, under `oidc` instead.
+  issuer: ""
+  audiences: [sts.amazonaws.com]
+  # Binds the gateways to the ClusterRole system:service-account-issuer-discovery. Kubernetes gives it to all
+  # service accounts, so this is needed only if your cluster has taken that away.
+  bindDiscoveryRole: false
+
+# OIDC providers by name, which the roles of all accounts can trust.
+oidc: {}
+#  corp:
+#    issuer: https://login.example.com/realms/corp
+#    audiences: [cairn]
+#    # Server to contact in place of that of the issuer, such as a Service.
+#    address: ""
+#    # Your own Secret, and its entries with the certificate of a private CA, a bearer token for the provider,
+#    # or a fixed key set.
+#    existingSecret: ""
+#    caEntry: ""
+#    tokenEntry: ""
+#    jwksEntry: ""
+
+# Directory for logins with a password. Its further settings, such as filters, go under common.settings.ldap.
+ldap:
+  # Such as ldaps://ldap.example.com.
+  url: ""
+  userBase: ""
+  # Account that searches the directory; "" searches anonymously.
+  bindDn: ""
+  # Your own Secret, and its entries with the password of bindDn and, for a private CA, with the CA's certificate.
+  existingSecret: ""
+  passwordEntry: password
+  caEntry: ""
+
 # Metadata nodes: one StatefulSet. Also accepts all keys of `common`.
 meta:
   # 3 survive the loss of one, 5 of two. The number can be raised later, but not lowered.
@@ -250,9 +288,11 @@ s3:
     issuerRef: {}
     dnsNames: []
 
-# Users and buckets that must exist, as in docs/provisioning.md. The gateways apply changes without a restart.
-# Nothing is deleted unless its entry has `absent: true`.
+# Accounts, users and buckets that must exist, as in docs/provisioning.md. The gateways apply changes without a
+# restart. Nothing is deleted unless its entry has `absent: true`.
 provisioning:
+  accounts: []
+  #  - {id: "111122223333", name: acme, access_key: acme-root, secret_key: choose-a-long-secret}
   users: []
   #  - {id: app, access_key: app-key, secret_key: choose-a-long-secret}
   buckets: []
@@ -320,7 +360,7 @@ console:
   exposedPaths: [/admin/v1, /-/writable]
 
 # Metadata and storage nodes accept calls only from the pods of this release. Server pods may connect only to each
-# other, to DNS, to the ports of Vault and of the tiers, and for their zone to the Kubernetes API.
+# other, to DNS, to the ports of Vault, tiers and identity providers, and to the Kubernetes API if they need it.
 networkPolicy:
   enabled: true
   # Peers that may use the S3 API, including your ingress controller. If the list is empty, all may. With an

@@ -70,7 +70,7 @@ class Objects(Case):
         self.assertEqual(replicas, {"cairn-meta": 3, "cairn-storage-main": 4, "cairn-gateway": 2})
         self.assertLess(mebibytes, 2048)
 
-    def test_all_pods_are_restricted_and_servers_have_no_token(self) -> None:
+    def test_all_pods_are_restricted_and_have_a_token_only_if_they_need_one(self) -> None:
         for name, release in matrix().items():
             for owner, pod in release.pods():
                 with self.subTest(values=name, pod=owner["metadata"]["name"]):
@@ -82,7 +82,8 @@ class Objects(Case):
                         restricted = {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True}
                         self.assertEqual(container["securityContext"], restricted | {"capabilities": {"drop": ["ALL"]}})
                         has_token = any(mount["name"] == "token" for mount in container.get("volumeMounts", []))
-                        self.assertEqual(has_token, container["name"] in ("setup", "renew", "zone"))
+                        verifies_pods = (name, owner["kind"]) == ("identity", "Deployment")
+                        self.assertEqual(has_token, verifies_pods or container["name"] in ("setup", "renew", "zone"))
 
     def test_every_pod_has_one_network_policy_and_an_existing_service_account(self) -> None:
         for name, release in matrix().items():
@@ -174,8 +175,26 @@ class Objects(Case):
             usual = matrix()["defaults"].get(*policy)["spec"]["egress"]
             self.assertEqual(release.get(*policy)["spec"]["egress"], usual + added)
 
-    def test_values_of_a_chart_without_encryption_render_the_defaults(self) -> None:
-        reused = render({"encryption": None, "vault": None, "tiers": None})
+    def test_only_gateways_reach_the_identity_providers(self) -> None:
+        release, usual = matrix()["identity"], matrix()["defaults"]
+        spec = pod_of(release.get("Deployment", "cairn-gateway"))["spec"]
+        settings = {
+            "CAIRN_OIDC_KUBERNETES_ISSUER": "https://kubernetes.default.svc.cluster.local",
+            "CAIRN_OIDC_PUBLIC_AUDIENCES": "cairn,other",
+            "CAIRN_OIDC_IN_HOUSE_CA_FILE": "/etc/cairn/oidc-in-house/tls.crt",
+            "CAIRN_LDAP_BIND_PASSWORD_FILE": "/etc/cairn/ldap/password",
+        }
+        self.assertLessEqual(settings.items(), variables(spec["containers"][0]).items())
+        self.assertNotIn("own-", json.dumps(release.of_kind("StatefulSet")))
+        [subject] = release.get("ClusterRoleBinding", f"cairn:{NAMESPACE}:cairn-issuer-discovery")["subjects"]
+        self.assertEqual(subject["name"], spec["serviceAccountName"])
+        for role, expected in (("gateway", {443, 636, 6443, 8443, 9443, 16443}), ("meta", set()), ("storage", set())):
+            rules, before = (one.get("NetworkPolicy", f"cairn-{role}")["spec"]["egress"] for one in (release, usual))
+            self.assertEqual({port["port"] for rule in rules if rule not in before for port in rule["ports"]}, expected)
+
+    def test_values_of_earlier_charts_render_the_defaults(self) -> None:
+        newer = dict.fromkeys(("encryption", "vault", "tiers", "podIdentity", "oidc", "ldap"))
+        reused = render(newer | {"provisioning": {"accounts": None}})
         self.assertCountEqual(reused.objects, matrix()["defaults"].objects)
 
 
@@ -203,8 +222,14 @@ class Refusals(Case):
 
     def test_contradictory_and_incomplete_values_are_refused(self) -> None:
         twice = {"storage": {"groups": [{"name": "a", "replicas": 2, "size": "1Gi"}] * 2}}
+        provider = {"issuer": "https://login.invalid", "audiences": ["cairn"]}
         self.refuses(
             (twice, "two entries with the name a"),
+            ({"oidc": {"corp": provider | {"audiences": []}}}, "audiences"),
+            ({"oidc": {"corp": provider | {"caEntry": "ca.crt"}}}, "oidc.corp.existingSecret"),
+            ({"oidc": {"kubernetes": provider}, "podIdentity": {"enabled": True}}, "another name"),
+            ({"ldap": {"url": "ldaps://directory.invalid"}}, "ldap.userBase"),
+            ({"ldap": {"bindDn": "cn=cairn"}}, "ldap.existingSecret"),
             ({"gateway": {"autoscaling": {"enabled": True, "minReplicas": 11}}}, "greater than maxReplicas"),
             ({"rootKeys": {"accessKey": "admin"}}, "Set both"),
             ({"vault": {"address": "https://vault.invalid"}}, "Set both vault.address and vault.existingSecret"),
@@ -490,6 +515,8 @@ class Servers(Case):
         api.put_secret("own-s3", files_in(https))
         api.put_secret("own-vault", files_in(https) | {"token": b"a-token"})
         api.put_secret("own-tier", files_in(https) | {"secret-key": b"a-long-secret"})
+        api.put_secret("own-provider", files_in(https))
+        api.put_secret("own-directory", files_in(https) | {"password": b"a-long-secret"})
         api.put_secret("own-root", {"user": b"admin", "password": b"a-long-secret"})
         api.put_secret("own-master-key", {"master.key": b"0123456789abcdef" * 4})
         api.put_secret("own-provisioning", {"provisioning.yaml": b"buckets: [photos]"})

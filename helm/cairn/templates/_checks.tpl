@@ -88,13 +88,30 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
   {{- if ne (empty .address) (empty .existingSecret) }}{{ fail "Set both vault.address and vault.existingSecret, or neither." }}{{ end -}}
 {{- end -}}
 {{- with .Values.provisioning -}}
-  {{- if and .existingSecret (or .users .buckets) -}}
-    {{- fail "provisioning.existingSecret replaces provisioning.users and provisioning.buckets: move them into its file." -}}
+  {{- if and .existingSecret (or .accounts .users .buckets) -}}
+    {{- fail "provisioning.existingSecret replaces provisioning.accounts, users and buckets: move them into its file." -}}
   {{- end -}}
 {{- end -}}
 {{- with .Values.s3.tls -}}
   {{- if and .existingSecret .issuerRef }}{{ fail "Set either s3.tls.existingSecret or s3.tls.issuerRef, not both." }}{{ end -}}
   {{- if and .dnsNames (not .issuerRef) }}{{ fail "s3.tls.dnsNames has no effect without s3.tls.issuerRef." }}{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{- define "cairn.checkIdentity" -}}
+{{- if and (.Values.podIdentity).enabled (.Values.oidc).kubernetes -}}
+  {{- fail "podIdentity adds the provider kubernetes: give the entry of oidc another name." -}}
+{{- end -}}
+{{- range $name, $_ := .Values.oidc -}}
+  {{- if ne (empty .existingSecret) (empty (or .caEntry .tokenEntry .jwksEntry)) -}}
+    {{- fail (printf "Set oidc.%s.existingSecret together with caEntry, tokenEntry or jwksEntry." $name) -}}
+  {{- end -}}
+{{- end -}}
+{{- with .Values.ldap -}}
+  {{- if ne (empty .url) (empty .userBase) }}{{ fail "Set both ldap.url and ldap.userBase, or neither." }}{{ end -}}
+  {{- if ne (empty .existingSecret) (empty (or .bindDn .caEntry)) -}}
+    {{- fail "Set ldap.existingSecret together with bindDn or caEntry." -}}
+  {{- end -}}
 {{- end -}}
 {{- end }}
 

@@ -127,12 +127,13 @@ podAntiAffinity:
 {{- $values := $root.Values -}}
 {{- $name := include "cairn.name" $root -}}
 {{- $servesS3 := has $role (list "gateway" "dev") -}}
+{{- $verifiesPods := and $servesS3 ($values.podIdentity).enabled -}}
 {{- /* Secrets are mounted as directories, because files with a subPath are never updated. */ -}}
 {{- $secrets := dict -}}
 {{- if ne $role "storage" -}}
   {{- with include "cairn.masterKeySecret" $root }}{{ $_ := set $secrets "master-key" . }}{{ end -}}
 {{- end -}}
-{{- range include "cairn.remotes" (list $root $role) | fromYaml }}{{ $_ := set $secrets .volume .secret }}{{ end -}}
+{{- range include "cairn.remotes" (list $root $role) | fromYaml }}{{ if .secret }}{{ $_ := set $secrets .volume .secret }}{{ end }}{{ end -}}
 {{- if $servesS3 -}}
   {{- $_ := set $secrets "provisioning" ($values.provisioning.existingSecret | default (printf "%s-provisioning" $name)) -}}
   {{- with include "cairn.s3Secret" $root }}{{ $_ = set $secrets "s3-tls" . }}{{ end -}}
@@ -234,6 +235,9 @@ spec:
         {{- if $workload.readsZone }}
         - {name: zone, mountPath: /etc/cairn/zone, readOnly: true}
         {{- end }}
+        {{- if $verifiesPods }}
+        {{- include "cairn.tokenMount" . | nindent 8 }}
+        {{- end }}
         {{- with $workload.extraVolumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -257,6 +261,8 @@ spec:
       emptyDir: {}
     - name: scripts
       configMap: {name: {{ $name }}-scripts}
+    {{- end }}
+    {{- if or $workload.readsZone $verifiesPods }}
     {{- include "cairn.tokenVolume" . | nindent 4 }}
     {{- end }}
     {{- with $workload.extraVolumes }}

@@ -1,9 +1,9 @@
 {{/*
-Servers outside the release that a role calls: Vault and the cold tiers. Arguments: the root context and the role.
-The result maps a section of the settings to:
+Servers outside the release that a role calls: Vault, cold tiers and identity providers. Arguments: the root context
+and the role. The result maps a section of the settings to:
 
-url       URL of the server
-secret    Secret with the credentials
+url       URL of the server, if the NetworkPolicy must open its port
+secret    Secret with the credentials, if there are any
 volume    name of that Secret's volume, which is mounted under /etc/cairn
 settings  settings of the section
 
@@ -29,6 +29,9 @@ vault:
     {{- end }}
 {{- end }}
 {{- end }}
+{{- if has (last .) (list "gateway" "dev") }}
+{{ include "cairn.identityProviders" $values }}
+{{- end }}
 {{- if has (last .) (list "meta" "dev") }}
 {{- range $name, $_ := $values.tiers }}
 tiers_{{ replace "-" "_" $name }}:
@@ -50,7 +53,58 @@ tiers_{{ replace "-" "_" $name }}:
 {{- end }}
 {{- end }}
 
+{{/* The identity providers among cairn.remotes. The argument is the values. */}}
+{{- define "cairn.identityProviders" -}}
+{{- if (.podIdentity).enabled }}
+oidc_kubernetes:
+  settings:
+    issuer: {{ .podIdentity.issuer | default (print "https://kubernetes.default.svc." .clusterDomain) | quote }}
+    audiences: {{ .podIdentity.audiences | default (list "sts.amazonaws.com") | join "," | quote }}
+    address: https://kubernetes.default.svc
+    ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
+    token_file: /var/run/secrets/kubernetes.io/serviceaccount/token
+{{- end }}
+{{- range $name, $_ := .oidc }}
+oidc_{{ replace "-" "_" $name }}:
+  {{- if not .jwksEntry }}
+  url: {{ .address | default .issuer | quote }}
+  {{- end }}
+  secret: {{ quote .existingSecret }}
+  volume: oidc-{{ $name }}
+  settings:
+    issuer: {{ quote .issuer }}
+    audiences: {{ join "," .audiences | quote }}
+    {{- with .address }}
+    address: {{ quote . }}
+    {{- end }}
+    {{- range $setting, $entry := dict "ca_file" .caEntry "token_file" .tokenEntry "jwks_file" .jwksEntry }}
+    {{- with $entry }}
+    {{ $setting }}: /etc/cairn/oidc-{{ $name }}/{{ . }}
+    {{- end }}
+    {{- end }}
+{{- end }}
+{{- if (.ldap).url }}
+{{- with .ldap }}
+ldap:
+  url: {{ quote .url }}
+  secret: {{ quote .existingSecret }}
+  volume: ldap
+  settings:
+    url: {{ quote .url }}
+    user_base: {{ quote .userBase }}
+    {{- if .bindDn }}
+    bind_dn: {{ quote .bindDn }}
+    bind_password_file: /etc/cairn/ldap/{{ .passwordEntry | default "password" }}
+    {{- end }}
+    {{- with .caEntry }}
+    ca_file: /etc/cairn/ldap/{{ . }}
+    {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Port of the URL that is the argument. */}}
 {{- define "cairn.port" -}}
-{{ regexFind ":[0-9]+/?$" . | trimAll ":/" | default (ternary 443 80 (hasPrefix "https" .)) }}
+{{- $url := urlParse . -}}
+{{ regexFind ":[0-9]+$" $url.host | trimPrefix ":" | default (get (dict "http" 80 "https" 443 "ldap" 389 "ldaps" 636) $url.scheme) }}
 {{- end }}

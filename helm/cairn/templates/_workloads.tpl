@@ -77,5 +77,8 @@ pods are stopped: this allows half the parity. With one parity shard, writes go 
 
 {{/* Content of the provisioning file. */}}
 {{- define "cairn.provisioning" -}}
-{{ pick .Values.provisioning "users" "buckets" | toPrettyJson }}
+{{- $file := pick .Values.provisioning "users" "buckets" -}}
+{{- /* Gateways of earlier releases refuse the key, and they read the file during an upgrade. */ -}}
+{{- with .Values.provisioning.accounts }}{{ $_ := set $file "accounts" . }}{{ end -}}
+{{ toPrettyJson $file }}
 {{- end }}

@@ -2,5 +2,6 @@
 {{- include "cairn.checkUpgrade" . -}}
 {{- if not .Values.dev.enabled }}{{ include "cairn.checkCluster" . }}{{ end -}}
 {{- include "cairn.checkSecrets" . -}}
+{{- include "cairn.checkIdentity" . -}}
 {{- include "cairn.checkExposure" . -}}
 {{- range include "cairn.workloads" . | fromJsonArray }}{{ include "cairn.checkMemory" . }}{{ end -}}

@@ -56,11 +56,13 @@ spec:
       to:
         {{- include "cairn.peer" (list $ "meta" "storage") | nindent 8 }}
     {{- end }}
-    {{- if and (eq $role "storage") (include "cairn.readsZones" $) }}
+    {{- if or (and (eq $role "storage") (include "cairn.readsZones" $)) (and (eq $role (include "cairn.frontend" $)) ($.Values.podIdentity).enabled) }}
     {{- include "cairn.apiEgress" $ | nindent 4 }}
     {{- end }}
     {{- range include "cairn.remotes" (list $ $role) | fromYaml }}
-    - ports: [{protocol: TCP, port: {{ include "cairn.port" .url }}}]
+    {{- with .url }}
+    - ports: [{protocol: TCP, port: {{ include "cairn.port" . }}}]
+    {{- end }}
     {{- end }}
     {{- with $policy.extraEgress }}
     {{- toYaml . | nindent 4 }}

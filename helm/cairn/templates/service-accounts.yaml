@@ -37,3 +37,18 @@ roleRef:
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-zone, namespace: {{ quote .Release.Namespace }}}
 {{- end }}
+{{- if and (.Values.podIdentity).enabled (.Values.podIdentity).bindDiscoveryRole }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cairn:{{ .Release.Namespace }}:{{ $name }}-issuer-discovery
+  labels:
+    {{- include "cairn.labels" (list . (include "cairn.frontend" .)) | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: system:service-account-issuer-discovery
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote .Release.Namespace }}}
+{{- end }}

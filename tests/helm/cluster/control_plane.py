@@ -69,6 +69,8 @@ class ControlPlane:
     def write_credentials(self) -> None:
         names = f"IP:{self.address},IP:{API_SERVICE_ADDRESS},DNS:kubernetes.default.svc"
         request = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=kubernetes"]
+        # The gateways refuse a server whose certificate is that of a CA.
+        request += ["-addext", "basicConstraints=critical,CA:FALSE"]
         run(*request, "-addext", f"subjectAltName={names}", "-keyout", self.key, "-out", self.certificate)
         self.tokens.write_text(f"{self.token},admin,admin,system:masters\n")
         cluster = {"server": self.url, "certificate-authority": str(self.certificate)}
@@ -96,7 +98,7 @@ class ControlPlane:
             "--authorization-mode=RBAC",
             # OpenShift enables this plugin, which requires further permissions of a client that sets owners.
             "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
-            "--service-account-issuer=https://kubernetes.default.svc",
+            "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
             f"--service-account-key-file={self.key}",
             f"--service-account-signing-key-file={self.key}",
             f"--service-cluster-ip-range={SERVICE_NETWORK}",

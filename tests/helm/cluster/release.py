@@ -159,9 +159,9 @@ class Release:
         return "\n".join(line for line in output.splitlines() if '"level":"INFO"' not in line)
 
 
-def documented(heading: str) -> list[str]:
-    """Returns the lines of the first commands under a heading of the manual."""
-    return re.search(rf"# {heading}\n.*?```sh\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1].splitlines()
+def documented(heading: str, language: str = "sh") -> list[str]:
+    """Returns the lines of the first example in this language under a heading of the manual."""
+    return re.search(rf"# {heading}\n.*?```{language}\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1].splitlines()
 
 
 def is_ready(pod: Object) -> bool:
