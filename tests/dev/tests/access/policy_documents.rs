@@ -13,7 +13,7 @@ fn key_that_never_has_a_value_is_rejected_by_name() {
         "aws:SourceIps",
         "aws:SourceVpce",
         "aws:PrincipalOrgID",
-        "aws:PrincipalTag/team",
+        "aws:PrincipalTags/team",
         "aws:MultiFactorAuthPresent",
         "s3:DataAccessPointArn",
         "s3:prefixes",
