@@ -170,7 +170,7 @@ impl Users {
         }
         check_free(&directory, &key_pair.0)?;
         let put_key = self.sealed_key(identities, &id, &key_pair).await?;
-        self.put(account, true).await?;
+        self.put(|_| Ok(account.clone()), true).await?;
         self.change(put_key).await?;
         Ok(with_secret(
             &id,
@@ -180,7 +180,8 @@ impl Users {
     }
 
     /// Creates a user with an access key, or updates both to match `spec`, which must have id, access key and
-    /// secret. Other keys of the user are kept. Nothing is written if user and key already match.
+    /// secret. Other keys, a suspension and a deactivation are kept. Nothing
+    /// is written if user and key already match.
     pub(crate) async fn provision(&self, spec: &UserSpec) -> Result<UserChangeResult, ChangeError> {
         spec.check_complete()?;
         let account = self.subject.account(spec)?;
@@ -197,13 +198,19 @@ impl Users {
         };
         let is_account_current = entry.is_some_and(|entry| entry.account == desired);
         let is_key_current = match identities.key(&key_pair.0) {
-            Some((owner, issued)) if owner.id == id => {
-                issued.is_active && is_secret(ring, &id, issued, &key_pair.1)?
-            }
+            Some((owner, issued)) if owner.id == id => is_secret(ring, &id, issued, &key_pair.1)?,
             _ => check_free(&directory, &key_pair.0).map(|()| false)?,
         };
         if !is_account_current {
-            self.put(desired, false).await?;
+            let keep_suspension = |latest: &Directory| {
+                let stored = latest.accounts().account(&id);
+                let is_suspended = stored.is_some_and(|entry| entry.account.is_suspended);
+                Ok(Account {
+                    is_suspended,
+                    ..desired.clone()
+                })
+            };
+            self.put(keep_suspension, false).await?;
         }
         if !is_key_current {
             let put_key = self.sealed_key(identities, &id, &key_pair).await?;
@@ -222,18 +229,21 @@ impl Users {
             return self.edit_iam(user, edit).await;
         }
         let before = self.subject.find(&directory, &edit.id)?;
-        let mut account = before.clone();
-        if let Some(name) = &edit.display_name {
-            account.display_name.clone_from(name);
-        }
-        if let Some(email) = &edit.email {
-            account.email = parse_email(email)?;
-        }
-        account.is_suspended = edit.suspended.unwrap_or(account.is_suspended);
-        subject::check_attributes(&account)?;
-        let changed = account != *before;
+        let edited = |latest: &Directory| {
+            let mut account = self.subject.find(latest, before.id.as_str())?.clone();
+            if let Some(name) = &edit.display_name {
+                account.display_name.clone_from(name);
+            }
+            if let Some(email) = &edit.email {
+                account.email = parse_email(email)?;
+            }
+            account.is_suspended = edit.suspended.unwrap_or(account.is_suspended);
+            subject::check_attributes(&account)?;
+            Ok(account)
+        };
+        let changed = edited(&directory)? != *before;
         if changed {
-            self.put(account, false).await?;
+            self.put(edited, false).await?;
         }
         Ok(self.updated(&before.id, changed))
     }
@@ -377,8 +387,20 @@ impl Users {
         fetched.map_err(|error| ChangeError::Unavailable(format!("nothing was changed: {error}")))
     }
 
-    async fn put(&self, account: Account, is_new: bool) -> Result<(), ChangeError> {
-        self.change(AccountMutation::Put { account, is_new }).await
+    /// Stores the account that `build` derives from the latest directory, so that no concurrent change is undone.
+    async fn put(
+        &self,
+        build: impl Fn(&Directory) -> Result<Account, ChangeError> + Send + Sync,
+        is_new: bool,
+    ) -> Result<(), ChangeError> {
+        let changing = self.service.change_without_barrier(|transaction| {
+            let account = build(transaction.directory())?;
+            let stored = transaction.directory().accounts();
+            let all = stored.entries().iter().map(|entry| &entry.account);
+            subject::check_distinct(&account, all, |id| Some(&stored.account(id)?.account))?;
+            Ok(transaction.change_account(AccountMutation::Put { account, is_new })?)
+        });
+        changing.await
     }
 
     /// Seals a secret, and returns the mutation that stores its access key.
@@ -406,14 +428,9 @@ impl Users {
     }
 
     async fn change(&self, change: AccountMutation) -> Result<(), ChangeError> {
-        let changing = self.service.change_without_barrier(|transaction| {
-            if let AccountMutation::Put { account, .. } = &change {
-                let stored = transaction.directory().accounts();
-                let all = stored.entries().iter().map(|entry| &entry.account);
-                subject::check_distinct(account, all, |id| Some(&stored.account(id)?.account))?;
-            }
-            Ok(transaction.change_account(change.clone())?)
-        });
+        let changing = self
+            .service
+            .change_without_barrier(|transaction| Ok(transaction.change_account(change.clone())?));
         changing.await
     }
 }

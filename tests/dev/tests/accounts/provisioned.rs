@@ -101,6 +101,21 @@ fn file_that_collides_with_an_iam_user_or_an_account_changes_nothing() {
 }
 
 #[test]
+fn file_does_not_activate_a_deactivated_key() {
+    let scratch = Scratch::new("provisioned-inactive");
+    let server = start(&scratch);
+    let root = server.root();
+    let parameters = [
+        ("UserName", "bob"),
+        ("AccessKeyId", "bob-key"),
+        ("Status", "Inactive"),
+    ];
+    root.iam("UpdateAccessKey", &parameters).ok();
+    admin(&server, &provision(&scratch, FILE));
+    assert!(!is_accepted(&root.with_key("bob-key", "bob-secret")));
+}
+
+#[test]
 fn reset_removes_iam_entities_and_keeps_accounts_and_standalone_users() {
     let scratch = Scratch::new("reset-iam");
     let server = start(&scratch);
