@@ -1,11 +1,11 @@
-//! Receives documents: request bodies, such as XML, that are buffered and parsed as a whole. All documents
-//! share one memory budget.
+//! Receives documents: request bodies, such as XML, that are buffered and parsed as a whole. A memory
+//! budget bounds them.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_engine::budget::Reservation;
+use cairn_engine::budget::{Budget, Reservation};
 use cairn_engine::{DeclaredChecksums, Source};
 use cairn_s3::body::BodyError;
 use futures::stream::{self, BoxStream, StreamExt};
@@ -62,6 +62,7 @@ impl Gateway {
 /// The body is too long or does not arrive in time, or the wait for memory times out.
 pub(crate) async fn receive(
     gateway: &Gateway,
+    budget: &Budget,
     body: RequestBody,
     declared_len: Option<u64>,
     len_max: usize,
@@ -80,7 +81,7 @@ pub(crate) async fn receive(
     let receiving = gateway.engine.receive(
         RawBody(body),
         len,
-        &gateway.documents,
+        budget,
         len.min(len_max) * DOCUMENT_MEMORY_FACTOR,
         DOCUMENT_MEMORY_TIMEOUT,
     );

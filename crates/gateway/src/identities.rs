@@ -50,7 +50,7 @@ pub(crate) async fn search_directory<T, E>(
     if let Ok(found) = search(&*service.current().await?) {
         return Ok(Ok(found));
     }
-    Ok(search(&*service.latest().await?))
+    Ok(search(&*service.refresh().await?))
 }
 
 /// Returns the account that the buckets of an owner belong to. Needs the metadata only if the owner's id has

@@ -84,6 +84,10 @@ pub use tls::{Tls, TlsError};
 /// used up, further requests wait for a limited time and then get `SlowDown`.
 const DOCUMENT_BUDGET_BYTES: u64 = 64 * 1024 * 1024;
 
+/// Memory budget for the bodies of IAM and STS. They are read before their signatures are verified, so they
+/// must not take the memory of S3's documents.
+const QUERY_BUDGET_BYTES: u64 = 32 * 1024 * 1024;
+
 /// Settings of a gateway.
 #[derive(Debug, Clone)]
 pub struct GatewayConfig {
@@ -140,6 +144,7 @@ pub struct Gateway {
     clock: SharedClock,
     metrics: Metrics,
     documents: Budget,
+    query_forms: Budget,
     received_bytes: Counter,
     sent_bytes: Counter,
     connections: Gauge,
@@ -170,6 +175,7 @@ impl Gateway {
             authenticator: authenticator(&config, &addressing),
             query_authenticators: QueryAuthenticators::new(&config.region),
             addressing,
+            query_forms: Budget::new(QUERY_BUDGET_BYTES, Gauge::default()),
             documents: Budget::new(DOCUMENT_BUDGET_BYTES, Gauge::default()),
             received_bytes: metrics.counter("cairn_http_received_bytes_total", &[]),
             sent_bytes: metrics.counter("cairn_http_sent_bytes_total", &[]),

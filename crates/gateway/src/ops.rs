@@ -335,7 +335,14 @@ impl<'a> OperationContext<'a> {
             BodyKind::Document(len_max) => len_max,
             BodyKind::None | BodyKind::Object => 0,
         };
-        let received = document_body::receive(self.gateway, body, declaration.len(), len_max).await;
+        let received = document_body::receive(
+            self.gateway,
+            &self.gateway.documents,
+            body,
+            declaration.len(),
+            len_max,
+        )
+        .await;
         self.request_engine.restart_deadline();
         let (body, _memory) = received?;
         let body = self.verified_body(document_body::frames(body), declaration, None);

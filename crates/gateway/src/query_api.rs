@@ -111,7 +111,8 @@ impl Gateway {
             return Ok(Response::new(ResponseBody::empty()));
         }
         let sent_len = body.size_hint().exact();
-        let (body, memory) = document_body::receive(self, body, sent_len, BODY_LEN_MAX).await?;
+        let (body, memory) =
+            document_body::receive(self, &self.query_forms, body, sent_len, BODY_LEN_MAX).await?;
         let uri = parts.uri.clone();
         let parse = move |body: &[u8]| Params::parse(uri.query(), body);
         let params = self.process_document(body.clone(), parse).await?;
@@ -125,12 +126,12 @@ impl Gateway {
         if body.len() > len_max {
             return Err(ApiError::from(Code::MaxMessageLengthExceeded).into());
         }
+        // Short calls release the budget, because they may wait for a key, a provider or other changes.
+        let _memory = (body.len() > UNSIGNED_BODY_LEN_MAX).then_some(memory);
         // Some SDKs sign even the other actions, with whatever credentials they have. AWS ignores that too.
         let signer = if action.needs_signature() {
             self.query_signer(action.service(), parts, body).await?
         } else {
-            // Anonymous callers must not hold the shared budget while a provider is slow.
-            drop((body, memory));
             None
         };
         let environment = self.environment(origin);

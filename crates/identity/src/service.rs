@@ -138,6 +138,14 @@ impl IdentityService {
         Ok(self.shared.follower.latest().await?)
     }
 
+    /// Like `latest`, for requests that are not authorized yet: they cause at most five updates per second.
+    ///
+    /// # Errors
+    /// The root group does not reply.
+    pub async fn refresh(&self) -> Result<Arc<Directory>, IdentityError> {
+        Ok(self.shared.follower.refresh().await?)
+    }
+
     /// Returns the identity that requests of a user have. A suspension is ignored.
     ///
     /// # Errors

@@ -53,7 +53,7 @@ impl Gateway {
         origin: Origin,
     ) -> Result<(Verified, Bytes, Reservation), ActiveStorageError> {
         let sent_len = body.size_hint().exact();
-        let receiving = document_body::receive(self, body, sent_len, BODY_LEN_MAX);
+        let receiving = document_body::receive(self, &self.documents, body, sent_len, BODY_LEN_MAX);
         let (body, memory) = receiving.await?;
         let verified = self.verify_caller(parts, &body, origin).await;
         let verified = verified.map_err(ActiveStorageError::unauthenticated)?;

@@ -113,7 +113,7 @@ impl RequestCaller {
         &self.region
     }
 
-    /// Whether the caller is an IAM user or a session.
+    /// Whether IAM policies govern the caller.
     pub(crate) fn is_iam_principal(&self) -> bool {
         self.identity.as_deref().is_some_and(is_iam_principal)
     }

@@ -8,9 +8,11 @@ use http::HeaderValue;
 
 use crate::api_error::ApiError;
 
-/// Whether a caller is an IAM user or a session, not a root or a standalone user with a lasting key.
+/// Whether IAM policies govern a caller: an IAM user, a session, or a standalone user who has policies.
 pub(super) fn is_iam_principal(identity: &Identity) -> bool {
-    identity.session().is_some() || matches!(identity.subject(), Subject::User(_))
+    identity.has_policies()
+        || identity.session().is_some()
+        || matches!(identity.subject(), Subject::User(_))
 }
 
 /// Returns the error for a denied action of S3.

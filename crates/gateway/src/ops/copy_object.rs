@@ -120,7 +120,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let target = context.target(&input.key)?;
     let mut settings = context.resolve_settings(input.settings).await?;
     access.new_object_settings(&settings).await?;
-    // Roots and standalone users have always copied tags without the permissions that AWS requires for that.
+    // Roots and standalone users without policies copy tags without the permissions that AWS requires.
     let checks_tags = input.tagging == TaggingDirective::Copy && access.caller().is_iam_principal();
     let CopyOriginal {
         version,

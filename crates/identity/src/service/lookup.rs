@@ -124,12 +124,7 @@ impl IdentityService {
         if let Ok(signer) = self.load(&directory, access_key, token.as_ref()).await {
             return Ok(signer);
         }
-        let directory = self
-            .shared
-            .follower
-            .refresh()
-            .await
-            .map_err(IdentityError::from)?;
+        let directory = self.refresh().await?;
         self.load(&directory, access_key, token.as_ref()).await
     }
 

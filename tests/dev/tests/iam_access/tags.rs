@@ -1,5 +1,6 @@
 //! Tags of buckets and objects in the conditions of identity policies. No bucket has a policy.
 
+use cairn_dev_tests::policy::deny;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::xml;
 
@@ -97,6 +98,21 @@ fn copying_tags_needs_the_permissions_to_read_and_write_them() {
             [status, 200],
             "{action}"
         );
+    }
+}
+
+#[test]
+fn denial_of_tagging_covers_the_copies_of_a_standalone_user() {
+    let account = Account::start(&[]);
+    let bob = account.server.add_standalone_user("bob");
+    bob.send(put("/own")).ok();
+    bob.send(put("/own/key").header("x-amz-tagging", "team=red"))
+        .ok();
+    let request = put("/own/copy").header("x-amz-copy-source", "own/key");
+    bob.send(request.clone()).ok();
+    for action in ["s3:GetObjectTagging", "s3:PutObjectTagging"] {
+        account.root.put_policy("User", "bob", &deny(action, "*"));
+        assert_eq!(bob.send(request.clone()).status, 403, "{action}");
     }
 }
 
