@@ -310,7 +310,7 @@ fn mutate_root<S: Store>(
         }
         RootMutation::PutLedger(ledger) => owner_quota::put_ledger(context, ledger),
         RootMutation::PutClusterKey(key) => cluster_keys::put(context, key),
-RootMutation::Identity(transaction) => identity::commit(context, transaction),
+        RootMutation::Identity(transaction) => identity::commit(context, transaction),
     }
 }
 

@@ -85,7 +85,7 @@ pub fn audit<S: Store>(store: &S) -> Result<Vec<Inconsistency>, StoreError> {
             }
             ParsedKey::Ledger(owner) => quota::check_ledger(&mut row, &owner)?,
             ParsedKey::Identity(key) => identity::check(&mut row, &key)?,
-ParsedKey::External => {}
+            ParsedKey::External => {}
         }
         cursor.next()?;
     }

@@ -205,7 +205,9 @@ impl ParsedKey {
         if let Some(key) = root::RootKey::parse(key)? {
             return Ok(Self::Root(key));
         }
-if let Some(key) = identity::IdentityKey::parse(key)? { return Ok(Self::Identity(key)); }
+        if let Some(key) = identity::IdentityKey::parse(key)? {
+            return Ok(Self::Identity(key));
+        }
         let table = key.first().copied().unwrap_or_default();
         let rest = key.get(1..).unwrap_or_default();
         let mut reader = KeyReader { table, rest };

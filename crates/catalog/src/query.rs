@@ -103,7 +103,7 @@ fn query_root<S: Store>(store: &S, query: &RootQuery) -> Result<RootView, Error>
         RootQuery::Ledger(owner) => quota::ledger_view(store, owner),
         RootQuery::OwnerQuotas { known } => quota::all(store, *known),
         RootQuery::ClusterKeys { from, limit } => cluster_keys::page(store, from, *limit),
-RootQuery::IdentityChanges { after } => identity::changes(store, *after),
+        RootQuery::IdentityChanges { after } => identity::changes(store, *after),
     }
 }
 

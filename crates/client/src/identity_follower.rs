@@ -91,7 +91,11 @@ struct UpdateState {
 
 impl<S> Publication<S> {
     fn without_lease(copy: IdentityCopy<S>) -> Arc<Self> {
-        Arc::new(Self { copy, leased_at: None, registered: None })
+        Arc::new(Self {
+            copy,
+            leased_at: None,
+            registered: None,
+        })
     }
 }
 
@@ -107,7 +111,11 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
                 is_watching: AtomicBool::new(false),
                 updated: watch::Sender::default(),
                 started: AtomicU64::new(0),
-                updates: tokio::sync::Mutex::new(UpdateState { lease_id: random::u64(), completed: 0, result: Ok(()) }),
+                updates: tokio::sync::Mutex::new(UpdateState {
+                    lease_id: random::u64(),
+                    completed: 0,
+                    result: Ok(()),
+                }),
                 refresh_at: Mutex::default(),
             }),
         }
@@ -201,7 +209,11 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
     }
 
     /// Returns the result of an update with a sequence number above `started`, and runs one if necessary.
-    async fn update_after(&self, started: u64, updates: &mut UpdateState) -> Result<Arc<S>, QueryError> {
+    async fn update_after(
+        &self,
+        started: u64,
+        updates: &mut UpdateState,
+    ) -> Result<Arc<S>, QueryError> {
         if updates.completed <= started {
             let number = self.shared.started.fetch_add(1, Ordering::SeqCst) + 1;
             // Boxed, because the future is large, and would be part of every request's future.
@@ -215,7 +227,10 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
         let shared = &self.shared;
         let mut copy = shared.published.load().copy.clone();
         // The lease starts before the call, because the identities may change while the reply is in flight.
-        let leased_at = shared.is_watching.load(Ordering::SeqCst).then(|| self.now());
+        let leased_at = shared
+            .is_watching
+            .load(Ordering::SeqCst)
+            .then(|| self.now());
         let registered = match leased_at {
             Some(_) => shared.meta.renew_lease(lease_id, copy.version).await?,
             None => None,
@@ -224,7 +239,11 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
         if reported != Some(copy.version) {
             copy = copy.updated(&shared.meta, &shared.empty, reported).await?;
         }
-        shared.published.store(Arc::new(Publication { copy, leased_at, registered }));
+        shared.published.store(Arc::new(Publication {
+            copy,
+            leased_at,
+            registered,
+        }));
         shared.updated.send_replace(());
         Ok(())
     }

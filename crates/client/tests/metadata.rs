@@ -10,7 +10,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_client::meta::NodeError;
-use cairn_client::{Buckets, Identities, IdentityFollower, IdentitySnapshot, MetaClient, MutateError, Objects, QueryError, TopologyCache, Uploads};
+use cairn_client::{
+    Buckets, Identities, IdentityFollower, IdentitySnapshot, MetaClient, MutateError, Objects,
+    QueryError, TopologyCache, Uploads,
+};
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, META_CALLERS, Role};
 use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_rpc::proto::meta::GroupStatus;
@@ -19,12 +22,12 @@ use cairn_rpc::socket::{Dialer, listen};
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
 use cairn_types::account::{CanonicalId, IdentityPage};
-use cairn_types::namespace::identity::{IdentityVersion, RecordChange};
 use cairn_types::cluster::Topology;
 use cairn_types::etag::ETag;
 use cairn_types::id::{BucketId, ClusterId, Epoch, GroupId, NodeId, PoolId, RequestId, UploadId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{Counters, UploadKey};
+use cairn_types::namespace::identity::{IdentityVersion, RecordChange};
 use cairn_types::namespace::root::{BucketEntry, BucketState, ClusterInfo, KeyRange};
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Refusal, Reply,
@@ -663,28 +666,44 @@ async fn mutation_certainly_had_no_effect_if_no_node_was_connected() {
 struct AccountsOnly(Arc<Identities>);
 
 impl IdentitySnapshot for AccountsOnly {
-fn apply_records(&mut self, _: Vec<RecordChange>) {}
+    fn apply_records(&mut self, _: Vec<RecordChange>) {}
 
-fn set_accounts(&mut self, accounts: Arc<Identities>, _: &[CanonicalId]) { self.0 = accounts; }
+    fn set_accounts(&mut self, accounts: Arc<Identities>, _: &[CanonicalId]) {
+        self.0 = accounts;
+    }
 
-fn set_version(&mut self, _: IdentityVersion) {}
+    fn set_version(&mut self, _: IdentityVersion) {}
 }
 
 #[tokio::test]
 async fn follower_polls_a_node_without_leases_and_shares_the_refreshes_for_unknown_keys() {
-let tasks = Tasks::on(tokio::runtime::Handle::current());
-let ([node], client) = nodes(&tasks, Duration::from_secs(10));
-let format = RootView::Cluster(Some(ClusterInfo { cluster: CLUSTER, data_group_count: 1, region: String::new(), created: Timestamp::from_millis(0), apply_version: 6 }));
-for epoch in 2..20 {
-let page = IdentityPage { epoch: Epoch::new(epoch), entries: Vec::new(), truncated: false };
-let views = [format.clone(), RootView::Identities(Some(page)), format.clone()];
-node.answer_next(views.map(|view| Answer::View(View::Root(view))));
-}
-let follower = IdentityFollower::new(client, AccountsOnly::default());
-follower.watch(&tasks);
-let first = follower.current().await.unwrap().0.epoch();
-assert!(follower.fresh().is_some());
-for refreshed in futures::future::join_all((0..100).map(|_| follower.refresh())).await {
-assert!(refreshed.unwrap().0.epoch() > first);
-}
+    let tasks = Tasks::on(tokio::runtime::Handle::current());
+    let ([node], client) = nodes(&tasks, Duration::from_secs(10));
+    let format = RootView::Cluster(Some(ClusterInfo {
+        cluster: CLUSTER,
+        data_group_count: 1,
+        region: String::new(),
+        created: Timestamp::from_millis(0),
+        apply_version: 6,
+    }));
+    for epoch in 2..20 {
+        let page = IdentityPage {
+            epoch: Epoch::new(epoch),
+            entries: Vec::new(),
+            truncated: false,
+        };
+        let views = [
+            format.clone(),
+            RootView::Identities(Some(page)),
+            format.clone(),
+        ];
+        node.answer_next(views.map(|view| Answer::View(View::Root(view))));
+    }
+    let follower = IdentityFollower::new(client, AccountsOnly::default());
+    follower.watch(&tasks);
+    let first = follower.current().await.unwrap().0.epoch();
+    assert!(follower.fresh().is_some());
+    for refreshed in futures::future::join_all((0..100).map(|_| follower.refresh())).await {
+        assert!(refreshed.unwrap().0.epoch() > first);
+    }
 }

@@ -14,9 +14,9 @@ use crate::state::SharedEffects;
 /// Progress of the groups of a cluster whose metadata nodes all run in this process. Each of them needs a clone.
 #[derive(Debug, Clone, Default)]
 pub struct Frontiers {
-groups: Arc<Mutex<BTreeMap<u16, Arc<Frontier>>>>,
-/// Leases that any of the nodes has granted.
-pub(crate) leases: IdentityLeases,
+    groups: Arc<Mutex<BTreeMap<u16, Arc<Frontier>>>>,
+    /// Leases that any of the nodes has granted.
+    pub(crate) leases: IdentityLeases,
 }
 
 /// Highest log index whose effects any replica of a group may show.

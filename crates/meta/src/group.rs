@@ -273,7 +273,7 @@ impl Group {
         }
         let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
         let term = confirmed.map(|read| read.committed_leader_id().term);
-term.map_err(|error| match error {
+        term.map_err(|error| match error {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
                 ReadError::NotLeader(leader_of(&forward))
             }

@@ -72,7 +72,8 @@ impl IdentityLeases {
     }
 
     pub(crate) fn end(&self, id: u64) {
-        self.table.send_if_modified(|table| table.leases.remove(&id).is_some());
+        self.table
+            .send_if_modified(|table| table.leases.remove(&id).is_some());
     }
 
     /// Records that a majority has confirmed this node as the leader in `term`.
@@ -95,11 +96,15 @@ impl IdentityLeases {
 
     /// Wakes the holders that lack `version`, and waits until no lease covers an older copy. Cancel safe.
     pub(crate) async fn barrier(&self, version: IdentityVersion, clock: &SharedClock) {
-        self.required.send_if_modified(|required| advance(required, version));
+        self.required
+            .send_if_modified(|required| advance(required, version));
         let mut table = self.table.subscribe();
         loop {
             let now = clock.monotonic();
-            let remaining = table.borrow_and_update().reached_at(version).saturating_sub(now);
+            let remaining = table
+                .borrow_and_update()
+                .reached_at(version)
+                .saturating_sub(now);
             if remaining.is_zero() {
                 return;
             }
@@ -136,7 +141,10 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     fn version(records: u64) -> IdentityVersion {
-        IdentityVersion { accounts: Epoch::new(1), records: Epoch::new(records) }
+        IdentityVersion {
+            accounts: Epoch::new(1),
+            records: Epoch::new(records),
+        }
     }
 
     fn reached_at(leases: &IdentityLeases, records: u64) -> Duration {
@@ -169,9 +177,19 @@ mod tests {
     #[test]
     fn full_table_refuses_new_leases_until_others_expire() {
         let leases = IdentityLeases::default();
-        let lease = |id| (id, Lease { published: version(0), expires_at: SECOND });
+        let lease = |id| {
+            (
+                id,
+                Lease {
+                    published: version(0),
+                    expires_at: SECOND,
+                },
+            )
+        };
         let running = (1..).take(MAX_LEASES).map(lease);
-        leases.table.send_modify(|table| table.leases.extend(running));
+        leases
+            .table
+            .send_modify(|table| table.leases.extend(running));
         assert!(!leases.renew(0, version(0), Duration::ZERO));
         assert!(leases.renew(1, version(0), Duration::ZERO));
         assert!(leases.renew(0, version(0), SECOND));

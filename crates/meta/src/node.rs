@@ -316,7 +316,9 @@ impl Node {
         }
     }
 
-pub(crate) fn leases(&self) -> &IdentityLeases { &self.parts.leases }
+    pub(crate) fn leases(&self) -> &IdentityLeases {
+        &self.parts.leases
+    }
 
     pub(crate) fn skew(&self) -> &ClockSkew {
         &self.parts.skew

@@ -273,7 +273,7 @@ pub(crate) async fn open(
         name: config.name,
         allows_purge: config.allows_purge,
         started_without_cluster: recovered.label.cluster.is_none(),
-leases: config.frontiers.unwrap_or_default().leases,
+        leases: config.frontiers.unwrap_or_default().leases,
         dir: config.dir,
         peers,
         clock,

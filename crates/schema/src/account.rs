@@ -43,7 +43,7 @@ impl From<&Account> for proto::Account {
             email: email.unwrap_or_default().to_owned(),
             created_ms: account.created.as_millis(),
             is_suspended: account.is_suspended,
-is_account_root: account.is_account_root,
+            is_account_root: account.is_account_root,
         }
     }
 }
@@ -65,7 +65,7 @@ impl TryFrom<proto::Account> for Account {
             email: email.transpose()?,
             created: Timestamp::from_millis(message.created_ms),
             is_suspended: message.is_suspended,
-is_account_root: message.is_account_root,
+            is_account_root: message.is_account_root,
         })
     }
 }
@@ -220,8 +220,8 @@ pub(crate) fn account_refusal_message(refusal: AccountRefusal) -> proto::Account
         AccountRefusal::AccessKeyTaken => proto::AccountRefusal::AccessKeyTaken,
         AccountRefusal::OwnsBuckets => proto::AccountRefusal::OwnsBuckets,
         AccountRefusal::Limit => proto::AccountRefusal::Limit,
-AccountRefusal::HasRecords => proto::AccountRefusal::HasRecords,
-AccountRefusal::RecordsFull => proto::AccountRefusal::RecordsFull,
+        AccountRefusal::HasRecords => proto::AccountRefusal::HasRecords,
+        AccountRefusal::RecordsFull => proto::AccountRefusal::RecordsFull,
     }
 }
 
@@ -234,7 +234,7 @@ pub(crate) fn account_refusal(at: Field, number: i32) -> Result<AccountRefusal, 
         proto::AccountRefusal::AccessKeyTaken => Ok(AccountRefusal::AccessKeyTaken),
         proto::AccountRefusal::OwnsBuckets => Ok(AccountRefusal::OwnsBuckets),
         proto::AccountRefusal::Limit => Ok(AccountRefusal::Limit),
-proto::AccountRefusal::HasRecords => Ok(AccountRefusal::HasRecords),
-proto::AccountRefusal::RecordsFull => Ok(AccountRefusal::RecordsFull),
+        proto::AccountRefusal::HasRecords => Ok(AccountRefusal::HasRecords),
+        proto::AccountRefusal::RecordsFull => Ok(AccountRefusal::RecordsFull),
     }
 }

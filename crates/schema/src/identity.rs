@@ -11,7 +11,10 @@ use crate::proto::identity_transaction::{Condition, Write};
 
 impl From<&RecordKey> for proto::RecordKey {
     fn from(key: &RecordKey) -> Self {
-        Self { owner: key.owner.to_string(), name: key.name.to_string() }
+        Self {
+            owner: key.owner.to_string(),
+            name: key.name.to_string(),
+        }
     }
 }
 
@@ -29,8 +32,14 @@ impl TryFrom<proto::RecordKey> for RecordKey {
 impl From<&IdentityTransaction> for proto::IdentityTransaction {
     fn from(transaction: &IdentityTransaction) -> Self {
         let conditions = transaction.conditions.iter();
-        let conditions = conditions.map(|(key, revision)| Condition { key: Some(key.into()), revision: revision.get() });
-        let writes = transaction.writes.iter().map(|(key, value)| Write { key: Some(key.into()), value: value.clone() });
+        let conditions = conditions.map(|(key, revision)| Condition {
+            key: Some(key.into()),
+            revision: revision.get(),
+        });
+        let writes = transaction.writes.iter().map(|(key, value)| Write {
+            key: Some(key.into()),
+            value: value.clone(),
+        });
         Self {
             conditions: conditions.collect(),
             accounts_epoch: transaction.accounts_epoch.map(Epoch::get),
@@ -62,19 +71,29 @@ impl TryFrom<proto::IdentityTransaction> for IdentityTransaction {
 
 impl From<&IdentityVersion> for proto::IdentityVersion {
     fn from(version: &IdentityVersion) -> Self {
-        Self { accounts: version.accounts.get(), records: version.records.get() }
+        Self {
+            accounts: version.accounts.get(),
+            records: version.records.get(),
+        }
     }
 }
 
 impl From<proto::IdentityVersion> for IdentityVersion {
     fn from(message: proto::IdentityVersion) -> Self {
-        Self { accounts: Epoch::new(message.accounts), records: Epoch::new(message.records) }
+        Self {
+            accounts: Epoch::new(message.accounts),
+            records: Epoch::new(message.records),
+        }
     }
 }
 
 impl From<&RecordChange> for proto::RecordChange {
     fn from(change: &RecordChange) -> Self {
-        Self { key: Some((&change.key).into()), revision: change.revision.get(), value: change.value.clone() }
+        Self {
+            key: Some((&change.key).into()),
+            revision: change.revision.get(),
+            value: change.value.clone(),
+        }
     }
 }
 
@@ -105,7 +124,10 @@ impl TryFrom<proto::AccountChanges> for AccountChanges {
     fn try_from(message: proto::AccountChanges) -> Result<Self, DecodeError> {
         let at = Field::new("AccountChanges", "deleted");
         let deleted = message.deleted.iter().map(|id| at.canonical_id(id));
-        Ok(Self { written: decode_all(message.written)?, deleted: deleted.collect::<Result<_, _>>()? })
+        Ok(Self {
+            written: decode_all(message.written)?,
+            deleted: deleted.collect::<Result<_, _>>()?,
+        })
     }
 }
 

@@ -23,7 +23,7 @@ impl From<&Mutation> for proto::Mutation {
             (Mutation::Root(root), 6) => mutation::Kind::RootV6(root.into()),
             (Mutation::Data(data), 6) => mutation::Kind::DataV6(data.into()),
             (Mutation::Root(root), _) => mutation::Kind::RootV7(root.into()),
-(Mutation::Data(data), _) => mutation::Kind::DataV7(data.into()),
+            (Mutation::Data(data), _) => mutation::Kind::DataV7(data.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -36,7 +36,8 @@ impl TryFrom<proto::Mutation> for Mutation {
         match Field::new("Mutation", "kind").required(message.kind)? {
             mutation::Kind::Root(root)
             | mutation::Kind::RootV2(root)
-            | mutation::Kind::RootV6(root) | mutation::Kind::RootV7(root) => Ok(Self::Root(root.try_into()?)),
+            | mutation::Kind::RootV6(root)
+            | mutation::Kind::RootV7(root) => Ok(Self::Root(root.try_into()?)),
             mutation::Kind::Data(data)
             | mutation::Kind::DataV2(data)
             | mutation::Kind::DataV6(data)

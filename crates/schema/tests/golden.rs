@@ -133,7 +133,8 @@ fn fixtures() -> Vec<(&'static str, Mutation)> {
         .into_iter()
         .chain(membership_fixtures())
         .chain(directory_fixtures())
-        .chain(account_fixtures()).chain(identity::fixtures())
+        .chain(account_fixtures())
+        .chain(identity::fixtures())
         .chain(maintenance::fixtures());
     let root = root.map(|(name, mutation)| (name, Mutation::Root(mutation)));
     let data = life_fixtures()
@@ -144,7 +145,8 @@ fn fixtures() -> Vec<(&'static str, Mutation)> {
         .chain(upload_fixtures())
         .chain(blob_fixtures());
     root.chain(data.map(|(name, mutation)| (name, Mutation::Data(mutation))))
-        .chain(version_6::fixtures()).chain(quota::fixtures())
+        .chain(version_6::fixtures())
+        .chain(quota::fixtures())
         .collect()
 }
 
@@ -282,7 +284,7 @@ fn account_fixtures() -> Vec<(&'static str, RootMutation)> {
         email: Some(EmailAddress::parse("tester@example.com").expect("an address")),
         created: Timestamp::from_millis(1_700_000_000_000),
         is_suspended: true,
-is_account_root: false,
+        is_account_root: false,
     };
     let issued = IssuedKey {
         id: key.clone(),

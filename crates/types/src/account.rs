@@ -325,7 +325,7 @@ mod tests {
             email: None,
             created: Timestamp::from_millis(0),
             is_suspended: false,
-is_account_root: false,
+            is_account_root: false,
         };
         assert_eq!(account.check(), Ok(()));
         let tenant = |tenant: &str| Account {

@@ -4,15 +4,17 @@ use cairn_types::account::{
     AccessKeyId, Account, AccountEntry, CanonicalId, EmailAddress, IssuedKey,
 };
 use cairn_types::id::Epoch;
-use cairn_types::namespace::{AccountMutation, AccountRefusal, IDENTITY_VERSION, ResealedKey, RootReply};
+use cairn_types::namespace::{
+    AccountMutation, AccountRefusal, IDENTITY_VERSION, ResealedKey, RootReply,
+};
 
 use super::context::CommandContext;
 use super::{limits, owner_quota, topology};
 use crate::error::Error;
 use crate::key;
 use crate::query::{directory, identity};
-use crate::record::identity::AccountChangeRow;
 use crate::record::account::{AccountIdRow, AccountRow, IdentitiesRow};
+use crate::record::identity::AccountChangeRow;
 use crate::store::{Store, StoreError};
 
 /// Maximum number of accounts. There is a limit because every gateway keeps all accounts in memory.
@@ -66,7 +68,9 @@ fn put<S: Store>(
         put_account(context, row, entry);
         return Ok(());
     };
-if account.is_account_root != entry.account.is_account_root { return Err(refused(AccountRefusal::Exists)); }
+    if account.is_account_root != entry.account.is_account_root {
+        return Err(refused(AccountRefusal::Exists));
+    }
     account.created = entry.account.created;
     if entry.account == account {
         return Ok(());
@@ -112,7 +116,9 @@ fn delete<S: Store>(context: &mut CommandContext<'_, S>, id: &CanonicalId) -> Re
     if directory::owns_any(context.rows(), id.as_str())? {
         return Err(refused(AccountRefusal::OwnsBuckets));
     }
-if identity::has_records(context.rows(), id)? { return Err(refused(AccountRefusal::HasRecords)); }
+    if identity::has_records(context.rows(), id)? {
+        return Err(refused(AccountRefusal::HasRecords));
+    }
     if let Some(email) = &entry.account.email {
         context.delete(key::root::email(&email.to_lowercase()));
     }
@@ -233,17 +239,25 @@ fn put_account<S: Store>(
     entry: AccountEntry,
 ) {
     let row_key = key::root::account(&entry.account.id);
-put_identities(context, row, &entry.account.id);
+    put_identities(context, row, &entry.account.id);
     context.put(row_key, &AccountRow(entry));
 }
 
 /// Increments the epoch that all accounts share, writes `row`, and records which account has changed.
-fn put_identities<S: Store>(context: &mut CommandContext<'_, S>, mut row: IdentitiesRow, changed: &CanonicalId) {
+fn put_identities<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    mut row: IdentitiesRow,
+    changed: &CanonicalId,
+) {
     row.epoch = Epoch::new(row.epoch.get().saturating_add(1));
     context.put(key::root::identities(), &row);
-if context.apply_version() >= IDENTITY_VERSION {
-let change = AccountChangeRow { epoch: row.epoch, account: changed.clone() };
-context.put(key::identity::account_change(row.epoch), &change); }
+    if context.apply_version() >= IDENTITY_VERSION {
+        let change = AccountChangeRow {
+            epoch: row.epoch,
+            account: changed.clone(),
+        };
+        context.put(key::identity::account_change(row.epoch), &change);
+    }
 }
 
 fn refused(refusal: AccountRefusal) -> Error {

@@ -37,10 +37,12 @@ pub(super) fn commit<S: Store>(
     }
     for (record, value) in &transaction.writes {
         let Some(value) = value else { continue };
-        if !cluster.is_root_user(&record.owner) && context.get(&key::root::account(&record.owner))?.is_none() {
+        if !cluster.is_root_user(&record.owner)
+            && context.get(&key::root::account(&record.owner))?.is_none()
+        {
             return Err(Refusal::from(AccountRefusal::NotFound).into());
         }
-remove(context, &mut totals, record)?;
+        remove(context, &mut totals, record)?;
         let revision = append(context, &mut totals, record, Some(value.clone()));
         context.put(key::identity::record(record), &revision);
     }
@@ -52,19 +54,32 @@ remove(context, &mut totals, record)?;
 }
 
 fn check_limits(transaction: &IdentityTransaction) -> Result<(), Refusal> {
-    let counts = [transaction.conditions.len(), transaction.accounts.len(), transaction.writes.len()];
+    let counts = [
+        transaction.conditions.len(),
+        transaction.accounts.len(),
+        transaction.writes.len(),
+    ];
     let is_valid = counts.iter().all(|count| *count <= TRANSACTION_ITEMS_MAX);
-    require(is_valid, "a transaction can have at most 1000 items of each kind")?;
+    require(
+        is_valid,
+        "a transaction can have at most 1000 items of each kind",
+    )?;
     let (mut written, mut len) = (BTreeSet::new(), 0);
     for (record, value) in &transaction.writes {
         require(written.insert(record), "a record is written twice")?;
         let is_valid = (1..=NAME_LEN_MAX).contains(&record.name.len());
         require(is_valid, "the name of a record must have 1 to 512 bytes")?;
         let value_len = value.as_ref().map_or(0, Bytes::len);
-        require(value_len <= VALUE_LEN_MAX, "a record can have at most 256 KiB")?;
+        require(
+            value_len <= VALUE_LEN_MAX,
+            "a record can have at most 256 KiB",
+        )?;
         len += record.name.len() + value_len;
     }
-    require(len <= BATCH_BYTES_MAX, "a transaction can write at most 1 MiB")
+    require(
+        len <= BATCH_BYTES_MAX,
+        "a transaction can write at most 1 MiB",
+    )
 }
 
 fn check_conditions<S: Store>(
@@ -95,7 +110,9 @@ fn remove<S: Store>(
         return Ok(false);
     };
     let stored = context.get(&key::identity::change(revision))?;
-    let stored = stored.ok_or(StoreError::Inconsistent { reason: "an identity record has no value" })?;
+    let stored = stored.ok_or(StoreError::Inconsistent {
+        reason: "an identity record has no value",
+    })?;
     let reason = "the total length of the identity records is too low";
     subtract(&mut totals.total_len, stored.stored_len(), reason)?;
     context.delete(key::identity::change(revision));
@@ -129,7 +146,11 @@ fn append<S: Store>(
     value: Option<Bytes>,
 ) -> RevisionRow {
     totals.revision += 1;
-    let change = RecordChange { key: record.clone(), revision: Epoch::new(totals.revision), value };
+    let change = RecordChange {
+        key: record.clone(),
+        revision: Epoch::new(totals.revision),
+        value,
+    };
     totals.total_len += change.stored_len();
     context.put(key::identity::change(change.revision), &change);
     RevisionRow(change.revision)

@@ -9,13 +9,17 @@ use crate::record::identity::{AccountChangeRow, IdentityTotalsRow, RevisionRow};
 use crate::store::{Store, StoreError};
 use crate::{key, record};
 
-pub(super) fn check<S: Store>(row: &mut Row<'_, '_, S>, key: &IdentityKey) -> Result<(), StoreError> {
+pub(super) fn check<S: Store>(
+    row: &mut Row<'_, '_, S>,
+    key: &IdentityKey,
+) -> Result<(), StoreError> {
     let version = identity_version(row.audit.store)?;
     match key {
         IdentityKey::Totals => check_totals(row)?,
         IdentityKey::Record(record) => {
             let change = referenced_change(row)?;
-            let has_value = change.is_some_and(|change| change.key == *record && change.value.is_some());
+            let has_value =
+                change.is_some_and(|change| change.key == *record && change.value.is_some());
             row.require(has_value, "an identity record has no value");
             let cluster = row.get(&key::root::cluster())?;
             if !cluster.is_some_and(|cluster| cluster.is_root_user(&record.owner)) {
@@ -61,6 +65,9 @@ fn check_totals<S: Store>(row: &mut Row<'_, '_, S>) -> Result<(), StoreError> {
     row.require(len == totals.total_len, problem);
     let deletions = changes.iter().filter(|change| change.value.is_none());
     let is_counted = deletions.count() as u64 == totals.deletion_count.min(DELETIONS_KEPT);
-    row.require(is_counted, "the count of deletions differs from the number of rows");
+    row.require(
+        is_counted,
+        "the count of deletions differs from the number of rows",
+    );
     Ok(())
 }

@@ -4,7 +4,9 @@
 
 use cairn_types::account::CanonicalId;
 use cairn_types::id::Epoch;
-use cairn_types::namespace::identity::{ACCOUNT_CHANGES_KEPT, DELETIONS_KEPT, RecordChange, RecordKey};
+use cairn_types::namespace::identity::{
+    ACCOUNT_CHANGES_KEPT, DELETIONS_KEPT, RecordChange, RecordKey,
+};
 
 #[cfg(feature = "audit")]
 use super::KeyReader;

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::Epoch;
 use cairn_types::namespace::RootView;
-use cairn_types::namespace::identity::{AccountChanges, BATCH_BYTES_MAX, IdentityVersion, RecordChanges};
+use cairn_types::namespace::identity::{
+    AccountChanges, BATCH_BYTES_MAX, IdentityVersion, RecordChanges,
+};
 
 use crate::error::Error;
 use crate::record::account::AccountRow;
@@ -24,7 +26,10 @@ const MAX_PAGE_LEN: usize = 1_000;
 pub fn identity_version<S: Store>(store: &S) -> Result<IdentityVersion, StoreError> {
     let accounts = record::get(store, &key::root::identities())?.unwrap_or_default();
     let totals = record::get(store, &key::identity::totals())?.unwrap_or_default();
-    Ok(IdentityVersion { accounts: accounts.epoch, records: Epoch::new(totals.revision) })
+    Ok(IdentityVersion {
+        accounts: accounts.epoch,
+        records: Epoch::new(totals.revision),
+    })
 }
 
 /// Whether an account owns at least one identity record.
@@ -54,7 +59,8 @@ pub(super) fn changes<S: Store>(store: &S, after: IdentityVersion) -> Result<Roo
             page.truncated = true;
             return Ok(RootView::IdentityChanges(page));
         }
-        page.changes.push(record::decode(Bytes::copy_from_slice(value))?);
+        page.changes
+            .push(record::decode(Bytes::copy_from_slice(value))?);
         cursor.next()?;
     }
     page.accounts = account_changes(store, after.accounts, page.version.accounts)?;
@@ -63,7 +69,11 @@ pub(super) fn changes<S: Store>(store: &S, after: IdentityVersion) -> Result<Roo
 
 /// Returns `None` if the ring lacks one of the changes: it was overwritten, or made under an older apply
 /// version, or a restore has skipped its epoch.
-fn account_changes<S: Store>(store: &S, after: Epoch, current: Epoch) -> Result<Option<AccountChanges>, StoreError> {
+fn account_changes<S: Store>(
+    store: &S,
+    after: Epoch,
+    current: Epoch,
+) -> Result<Option<AccountChanges>, StoreError> {
     if after > current {
         return Ok(None);
     }

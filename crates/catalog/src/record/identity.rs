@@ -26,11 +26,21 @@ impl Record for IdentityTotalsRow {
     type Message = proto::IdentityTotalsRecord;
 
     fn to_message(&self) -> Self::Message {
-        Self::Message { revision: self.revision, forgotten_through: self.forgotten_through, total_len: self.total_len, deletion_count: self.deletion_count }
+        Self::Message {
+            revision: self.revision,
+            forgotten_through: self.forgotten_through,
+            total_len: self.total_len,
+            deletion_count: self.deletion_count,
+        }
     }
 
     fn from_message(message: Self::Message) -> Result<Self, DecodeError> {
-        Ok(Self { revision: message.revision, forgotten_through: message.forgotten_through, total_len: message.total_len, deletion_count: message.deletion_count })
+        Ok(Self {
+            revision: message.revision,
+            forgotten_through: message.forgotten_through,
+            total_len: message.total_len,
+            deletion_count: message.deletion_count,
+        })
     }
 }
 
@@ -43,7 +53,9 @@ impl Record for RevisionRow {
     type Message = proto::RevisionRecord;
 
     fn to_message(&self) -> Self::Message {
-        Self::Message { revision: self.0.get() }
+        Self::Message {
+            revision: self.0.get(),
+        }
     }
 
     fn from_message(message: Self::Message) -> Result<Self, DecodeError> {
@@ -76,7 +88,10 @@ impl Record for AccountChangeRow {
     type Message = proto::AccountChangeRecord;
 
     fn to_message(&self) -> Self::Message {
-        Self::Message { epoch: self.epoch.get(), account: self.account.to_string() }
+        Self::Message {
+            epoch: self.epoch.get(),
+            account: self.account.to_string(),
+        }
     }
 
     fn from_message(message: Self::Message) -> Result<Self, DecodeError> {

@@ -121,8 +121,8 @@ fn golden_rows_are_encoded_and_decoded_unchanged() {
     account_rows(&mut golden);
     maintenance_rows(&mut golden);
     version_6::rows(&mut golden);
-identity::rows(&mut golden);
-quota::rows(&mut golden);
+    identity::rows(&mut golden);
+    quota::rows(&mut golden);
     assert!(
         golden.to_add.is_empty(),
         "missing from the golden file:\n{}",
@@ -466,7 +466,7 @@ fn account_rows(golden: &mut Golden) {
             email: Some(email),
             created: TIME,
             is_suspended: true,
-is_account_root: false,
+            is_account_root: false,
         },
         keys: vec![IssuedKey {
             id: key.clone(),

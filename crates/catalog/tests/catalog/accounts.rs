@@ -37,7 +37,7 @@ pub(crate) fn account(name: &str, email: Option<&str>) -> Account {
         email: email.map(|email| EmailAddress::parse(email).unwrap()),
         created: Timestamp::from_millis(0),
         is_suspended: false,
-is_account_root: false,
+        is_account_root: false,
     }
 }
 

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use cairn_catalog::adapt_to_version;
 use cairn_schema::proto::{self, mutation::Kind};
-use cairn_types::namespace::identity::IdentityTransaction;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::id::{BlobId, Epoch, UploadId};
@@ -11,6 +10,7 @@ use cairn_types::name::BucketName;
 use cairn_types::namespace::data::{
     CompletedPart, DeleteTarget, ETagCondition, LifecycleMutation, UploadKey, WriteCondition,
 };
+use cairn_types::namespace::identity::IdentityTransaction;
 use cairn_types::namespace::{
     AccountMutation, Control, DataMutation, MaintenanceMutation, Mutation, Refusal, RootMutation,
 };
@@ -18,10 +18,10 @@ use cairn_types::object::{Content, NewObject, NewPart, NewUpload};
 use cairn_types::settings::{Document, InitialSettings, Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
 
-use crate::identity::put_account;
 use crate::cluster_keys::cluster_key;
 use crate::encryption::encrypted_headers;
 use crate::group::{BUCKET, inline, object_key};
+use crate::identity::put_account;
 use crate::lifecycle_steps::rules;
 use crate::storage_classes::{class_pool, map, register_with_class};
 
@@ -245,11 +245,11 @@ fn encryption_lifecycle_and_class_targets_are_refused_before_version_6() {
 
 #[test]
 fn identity_records_and_roots_of_accounts_are_refused_before_version_7() {
-let account = |is_root| Mutation::Root(RootMutation::Account(put_account("a", is_root)));
-let transaction = RootMutation::Identity(IdentityTransaction::default());
-for mutation in [account(true), Mutation::Root(transaction)] {
-assert_eq!(adapted(&mutation, 6), Err(Refusal::UpgradeIncomplete));
-assert_eq!(adapted(&mutation, 7), Ok(mutation));
-}
-assert!(adapted(&account(false), 1).is_ok());
+    let account = |is_root| Mutation::Root(RootMutation::Account(put_account("a", is_root)));
+    let transaction = RootMutation::Identity(IdentityTransaction::default());
+    for mutation in [account(true), Mutation::Root(transaction)] {
+        assert_eq!(adapted(&mutation, 6), Err(Refusal::UpgradeIncomplete));
+        assert_eq!(adapted(&mutation, 7), Ok(mutation));
+    }
+    assert!(adapted(&account(false), 1).is_ok());
 }

@@ -13,7 +13,8 @@ use cairn_types::namespace::identity::{
     RecordChanges, RecordKey, TOTAL_BYTES_MAX, VALUE_LEN_MAX,
 };
 use cairn_types::namespace::{
-    AccountMutation, AccountRefusal, IDENTITY_VERSION, Refusal, RootMutation, RootQuery, RootReply, RootView,
+    AccountMutation, AccountRefusal, IDENTITY_VERSION, Refusal, RootMutation, RootQuery, RootReply,
+    RootView,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option;
@@ -26,12 +27,21 @@ use crate::restore::meta_node;
 use crate::root::{root, topology};
 
 fn key(owner: &str, name: &str) -> RecordKey {
-    RecordKey { owner: id(owner), name: name.into() }
+    RecordKey {
+        owner: id(owner),
+        name: name.into(),
+    }
 }
 
 pub(crate) fn put_account(name: &str, is_account_root: bool) -> AccountMutation {
-    let account = Account { is_account_root, ..account(name, None) };
-    AccountMutation::Put { account, is_new: false }
+    let account = Account {
+        is_account_root,
+        ..account(name, None)
+    };
+    AccountMutation::Put {
+        account,
+        is_new: false,
+    }
 }
 
 /// Creates a root group with the account `a`.
@@ -55,11 +65,21 @@ fn commit(group: &mut Group, transaction: IdentityTransaction) -> Result<Identit
 }
 
 /// Gives records of the account `a` a value of `len` bytes, or deletes them.
-fn write(group: &mut Group, names: impl IntoIterator<Item = impl ToString>, len: Option<usize>) -> Result<IdentityVersion, Refusal> {
+fn write(
+    group: &mut Group,
+    names: impl IntoIterator<Item = impl ToString>,
+    len: Option<usize>,
+) -> Result<IdentityVersion, Refusal> {
     let value = len.map(|len| Bytes::from(vec![7; len]));
     let keys = names.into_iter().map(|name| key("a", &name.to_string()));
     let writes = keys.map(|key| (key, value.clone())).collect();
-    commit(group, IdentityTransaction { writes, ..IdentityTransaction::default() })
+    commit(
+        group,
+        IdentityTransaction {
+            writes,
+            ..IdentityTransaction::default()
+        },
+    )
 }
 
 fn changes(group: &Group, after: IdentityVersion) -> RecordChanges {
@@ -74,7 +94,9 @@ fn root_user_owns_records_without_being_stored() {
     let mut group = group();
     let owner = topology(&group).cluster.to_string().repeat(2);
     let mut transaction = IdentityTransaction::default();
-    transaction.writes.push((key(&owner, "user"), Some(Bytes::new())));
+    transaction
+        .writes
+        .push((key(&owner, "user"), Some(Bytes::new())));
     commit(&mut group, transaction).unwrap();
     group.audit();
 }
@@ -103,11 +125,21 @@ fn transactions_and_pages_have_limits() {
 #[test]
 fn full_store_accepts_only_changes_that_do_not_grow_it() {
     let mut group = group();
-    let totals = IdentityTotalsRecord { total_len: TOTAL_BYTES_MAX - 10, ..IdentityTotalsRecord::default() };
+    let totals = IdentityTotalsRecord {
+        total_len: TOTAL_BYTES_MAX - 10,
+        ..IdentityTotalsRecord::default()
+    };
     let row = [vec![1], totals.encode_to_vec()].concat();
     group.store.put(vec![0x70], row.into());
     assert_eq!(audit(&group.store).unwrap().len(), 1);
-    for (name, len, fits) in [("x", Some(10), false), ("x", Some(9), true), ("x", Some(9), true), ("y", Some(0), false), ("x", None, true), ("y", Some(9), true)] {
+    for (name, len, fits) in [
+        ("x", Some(10), false),
+        ("x", Some(9), true),
+        ("x", Some(9), true),
+        ("y", Some(0), false),
+        ("x", None, true),
+        ("y", Some(9), true),
+    ] {
         let refusal = (!fits).then_some(AccountRefusal::RecordsFull.into());
         assert_eq!(write(&mut group, [name], len).err(), refusal);
     }
@@ -140,7 +172,10 @@ fn changes_of_accounts_are_listed_only_if_none_is_missing() {
     assert_eq!(count(&group, start), Some(ACCOUNT_CHANGES_KEPT));
     let recent = identity_version(&group.store).unwrap();
     add_account(&mut group, "one-more");
-    assert_eq!([start, recent].map(|after| count(&group, after)), [None, Some(1)]);
+    assert_eq!(
+        [start, recent].map(|after| count(&group, after)),
+        [None, Some(1)]
+    );
     group.apply_version = IDENTITY_VERSION - 1;
     add_account(&mut group, "unlisted");
     assert_eq!(count(&group, recent), None);
@@ -181,13 +216,17 @@ fn increment(epoch: &mut Epoch) -> Epoch {
 
 impl Model {
     fn revision(&self, key: &RecordKey) -> Epoch {
-        self.records.get(key).map_or(Epoch::new(0), |record| record.0)
+        self.records
+            .get(key)
+            .map_or(Epoch::new(0), |record| record.0)
     }
 
     fn committed(mut self, transaction: &IdentityTransaction) -> Result<Self, Refusal> {
         let mut conditions = transaction.conditions.iter();
         if conditions.any(|(key, revision)| self.revision(key) != *revision)
-            || transaction.accounts_epoch.is_some_and(|epoch| epoch != self.version.accounts)
+            || transaction
+                .accounts_epoch
+                .is_some_and(|epoch| epoch != self.version.accounts)
         {
             return Err(Refusal::PreconditionFailed);
         }
@@ -203,7 +242,9 @@ impl Model {
         }
         for (key, value) in transaction.writes.clone() {
             let Some(value) = value else { continue };
-            self.accounts.get(key.owner.as_str()).ok_or(AccountRefusal::NotFound)?;
+            self.accounts
+                .get(key.owner.as_str())
+                .ok_or(AccountRefusal::NotFound)?;
             let revision = increment(&mut self.version.records);
             self.records.insert(key, (revision, value));
         }
@@ -213,11 +254,18 @@ impl Model {
     /// Returns whether the change has an effect.
     fn change_account(&mut self, change: &AccountMutation) -> Result<bool, AccountRefusal> {
         match change {
-            AccountMutation::Put { account, .. } => match self.accounts.insert(account.id.to_string(), account.is_account_root) {
-                Some(was_root) if was_root != account.is_account_root => Err(AccountRefusal::Exists),
+            AccountMutation::Put { account, .. } => match self
+                .accounts
+                .insert(account.id.to_string(), account.is_account_root)
+            {
+                Some(was_root) if was_root != account.is_account_root => {
+                    Err(AccountRefusal::Exists)
+                }
                 old => Ok(old.is_none()),
             },
-            AccountMutation::Delete { id } if self.records.keys().any(|key| key.owner == *id) => Err(AccountRefusal::HasRecords),
+            AccountMutation::Delete { id } if self.records.keys().any(|key| key.owner == *id) => {
+                Err(AccountRefusal::HasRecords)
+            }
             AccountMutation::Delete { id } => Ok(self.accounts.remove(id.as_str()).is_some()),
             other => panic!("{other:?}"),
         }
@@ -232,9 +280,11 @@ impl Model {
             };
         }
         let accounts = page.accounts.unwrap();
-        self.accounts.retain(|name, _| !accounts.deleted.contains(&id(name)));
+        self.accounts
+            .retain(|name, _| !accounts.deleted.contains(&id(name)));
         for account in accounts.written.into_iter().map(|entry| entry.account) {
-            self.accounts.insert(account.id.to_string(), account.is_account_root);
+            self.accounts
+                .insert(account.id.to_string(), account.is_account_root);
         }
         self.version = page.version;
     }
@@ -248,7 +298,11 @@ fn transaction() -> impl Strategy<Value = IdentityTransaction> {
     });
     let keys = ("ab?", "b?c").prop_map(|(owner, name)| key(&owner, &name));
     let writes = btree_map(keys, option::of("x{0,3}".prop_map_into()), 0..3);
-    (vec(change, 0..2), writes).prop_map(|(accounts, writes)| IdentityTransaction { accounts, writes: writes.into_iter().collect(), ..IdentityTransaction::default() })
+    (vec(change, 0..2), writes).prop_map(|(accounts, writes)| IdentityTransaction {
+        accounts,
+        writes: writes.into_iter().collect(),
+        ..IdentityTransaction::default()
+    })
 }
 
 proptest! {

@@ -57,14 +57,16 @@ fn stored(bucket: BucketId, text: &str, epoch: u64, is_fenced: bool) -> StoredBu
     }
 }
 
-pub(crate) fn meta_node() -> MetaNode {MetaNode {
+pub(crate) fn meta_node() -> MetaNode {
+    MetaNode {
         id: NodeId::new(9),
         name: "meta-1".to_owned(),
         address: "meta-1:7000".to_owned(),
         admin_address: String::new(),
         incarnation: 0,
         is_voter: true,
-    }}
+    }
+}
 
 #[test]
 fn buckets_of_a_data_group_are_listed() {

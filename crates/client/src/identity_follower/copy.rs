@@ -22,7 +22,12 @@ pub(super) struct IdentityCopy<S> {
 
 impl<S: IdentitySnapshot> IdentityCopy<S> {
     pub(super) fn new(empty: S) -> Self {
-        Self { snapshot: Arc::new(empty), version: IdentityVersion::default(), accounts: Arc::default(), can_list_changes: false }
+        Self {
+            snapshot: Arc::new(empty),
+            version: IdentityVersion::default(),
+            accounts: Arc::default(),
+            can_list_changes: false,
+        }
     }
 
     /// Whether the cluster has no accounts, and never had a record.
@@ -32,7 +37,12 @@ impl<S: IdentitySnapshot> IdentityCopy<S> {
 
     /// Returns a copy with all changes that were committed before this call. `reported` is a version that
     /// the root group has just had.
-    pub(super) async fn updated(mut self, meta: &MetaClient, empty: &Self, reported: Option<IdentityVersion>) -> Result<Self, QueryError> {
+    pub(super) async fn updated(
+        mut self,
+        meta: &MetaClient,
+        empty: &Self,
+        reported: Option<IdentityVersion>,
+    ) -> Result<Self, QueryError> {
         if !self.can_list_changes && meta.apply_version().await? < IDENTITY_VERSION {
             // There are no records yet, but a restore raises their revision all the same.
             self.version.records = reported.unwrap_or(self.version).records;
@@ -76,16 +86,23 @@ impl<S: IdentitySnapshot> IdentityCopy<S> {
 
     /// Takes in all pages of changed records, and returns the rest of the last page. Returns `None` if the
     /// copy may have missed a deletion.
-    async fn read_records(&mut self, meta: &MetaClient) -> Result<Option<RecordChanges>, QueryError> {
+    async fn read_records(
+        &mut self,
+        meta: &MetaClient,
+    ) -> Result<Option<RecordChanges>, QueryError> {
         // An empty copy needs none of the deletions that precede its first page.
         let mut complete_through = Some(self.version.records).filter(|revision| revision.get() > 0);
         loop {
             let after = self.version;
-            let view = meta.query_root(RootQuery::IdentityChanges { after }).await?;
+            let view = meta
+                .query_root(RootQuery::IdentityChanges { after })
+                .await?;
             let RootView::IdentityChanges(mut page) = view.value else {
                 return Err(QueryError::unexpected_view());
             };
-            let seen = after.records.max(*complete_through.get_or_insert(page.version.records));
+            let seen = after
+                .records
+                .max(*complete_through.get_or_insert(page.version.records));
             if !(page.forgotten_through..=page.version.records).contains(&seen) {
                 return Ok(None);
             }

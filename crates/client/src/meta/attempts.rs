@@ -137,10 +137,15 @@ impl<'a> Attempts<'a> {
         (self.last_status.as_ref()).is_some_and(|status| status.code() == Code::DataLoss)
     }
 
-/// Returns the error of a read whose attempts have all failed.
-pub(super) fn query_error(&self) -> QueryError {
-let (group, reason) = (self.group, self.reason());
-if self.has_found_damage() { QueryError::Damaged { group, reason } } else { QueryError::Unavailable { group, reason } } }
+    /// Returns the error of a read whose attempts have all failed.
+    pub(super) fn query_error(&self) -> QueryError {
+        let (group, reason) = (self.group, self.reason());
+        if self.has_found_damage() {
+            QueryError::Damaged { group, reason }
+        } else {
+            QueryError::Unavailable { group, reason }
+        }
+    }
 
     /// Returns the last failure as text.
     pub(super) fn reason(&self) -> String {
@@ -185,10 +190,15 @@ impl Attempt<'_> {
         self.reply(Box::pin(call)).await
     }
 
-/// Makes a call other than a query or a mutation.
-pub(super) async fn call<M, T, F: Future<Output = Result<Response<T>, Status>>>(self, message: M, call: impl FnOnce(NodeStub, Request<M>) -> F) -> Result<Response<T>, Status> {
-let call = Box::pin(call(self.node.stub.clone(), self.request(message)));
-self.reply(call).await }
+    /// Makes a call other than a query or a mutation.
+    pub(super) async fn call<M, T, F: Future<Output = Result<Response<T>, Status>>>(
+        self,
+        message: M,
+        call: impl FnOnce(NodeStub, Request<M>) -> F,
+    ) -> Result<Response<T>, Status> {
+        let call = Box::pin(call(self.node.stub.clone(), self.request(message)));
+        self.reply(call).await
+    }
 
     /// Creates a request that carries the timeout of this attempt.
     fn request<T>(&self, message: T) -> Request<T> {

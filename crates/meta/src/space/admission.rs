@@ -78,7 +78,9 @@ fn growth(mutation: &Mutation) -> Growth {
     let mutation = match mutation {
         Mutation::Root(RootMutation::ReserveBucket { .. }) => return Growth::Data,
         // Taking a right away also writes records, so that has to work on a full disk.
-        Mutation::Root(RootMutation::Identity(transaction)) if transaction.accounts.is_empty() => return Growth::Little,
+        Mutation::Root(RootMutation::Identity(transaction)) if transaction.accounts.is_empty() => {
+            return Growth::Little;
+        }
         // These must never be refused, because processes register nodes, pools and users when they start,
         // and repair has to go on. The maintenance state, the work records and the cluster keys are bounded.
         Mutation::Root(_) => return Growth::Essential,

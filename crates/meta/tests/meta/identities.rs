@@ -9,11 +9,15 @@ use bytes::Bytes;
 use cairn_client::{Accounts, Identities, IdentityFollower, IdentitySnapshot, MetaClient};
 use cairn_meta::Frontiers;
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::proto::meta::{IdentityBarrierRequest, IdentityLease, WatchIdentitiesRequest, meta_client};
+use cairn_rpc::proto::meta::{
+    IdentityBarrierRequest, IdentityLease, WatchIdentitiesRequest, meta_client,
+};
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::account::{Account, CanonicalId};
 use cairn_types::id::NodeId;
-use cairn_types::namespace::identity::{DELETIONS_KEPT, IdentityTransaction, IdentityVersion, LEASE_TIMEOUT, RecordChange, RecordKey};
+use cairn_types::namespace::identity::{
+    DELETIONS_KEPT, IdentityTransaction, IdentityVersion, LEASE_TIMEOUT, RecordChange, RecordKey,
+};
 use cairn_types::namespace::{AccountMutation, IDENTITY_VERSION};
 use tonic::Code;
 
@@ -69,7 +73,12 @@ fn caller(role: Role) -> CallerIdentity {
 
 fn client(cluster: &Cluster) -> MetaClient {
     let nodes = (1..=3).map(|id| (NodeId::new(id), cluster.net.channel(id)));
-    MetaClient::new(caller(Role::Gateway), nodes.collect(), SystemClock::shared(), TIMEOUT)
+    MetaClient::new(
+        caller(Role::Gateway),
+        nodes.collect(),
+        SystemClock::shared(),
+        TIMEOUT,
+    )
 }
 
 fn follower(cluster: &Cluster) -> IdentityFollower<Snapshot> {
@@ -80,11 +89,25 @@ fn follower(cluster: &Cluster) -> IdentityFollower<Snapshot> {
 async fn set(accounts: &Accounts, numbers: Range<u32>, exist: bool) -> IdentityVersion {
     let mut transaction = IdentityTransaction::default();
     for id in numbers.map(|number| CanonicalId::parse(&number.to_string()).unwrap()) {
-        let key = RecordKey { owner: id.clone(), name: "record".into() };
+        let key = RecordKey {
+            owner: id.clone(),
+            name: "record".into(),
+        };
         transaction.writes.push((key, exist.then(Bytes::new)));
         transaction.accounts.push(if exist {
-            let account = Account { id, tenant: String::new(), display_name: String::new(), email: None, created: now(), is_suspended: false, is_account_root: false };
-            AccountMutation::Put { account, is_new: true }
+            let account = Account {
+                id,
+                tenant: String::new(),
+                display_name: String::new(),
+                email: None,
+                created: now(),
+                is_suspended: false,
+                is_account_root: false,
+            };
+            AccountMutation::Put {
+                account,
+                is_new: true,
+            }
         } else {
             AccountMutation::Delete { id }
         });
@@ -99,12 +122,18 @@ fn root_leader(cluster: &Cluster) -> &Running {
 
 /// Whether a barrier is reached within the second that the leader waits, and so without the expiry of a lease.
 async fn is_reached(leader: &Running) -> bool {
-    let reply = leader.client().identity_barrier(IdentityBarrierRequest {}).await;
+    let reply = leader
+        .client()
+        .identity_barrier(IdentityBarrierRequest {})
+        .await;
     reply.is_ok_and(|reply| reply.get_ref().is_reached)
 }
 
 fn outdated_lease() -> IdentityLease {
-    IdentityLease { id: 7, published: Some((&IdentityVersion::default()).into()) }
+    IdentityLease {
+        id: 7,
+        published: Some((&IdentityVersion::default()).into()),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -138,7 +167,11 @@ async fn barrier_outlasts_the_lease_of_a_silent_holder_also_under_a_new_leader()
     accounts.barrier().await;
     for changes_leader in [false, true] {
         let (leader, leased) = (root_leader(&cluster), Stopwatch::start());
-        leader.client().lease_identities(outdated_lease()).await.unwrap();
+        leader
+            .client()
+            .lease_identities(outdated_lease())
+            .await
+            .unwrap();
         if changes_leader {
             let id = leader.id;
             cluster.take(id).stop().await;
@@ -157,7 +190,13 @@ async fn leader_without_a_majority_grants_no_lease_and_reports_no_barrier() {
     let leader = cluster.take(root_leader(&cluster).id);
     cluster.nodes.clear();
     assert!(!is_reached(&leader).await);
-    assert!(leader.client().lease_identities(outdated_lease()).await.is_err());
+    assert!(
+        leader
+            .client()
+            .lease_identities(outdated_lease())
+            .await
+            .is_err()
+    );
     let begun = Stopwatch::start();
     accounts.barrier().await;
     assert!((LEASE_TIMEOUT..TIMEOUT).contains(&begun.elapsed()));
@@ -166,11 +205,18 @@ async fn leader_without_a_majority_grants_no_lease_and_reports_no_barrier() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn storage_node_cannot_take_or_acknowledge_a_lease() {
     let (cluster, _) = start(None).await;
-    let mut client = meta_client::MetaClient::with_interceptor(cluster.net.channel(1), caller(Role::Storage));
+    let mut client =
+        meta_client::MetaClient::with_interceptor(cluster.net.channel(1), caller(Role::Storage));
     for status in [
         client.lease_identities(outdated_lease()).await.err(),
-        client.watch_identities(WatchIdentitiesRequest::default()).await.err(),
-        client.identity_barrier(IdentityBarrierRequest {}).await.err(),
+        client
+            .watch_identities(WatchIdentitiesRequest::default())
+            .await
+            .err(),
+        client
+            .identity_barrier(IdentityBarrierRequest {})
+            .await
+            .err(),
     ] {
         assert_eq!(status.unwrap().code(), Code::FailedPrecondition);
     }
@@ -192,10 +238,15 @@ async fn follower_reads_only_the_changes_of_10_000_accounts_unless_it_has_missed
     tokio::join!(follower.latest(), changing).0.unwrap();
 
     let labels = [("service", "meta"), ("method", "Query")];
-    let queries = root_leader(&cluster).metrics.counter("cairn_rpc_requests_total", &labels);
+    let queries = root_leader(&cluster)
+        .metrics
+        .counter("cairn_rpc_requests_total", &labels);
     set(&accounts, 0..20, true).await;
     let before = queries.get();
-    assert_eq!(follower.latest().await.unwrap().accounts.len() as u64, DELETIONS_KEPT);
+    assert_eq!(
+        follower.latest().await.unwrap().accounts.len() as u64,
+        DELETIONS_KEPT
+    );
     assert!(queries.get() - before < 5, "all accounts take 20 queries");
 
     for batch in batches() {

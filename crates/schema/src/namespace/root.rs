@@ -101,7 +101,7 @@ impl From<&RootMutation> for proto::RootMutation {
             }
             RootMutation::PutLedger(ledger) => Kind::PutLedger(ledger.into()),
             RootMutation::PutClusterKey(key) => Kind::PutClusterKey(key.into()),
-RootMutation::Identity(transaction) => Kind::Identity(transaction.into()),
+            RootMutation::Identity(transaction) => Kind::Identity(transaction.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -219,7 +219,7 @@ impl TryFrom<proto::RootMutation> for RootMutation {
                 Kind::MapStorageClass(mapping) => map_storage_class(mapping)?,
                 Kind::PutLedger(ledger) => Self::PutLedger(ledger.try_into()?),
                 Kind::PutClusterKey(key) => Self::PutClusterKey(key.into()),
-Kind::Identity(transaction) => Self::Identity(transaction.try_into()?),
+                Kind::Identity(transaction) => Self::Identity(transaction.try_into()?),
             },
         )
     }
@@ -264,7 +264,7 @@ impl From<&RootReply> for proto::RootReply {
                 ids: ids.iter().map(|id| id.get()).collect(),
             }),
             RootReply::Bucket(entry) => Kind::Bucket(entry.into()),
-RootReply::Identity(version) => Kind::Identity(version.into()),
+            RootReply::Identity(version) => Kind::Identity(version.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -282,7 +282,7 @@ impl TryFrom<proto::RootReply> for RootReply {
                     Self::PlacementGroups(ids.into_iter().map(PlacementGroupId::new).collect())
                 }
                 Kind::Bucket(entry) => Self::Bucket(entry.try_into()?),
-Kind::Identity(version) => Self::Identity(version.into()),
+                Kind::Identity(version) => Self::Identity(version.into()),
             },
         )
     }
@@ -411,7 +411,7 @@ impl From<&RootQuery> for proto::RootQuery {
                 limit: *limit,
             }),
             RootQuery::IdentityChanges { after } => Kind::IdentityChangesAfter(after.into()),
-RootQuery::Identities {
+            RootQuery::Identities {
                 known,
                 after,
                 limit,
@@ -459,8 +459,10 @@ impl TryFrom<proto::RootQuery> for RootQuery {
                     from: query.from,
                     limit: query.limit,
                 },
-                Kind::IdentityChangesAfter(after) => Self::IdentityChanges { after: after.into() },
-Kind::Identities(query) => {
+                Kind::IdentityChangesAfter(after) => Self::IdentityChanges {
+                    after: after.into(),
+                },
+                Kind::Identities(query) => {
                     let at = Field::new("RootQuery.IdentitiesQuery", "after");
                     let after = Some(query.after).filter(|after| !after.is_empty());
                     let after = after.map(|after| canonical_id(at, &after));
@@ -521,7 +523,7 @@ impl From<&RootView> for proto::RootView {
                 page: page.as_ref().map(Into::into),
             }),
             RootView::IdentityChanges(page) => Kind::IdentityChanges(page.into()),
-RootView::WorkRecords(records) => Kind::WorkRecords(root_view::WorkRecordsView {
+            RootView::WorkRecords(records) => Kind::WorkRecords(root_view::WorkRecordsView {
                 records: encode_all(records),
             }),
             RootView::Ledger { ledger, creating } => Kind::Ledger(proto::LedgerView {
@@ -566,7 +568,7 @@ impl TryFrom<proto::RootView> for RootView {
                     Self::OwnerQuotas(view.changed.map(TryInto::try_into).transpose()?)
                 }
                 Kind::IdentityChanges(page) => Self::IdentityChanges(page.try_into()?),
-Kind::ClusterKeys(view) => {
+                Kind::ClusterKeys(view) => {
                     Self::ClusterKeys(view.keys.into_iter().map(Into::into).collect())
                 }
                 Kind::WorkRecords(view) => {

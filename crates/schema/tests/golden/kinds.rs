@@ -52,7 +52,8 @@ pub(super) const KINDS: [&str; 51] = [
     "reseal_data_keys",
     "lifecycle",
     "identity",
-"put_ledger","set_allowance",
+    "put_ledger",
+    "set_allowance",
 ];
 
 /// Returns the mutation's name as listed in `KINDS`. The match is exhaustive, so adding a kind of mutation
@@ -79,8 +80,8 @@ pub(super) fn kind(mutation: &Mutation) -> &'static str {
             RootMutation::Maintenance(_) => "maintenance",
             RootMutation::MapStorageClass { .. } => "map_storage_class",
             RootMutation::PutClusterKey(_) => "put_cluster_key",
-RootMutation::Identity(_) => "identity",
-RootMutation::PutLedger(_) => "put_ledger",
+            RootMutation::Identity(_) => "identity",
+            RootMutation::PutLedger(_) => "put_ledger",
             RootMutation::Account(change) => match change {
                 AccountMutation::Put { .. } => "put_account",
                 AccountMutation::Delete { .. } => "delete_account",
@@ -114,7 +115,7 @@ RootMutation::PutLedger(_) => "put_ledger",
             DataMutation::ReplaceBlob { .. } => "replace_blob",
             DataMutation::ResealDataKeys(_) => "reseal_data_keys",
             DataMutation::Lifecycle(_) => "lifecycle",
-DataMutation::SetAllowance(_) => "set_allowance",
+            DataMutation::SetAllowance(_) => "set_allowance",
         },
     }
 }

@@ -12,14 +12,47 @@ use super::{BUCKET, account};
 
 pub(super) fn fixtures() -> [(&'static str, Mutation); 4] {
     let (bucket, epoch) = (BUCKET, Epoch::new(3));
-    let quota = Quota { bytes: Some(900), objects: Some(8), requests_per_second: NonZeroU32::new(70) };
-    let allowance = Usage { bytes: 600, objects: 5 };
-    let ledger = Ledger { owner: account(), revision: epoch, quota, needs_count: true, reserved: [(GroupId::new(4), allowance)].into() };
-    let allow = DataMutation::SetAllowance(AllowanceChange { owner: account(), revision: epoch, allowance, buckets: vec![bucket] });
-    let rate = DataMutation::ChangeSettings { bucket, epoch, change: SettingChange::Quota(quota) };
-    let open = DataMutation::OpenBucket { bucket, name: BucketName::parse("counted").expect("a valid name"), epoch, initial: InitialSettings { quota_owner: Some(account()), ..InitialSettings::default() } };
+    let quota = Quota {
+        bytes: Some(900),
+        objects: Some(8),
+        requests_per_second: NonZeroU32::new(70),
+    };
+    let allowance = Usage {
+        bytes: 600,
+        objects: 5,
+    };
+    let ledger = Ledger {
+        owner: account(),
+        revision: epoch,
+        quota,
+        needs_count: true,
+        reserved: [(GroupId::new(4), allowance)].into(),
+    };
+    let allow = DataMutation::SetAllowance(AllowanceChange {
+        owner: account(),
+        revision: epoch,
+        allowance,
+        buckets: vec![bucket],
+    });
+    let rate = DataMutation::ChangeSettings {
+        bucket,
+        epoch,
+        change: SettingChange::Quota(quota),
+    };
+    let open = DataMutation::OpenBucket {
+        bucket,
+        name: BucketName::parse("counted").expect("a valid name"),
+        epoch,
+        initial: InitialSettings {
+            quota_owner: Some(account()),
+            ..InitialSettings::default()
+        },
+    };
     [
-        ("put_ledger", Mutation::Root(RootMutation::PutLedger(ledger))),
+        (
+            "put_ledger",
+            Mutation::Root(RootMutation::PutLedger(ledger)),
+        ),
         ("set_allowance", Mutation::Data(allow)),
         ("set_request_rate", Mutation::Data(rate)),
         ("open_counted_bucket", Mutation::Data(open)),

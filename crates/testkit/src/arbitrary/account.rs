@@ -46,7 +46,7 @@ pub fn account() -> impl Strategy<Value = Account> {
                 email,
                 created,
                 is_suspended,
-is_account_root,
+                is_account_root,
             },
         )
 }

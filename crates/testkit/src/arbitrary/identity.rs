@@ -15,7 +15,12 @@ pub(super) fn identity_transaction() -> impl Strategy<Value = IdentityTransactio
     let accounts = vec(account_mutation(), 0..2);
     let writes = vec((record_key(), record_value()), 0..3);
     (conditions, option::of(epoch()), accounts, writes).prop_map(
-        |(conditions, accounts_epoch, accounts, writes)| IdentityTransaction { conditions, accounts_epoch, accounts, writes },
+        |(conditions, accounts_epoch, accounts, writes)| IdentityTransaction {
+            conditions,
+            accounts_epoch,
+            accounts,
+            writes,
+        },
     )
 }
 
@@ -24,11 +29,30 @@ pub(super) fn identity_version() -> impl Strategy<Value = IdentityVersion> {
 }
 
 pub(super) fn record_changes() -> impl Strategy<Value = RecordChanges> {
-    let change = (record_key(), epoch(), record_value()).prop_map(|(key, revision, value)| RecordChange { key, revision, value });
-    let accounts = (vec(account_entry(), 0..2), vec(canonical_id(), 0..2)).prop_map(|(written, deleted)| AccountChanges { written, deleted });
-    (identity_version(), epoch(), vec(change, 0..3), any::<bool>(), option::of(accounts)).prop_map(
-        |(version, forgotten_through, changes, truncated, accounts)| RecordChanges { version, forgotten_through, changes, truncated, accounts },
+    let change =
+        (record_key(), epoch(), record_value()).prop_map(|(key, revision, value)| RecordChange {
+            key,
+            revision,
+            value,
+        });
+    let accounts = (vec(account_entry(), 0..2), vec(canonical_id(), 0..2))
+        .prop_map(|(written, deleted)| AccountChanges { written, deleted });
+    (
+        identity_version(),
+        epoch(),
+        vec(change, 0..3),
+        any::<bool>(),
+        option::of(accounts),
     )
+        .prop_map(
+            |(version, forgotten_through, changes, truncated, accounts)| RecordChanges {
+                version,
+                forgotten_through,
+                changes,
+                truncated,
+                accounts,
+            },
+        )
 }
 
 fn record_key() -> impl Strategy<Value = RecordKey> {

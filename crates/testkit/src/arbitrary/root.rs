@@ -7,8 +7,8 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
-use super::quota::{ledger, quota_view};
 use super::identity::{identity_transaction, identity_version, record_changes};
+use super::quota::{ledger, quota_view};
 use super::{
     account_mutation, bucket_id, bucket_name, canonical_id, class_target, cluster_key, disk,
     disk_id, epoch, group_id, identity_page, initial_settings, maintenance_mutation, meta_node,

@@ -79,7 +79,10 @@ pub struct IdentityVersion {
 impl Default for IdentityVersion {
     /// Returns the version of an empty copy, which precedes all versions of a cluster.
     fn default() -> Self {
-        Self { accounts: Epoch::new(0), records: Epoch::new(0) }
+        Self {
+            accounts: Epoch::new(0),
+            records: Epoch::new(0),
+        }
     }
 }
 

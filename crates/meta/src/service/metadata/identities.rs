@@ -23,7 +23,10 @@ impl MetadataService {
         Ok(request.into_inner())
     }
 
-    pub(super) async fn renew_lease(&self, lease: IdentityLease) -> Result<IdentityVersion, Status> {
+    pub(super) async fn renew_lease(
+        &self,
+        lease: IdentityLease,
+    ) -> Result<IdentityVersion, Status> {
         let now = self.node.clock().monotonic();
         if !self.node.leases().renew(lease.id, published(lease)?, now) {
             return Err(Status::resource_exhausted("too many identity leases"));
@@ -32,7 +35,10 @@ impl MetadataService {
     }
 
     /// Returns whether a barrier waits for the holder.
-    pub(super) async fn watch_lease(&self, request: WatchIdentitiesRequest) -> Result<bool, Status> {
+    pub(super) async fn watch_lease(
+        &self,
+        request: WatchIdentitiesRequest,
+    ) -> Result<bool, Status> {
         let lease = request.lease.unwrap_or_default();
         let (leases, published) = (self.node.leases(), published(lease)?);
         if request.ends_lease {

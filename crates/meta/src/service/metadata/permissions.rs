@@ -91,7 +91,7 @@ fn check_owner(holder: &Holder, topology: &Topology, node: NodeId) -> Result<(),
 mod tests {
     use cairn_types::cluster::{Disk, Location, StorageNode};
     use cairn_types::id::{BucketId, ClusterId, DiskId, Epoch, PoolId};
-use cairn_types::namespace::identity::{IdentityTransaction, IdentityVersion};
+    use cairn_types::namespace::identity::{IdentityTransaction, IdentityVersion};
     use cairn_types::namespace::{Control, DataQuery, MaintenanceMutation};
 
     use super::*;
@@ -172,7 +172,9 @@ use cairn_types::namespace::identity::{IdentityTransaction, IdentityVersion};
             after: None,
             limit: 1,
         });
-let records = Query::Root(RootQuery::IdentityChanges { after: IdentityVersion::default() });
+        let records = Query::Root(RootQuery::IdentityChanges {
+            after: IdentityVersion::default(),
+        });
         let keys = Query::Root(RootQuery::ClusterKeys {
             from: String::new(),
             limit: 1,
@@ -192,8 +194,8 @@ let records = Query::Root(RootQuery::IdentityChanges { after: IdentityVersion::d
             for query in [&users, &records, &keys, &Query::Data(DataQuery::Status)] {
                 assert_eq!(check_query(&holder, query).is_ok(), serves, "{holder}");
             }
-let commit = RootMutation::Identity(IdentityTransaction::default());
-assert_eq!(permits(&holder, commit).await, serves, "{holder}");
+            let commit = RootMutation::Identity(IdentityTransaction::default());
+            assert_eq!(permits(&holder, commit).await, serves, "{holder}");
             let retire = RootMutation::RetireMeta { node };
             assert_eq!(permits(&holder, retire).await, serves, "{holder}");
             let activate = RootMutation::ActivateApplyVersion { version: 1 };
