@@ -16,7 +16,7 @@ pub(crate) use keys::ANONYMOUS_KEYS;
 pub use session::{Provider, Session, SessionKind, WebIdentity};
 pub use subject::{AccountFacts, Entity, NamedPolicy, Permissions, Subject};
 
-/// Sender of signed requests, with everything that decisions need to know about the sender.
+/// Sender of signed requests, with all its properties that decisions depend on.
 ///
 /// Names and condition keys are computed by the constructor, so share one value among requests.
 #[derive(Clone, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use crate::manage::ChangeError;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
-    /// A user.
+    /// Standalone user or, in commands, also an IAM user.
     User,
     /// An account with its root. The id is its number, and the display name is its name.
     Account,

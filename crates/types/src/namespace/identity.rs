@@ -70,7 +70,7 @@ pub struct IdentityTransaction {
 /// Point in the history of a cluster's identities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IdentityVersion {
-    /// Epoch of the accounts.
+    /// Counter that grows with each change of an account or its access keys.
     pub accounts: Epoch,
     /// Revision of the latest write of a record; 0 if there was none. Each write has its own revision.
     pub records: Epoch,
