@@ -221,7 +221,11 @@ async fn drive<T>(
         biased;
         result = &mut step => result,
         // The response may be complete nevertheless: some servers close a connection without ending TLS.
-        Err(error) = driver => step.await.map_err(|_| io::Error::other(error)),
+        Err(error) = driver => step.await.map_err(|failure| match failure.downcast::<hyper::Error>() {
+            // The connection's error is the cause of the step's.
+            Ok(_) => io::Error::other(error),
+            Err(own) => own,
+        }),
     }
 }
 
