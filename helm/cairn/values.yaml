@@ -98,6 +98,7 @@ ldap:
   # Account that searches the directory; "" searches anonymously.
   bindDn: ""
   # Your own Secret, and its entries with the password of bindDn and, for a private CA, with the CA's certificate.
+  # Restart the gateways after a change of the password.
   existingSecret: ""
   passwordEntry: password
   caEntry: ""

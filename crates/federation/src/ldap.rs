@@ -35,6 +35,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of users whose last check is kept.
 const CHECKED_USERS_MAX: usize = 10_000;
 
+/// Maximum number of pairs of client and user name whose logins take turns.
+const TURNS_MAX: usize = 256;
+
 /// Maximum length of a user name or password in bytes.
 const CREDENTIAL_LEN_MAX: usize = 1024;
 
@@ -74,6 +77,8 @@ pub struct Ldap {
     /// Failures by client and user name. A limit by name alone would let anybody lock a user out.
     user_failures: Throttle,
     client_failures: Throttle,
+    /// One login at a time by client and user name, so that concurrent ones cannot exceed `user_failures`.
+    turns: Cache<(IpAddr, String), Arc<Semaphore>>,
     /// Last check of each user, by id.
     checked: Cache<String, Arc<UserCheck>>,
 }
@@ -103,6 +108,7 @@ impl Ldap {
             checks: Semaphore::new(CONNECTIONS_MAX),
             user_failures: Throttle::new(5, Duration::from_mins(1), Arc::clone(&clock)),
             client_failures: Throttle::new(50, Duration::from_secs(2), Arc::clone(&clock)),
+            turns: Cache::new(TURNS_MAX),
             checked: Cache::new(CHECKED_USERS_MAX),
             clock,
         })
@@ -175,8 +181,12 @@ impl Ldap {
         client: IpAddr,
     ) -> Result<Option<LdapUser>, LoginError> {
         // The limits are checked after the wait, so that queued attempts see the failures before them.
-        let _permit = acquire(&self.logins).await?;
         let key = (client, name.to_lowercase());
+        let Ok(turn) = self
+            .turns
+            .get_or_insert_with(&key, || Ok::<_, Infallible>(Arc::new(Semaphore::new(1))));
+        let _turn = acquire(&turn).await?;
+        let _permit = acquire(&self.logins).await?;
         if !self.user_failures.permits(&key) || !self.client_failures.permits(client) {
             return Err(LoginError::Throttled);
         }

@@ -7,6 +7,7 @@ import io
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from xml.etree import ElementTree
@@ -110,7 +111,8 @@ def check_failed_logins() -> None:
     for name in ["nobody", "twin", "", "*", "ali*", " alice", "alice)(sn=x", "alice\0"]:
         assert post(name) == wrong, name
     for name in ["dave", "unknown"]:
-        assert [post(name, "wrong") for _ in range(5)] == [wrong] * 5
+        with ThreadPoolExecutor(12) as pool:
+            assert list(pool.map(post, [name] * 12, ["wrong"] * 12)).count(wrong) == 5
         assert post(name.upper())[0] == "Throttling"
 
 
