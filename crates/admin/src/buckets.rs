@@ -16,7 +16,7 @@ use cairn_s3::xml::ownership_controls::write_ownership_controls;
 use cairn_s3::xml::public_access_block::write_public_access_block;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::namespace::{Refusal, SettingsGuard};
+use cairn_types::namespace::{IDENTITY_VERSION, Refusal, SettingsGuard};
 use cairn_types::settings::{BucketSettings, Document, InitialSettings, Quota, SettingChange};
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
@@ -216,6 +216,20 @@ impl BucketAdmin {
         let (desired, owner) = self.resolve(spec, users)?;
         let current = self.find(&desired.name).await?;
         self.changes(&desired, owner, current.as_ref())?;
+        Ok(self.check_format(&desired).await?)
+    }
+
+    /// Checks that the active metadata format can store the bucket's policy and rate.
+    async fn check_format(&self, desired: &DesiredBucket) -> Result<(), ChangeError> {
+        if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy {
+            self.buckets.require_format(parsed.min_format()).await?;
+        }
+        if desired
+            .quota
+            .is_some_and(|quota| quota.requests_per_second.is_some())
+        {
+            self.buckets.require_format(IDENTITY_VERSION).await?;
+        }
         Ok(())
     }
 
@@ -226,10 +240,7 @@ impl BucketAdmin {
         users: &Principals,
     ) -> Result<BucketChangeResult, ProvisionError> {
         let (mut desired, owner) = self.resolve(spec, users)?;
-        if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy {
-            let allowed = self.buckets.require_format(parsed.min_format()).await;
-            allowed.map_err(ChangeError::from)?;
-        }
+        self.check_format(&desired).await?;
         let name = desired.name.clone();
         let mut is_created = false;
         for _ in 0..ATTEMPTS {
