@@ -79,6 +79,9 @@ pub enum PolicyError {
     /// A resource is not an S3 ARN, or concerns another bucket.
     #[error("Policy has invalid resource")]
     Resource,
+    /// A resource of an identity policy is not an ARN.
+    #[error("Resource {0:?} must be in ARN format, such as arn:aws:s3:::BUCKET/*, or \"*\".")]
+    NoArn(String),
     /// The statement has an action on objects but only buckets as resources, or the other way round.
     #[error("Action does not apply to any resource(s) in statement")]
     ActionWithoutResource,

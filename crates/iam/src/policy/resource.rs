@@ -50,10 +50,14 @@ impl ResourcePattern {
                 ResourceScope::AnyOfS3 | ResourceScope::Any => Ok(Self::Everything),
             };
         }
-        let parts: Vec<&str> = match scope {
+        let mut parts: Vec<&str> = match scope {
             ResourceScope::Any if syntax.has_variables => split_arn(text),
             _ => text.splitn(6, ':').collect(),
         };
+        // AWS completes a short ARN, such as `arn:aws:kms:*`, in an identity policy.
+        if matches!(scope, ResourceScope::Any) && matches!(parts.as_slice(), [_, _, _, .., "*"]) {
+            parts.resize(6, "*");
+        }
         let &["arn", partition, service, region, account, path] = parts.as_slice() else {
             return Err(PolicyError::Resource);
         };

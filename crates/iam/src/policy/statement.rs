@@ -393,7 +393,12 @@ fn parse_resources(
             };
         }
     };
-    let parse = |text: &str| ResourcePattern::parse(text, syntax, scope);
+    let parse = |text: &str| {
+        ResourcePattern::parse(text, syntax, scope).map_err(|error| match scope {
+            ResourceScope::Any => PolicyError::NoArn(text.chars().take(128).collect()),
+            _ => error,
+        })
+    };
     parse_list(("Resource", fields.resource), fields.not_resource, parse)
 }
 

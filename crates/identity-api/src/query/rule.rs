@@ -38,6 +38,17 @@ impl Alphabet {
         }
     }
 
+    /// Returns the line, counted from 1, and the first character that is not in the alphabet.
+    fn first_outside(self, text: &str) -> Option<(usize, char)> {
+        let mut lines = (1..).zip(text.split_inclusive('\n'));
+        lines.find_map(|(number, line)| {
+            Some((
+                number,
+                line.chars().find(|&character| !self.contains(character))?,
+            ))
+        })
+    }
+
     fn constraint(self) -> String {
         let allowed = match self {
             Self::Word("") => "letters and digits",
@@ -73,20 +84,28 @@ impl Rule {
         }
     }
 
-    /// Returns `value`, or a `ValidationError` that names the parameter `name`.
+    /// Returns `value`, or a `ValidationError` that names the parameter `name`. Documents and tokens come from
+    /// files, so they lose a byte-order mark, and their error locates the wrong character.
     pub(crate) fn check<'a>(self, name: &str, value: &'a str) -> Result<&'a str, QueryError> {
+        let is_file = matches!(self.alphabet, Alphabet::Latin1);
+        let without_mark = value.strip_prefix('\u{feff}').filter(|_| is_file);
+        let value = without_mark.unwrap_or(value);
         let len = value.chars().count();
         let constraint = if len < self.len_min {
             format!("have length greater than or equal to {}", self.len_min)
         } else if len > self.len_max {
             format!("have length less than or equal to {}", self.len_max)
-        } else if value
-            .chars()
-            .all(|character| self.alphabet.contains(character))
-        {
-            return Ok(value);
         } else {
-            self.alphabet.constraint()
+            let allowed = || self.alphabet.constraint();
+            match self.alphabet.first_outside(value) {
+                None => return Ok(value),
+                Some((line, wrong)) if is_file => format!(
+                    "{}, but line {line} has U+{:04X}",
+                    allowed(),
+                    u32::from(wrong)
+                ),
+                Some(_) => allowed(),
+            }
         };
         Err(QueryError::invalid(name, &constraint))
     }

@@ -119,7 +119,8 @@ impl PostPolicy {
             } else if !condition.holds(fields, bucket) {
                 let mut text = condition.text();
                 if names_secret(text.as_bytes()) {
-                    "the condition on the SSE-C key or its MD5".clone_into(&mut text);
+                    "the condition on the session token, the SSE-C key or its MD5"
+                        .clone_into(&mut text);
                 }
                 return Err(denied(&format!("Policy Condition failed: {text}")));
             }

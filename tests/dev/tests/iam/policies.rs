@@ -75,6 +75,31 @@ fn malformed_and_oversized_documents_are_refused() {
 }
 
 #[test]
+fn documents_may_have_a_byte_order_mark_and_short_arns_and_mistakes_are_named() {
+    let iam = IamServer::start();
+    let ann = iam.root.create_user("ann");
+    for (resource, status) in [("arn:aws:kms:*", 403), ("arn:aws:s3:*", 200)] {
+        iam.root.put_policy(
+            "User",
+            "ann",
+            &format!("\u{feff}{}", policy::allow("*", resource)),
+        );
+        assert_eq!(ann.send(Request::new("PUT", "/bucket")).status, status);
+    }
+    for (resource, hint) in [
+        ("reports/*", "reports/*"),
+        ("arn:aws:s3:::Ł", "line 1 has U+0141"),
+    ] {
+        let parameters = [
+            ("PolicyName", "p"),
+            ("PolicyDocument", &policy::allow("*", resource)),
+        ];
+        let refused = iam.root.iam("CreatePolicy", &parameters);
+        assert!(refused.field("Message").contains(hint), "{hint}");
+    }
+}
+
+#[test]
 fn only_the_default_version_is_in_effect_and_numbers_are_not_reused() {
     let iam = IamServer::start();
     let ann = iam.root.create_user("ann");
