@@ -160,6 +160,18 @@ impl Database {
         Ok(())
     }
 
+    /// Returns the length of all files of the write-ahead log; 0 for a database in memory. Blocks.
+    pub(crate) fn write_ahead_len(&self) -> u64 {
+        let files = std::fs::read_dir(self.rocks.path())
+            .into_iter()
+            .flatten()
+            .flatten();
+        files
+            .filter(|file| file.path().extension().is_some_and(|end| end == "log"))
+            .filter_map(|file| Some(file.metadata().ok()?.len()))
+            .sum()
+    }
+
     /// Writes all write buffers to files. Blocks.
     pub(crate) fn flush(&self) -> Result<(), AccessError> {
         for name in self.family_names() {

@@ -32,8 +32,12 @@ pub(super) fn reclaim(database: &Database, log_len: u64) -> Result<(), AccessErr
     let room = space.room();
     let is_urgent = room.available < room.reserve + room.floor;
     let buffers_len = database.usage()?.buffers_len;
-    if is_urgent && (space.write_buffer_len()..space.working_len()).contains(&buffers_len) {
-        // A flush frees space: it lets RocksDB delete the write-ahead log, which is larger than the buffers.
+    if is_urgent
+        && buffers_len < space.working_len()
+        && buffers_len.max(database.write_ahead_len()) >= space.write_buffer_len()
+    {
+        // A flush lets RocksDB delete the write-ahead log. That can be far larger than the buffers, because one
+        // unflushed row of an idle group keeps all later files.
         database.flush()?;
     }
     for family in database.families()? {
