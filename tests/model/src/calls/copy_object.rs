@@ -56,6 +56,7 @@ impl CopyObject {
         let changes = self.replaces_headers
             || self.settings.storage_class.is_some()
             || self.settings.encryption != Encryption::Unspecified
+            || self.source.customer_key.is_sent()
             || self.source.version.is_some();
         refusals.add_if(is_same && !changes, INVALID_REQUEST);
         refusals

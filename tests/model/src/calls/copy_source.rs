@@ -20,7 +20,7 @@ pub(crate) struct CopySource {
     pub(crate) key: String,
     pub(crate) version: Option<String>,
     conditions: ReadConditions,
-    customer_key: CustomerKey,
+    pub(crate) customer_key: CustomerKey,
 }
 
 impl CopySource {
