@@ -19,4 +19,6 @@ mod service;
 #[cfg(test)]
 mod shard;
 #[cfg(test)]
+mod spacious_disk;
+#[cfg(test)]
 mod store;

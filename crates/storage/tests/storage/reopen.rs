@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_runtime::{Metrics, SystemClock};
-use cairn_storage::disk::posix::PosixDisk;
 use cairn_storage::index::Index;
 use cairn_storage::label::{Label, segment_len_bytes};
 use cairn_storage::ledger::WriteConflict;
@@ -16,6 +15,7 @@ use cairn_testkit::simulated_disk::SimulatedDisk;
 use cairn_types::id::{Epoch, PlacementGroupId};
 
 use crate::shard::{TestShard, blob};
+use crate::spacious_disk::SpaciousDisk;
 use crate::store::{GRACE, Store, copy_dir, label};
 
 /// Number of bytes that the file system has allocated for segments.
@@ -266,7 +266,7 @@ async fn readers_can_renew_pins_after_a_restart() {
     }
     store.shards.remove(vec![blob(1), blob(2)]).await.unwrap();
     store.close();
-    let disk = Arc::new(PosixDisk::open(dir.path()).unwrap());
+    let disk = SpaciousDisk::open(dir.path());
     let store = Store::open_at(disk, Duration::from_secs(5000));
     store.collect_all().await;
     assert!(store.has(&shard).await);
@@ -286,7 +286,7 @@ async fn locked_index_is_not_rebuilt_but_incomplete_index_is() {
     let shard = TestShard::new(blob(1), 0, &[1000]);
     store.write(&shard).await.unwrap();
     store.close();
-    let disk = || Arc::new(PosixDisk::open(dir.path()).unwrap());
+    let disk = || SpaciousDisk::open(dir.path());
     let locked = Index::open(&dir.path().join("index")).unwrap();
     assert!(Store::try_open(disk()).is_err());
     assert!(locked.is_complete().unwrap());

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use cairn_runtime::{ManualClock, Metrics};
 use cairn_storage::disk::Disk;
-use cairn_storage::disk::posix::PosixDisk;
 use cairn_storage::label::Label;
 use cairn_storage::record::Seed;
 use cairn_storage::recovery::RecoveryError;
@@ -16,6 +15,7 @@ use cairn_types::id::{BlobId, ClusterId, DiskId, Epoch, NodeId};
 use cairn_types::time::Timestamp;
 
 use crate::shard::TestShard;
+use crate::spacious_disk::SpaciousDisk;
 
 /// Grace period during which removed shards stay readable in all tests.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
@@ -67,9 +67,7 @@ impl Store {
 
     /// Opens a disk in a directory.
     pub(crate) fn open_dir(dir: &Path) -> Self {
-        let disk = PosixDisk::open(dir).unwrap();
-        disk.create_segments_dir().unwrap();
-        Self::open(Arc::new(disk))
+        Self::open(SpaciousDisk::open(dir))
     }
 
     pub(crate) async fn write(&self, shard: &TestShard) -> Result<[u8; 16], WriteError> {
