@@ -1,10 +1,12 @@
 //! Client of a bucket on any S3 server, with path-style requests.
 //!
-//! The signature of a request covers the SHA-256 of its body, so the server rejects a body that was damaged on
-//! its way.
+//! The signature of a request covers the SHA-256 of its body, or the MD5 of a streamed one, so the server rejects
+//! a body that was damaged on its way.
 
 mod multipart;
-mod xml;
+mod streaming;
+mod versions;
+pub mod xml;
 
 use std::io;
 use std::ops::Range;
@@ -22,6 +24,7 @@ use sha2::{Digest, Sha256};
 
 use crate::HttpClient;
 pub(crate) use multipart::Upload;
+pub use versions::{RemoteVersion, RemoteVersionPage};
 use xml::{elements, unescape};
 
 /// Timeout for one attempt, which transfers about 10 MiB at most.
@@ -68,6 +71,27 @@ pub struct Bucket {
     http: HttpClient,
     config: Arc<BucketConfig>,
     clock: SharedClock,
+}
+
+/// Error response of a server, as the inner error of an [`io::Error`].
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("the server returned {status} {code:.64}")]
+pub struct Rejection {
+    /// Status of the response.
+    pub status: StatusCode,
+    /// S3 error code; empty if the response has no body.
+    pub code: String,
+    /// Explanation by the server; may be empty.
+    pub message: String,
+    /// Whether the request has addressed a delete marker.
+    pub is_delete_marker: bool,
+}
+
+impl Rejection {
+    /// Returns the response that caused an error, if there was one.
+    pub fn of(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
 }
 
 impl Bucket {
@@ -145,8 +169,16 @@ impl Bucket {
 
     /// Reads exactly the bytes of `range`, which must not be empty.
     pub(crate) async fn get_range(&self, name: &str, range: Range<u64>) -> io::Result<Bytes> {
+        self.read_range(self.path(name), range).await
+    }
+
+    /// Reads exactly the bytes of `range` from a path with an optional query. The range has 1 byte to 64 MiB.
+    ///
+    /// # Errors
+    /// When the server does not reply, rejects the request, or returns another number of bytes.
+    pub async fn read_range(&self, target: String, range: Range<u64>) -> io::Result<Bytes> {
         let bytes = format!("bytes={}-{}", range.start, range.end - 1);
-        let request = Request::get(self.path(name)).header(header::RANGE, bytes);
+        let request = Request::get(target).header(header::RANGE, bytes);
         let body = self.call(request, Bytes::new()).await?.into_body();
         let (got, expected) = (body.len() as u64, range.end - range.start);
         if got != expected {
@@ -172,12 +204,22 @@ impl Bucket {
         format!("{}{name}", self.config.prefix)
     }
 
-    fn path(&self, name: &str) -> String {
+    /// Returns the path of the bucket itself.
+    pub fn root(&self) -> String {
+        format!("/{}", self.config.bucket)
+    }
+
+    /// Returns the percent-encoded path of an object.
+    pub fn path(&self, name: &str) -> String {
         let path = format!("/{}/{}", self.config.bucket, self.key(name));
         utf8_percent_encode(&path, PATH_ENCODED).to_string()
     }
 
-    async fn call(&self, request: Builder, body: Bytes) -> io::Result<Response<Bytes>> {
+    /// Signs and sends a request, which must be safe to repeat, and returns its successful response.
+    ///
+    /// # Errors
+    /// When the server does not reply, or with a [`Rejection`].
+    pub async fn call(&self, request: Builder, body: Bytes) -> io::Result<Response<Bytes>> {
         self.call_within(REQUEST_TIMEOUT, request, body).await
     }
 
@@ -201,7 +243,7 @@ impl Bucket {
         let request = request.body(body).map_err(io::Error::other)?;
         let mut pauses = RETRY_INTERVALS.into_iter();
         loop {
-            let sending = Box::pin(self.http.send(self.signed(&request), RESPONSE_LIMIT));
+            let sending = Box::pin(self.http.send(self.signed(request.clone()), RESPONSE_LIMIT));
             let sent = tokio::time::timeout(timeout, sending).await;
             let sent = sent.unwrap_or_else(|_| Err(io::Error::other("no response in time")));
             let is_final = sent.as_ref().is_ok_and(|sent| !is_transient(sent.status()));
@@ -212,8 +254,8 @@ impl Bucket {
         }
     }
 
-    fn signed(&self, request: &Request<Bytes>) -> Request<Bytes> {
-        let (mut parts, body) = request.clone().into_parts();
+    fn signed<B>(&self, request: Request<B>) -> Request<B> {
+        let (mut parts, body) = request.into_parts();
         let (config, now) = (&self.config, self.clock.now());
         let purpose = Purpose {
             service: "s3",
@@ -256,7 +298,14 @@ fn rejection(method: &Method, response: &Response<Bytes>) -> io::Error {
         _ if method == Method::HEAD && status == StatusCode::NOT_FOUND => io::ErrorKind::NotFound,
         _ => io::ErrorKind::Other,
     };
-    io::Error::new(kind, format!("the server returned {status} {code:.64}"))
+    let marker = response.headers().get("x-amz-delete-marker");
+    let rejection = Rejection {
+        status,
+        code: code.to_owned(),
+        message: xml::text(&body, "Message").unwrap_or_default(),
+        is_delete_marker: marker.is_some_and(|marker| marker == "true"),
+    };
+    io::Error::new(kind, rejection)
 }
 
 /// Converts the error for a missing object or upload to `None`.
@@ -277,6 +326,6 @@ fn is_truncated(page: &str) -> io::Result<bool> {
 }
 
 /// Encodes the value of a query parameter.
-fn encode(value: &str) -> String {
+pub fn encode(value: &str) -> String {
     utf8_percent_encode(value, QUERY_ENCODED).to_string()
 }

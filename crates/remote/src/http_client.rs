@@ -1,4 +1,4 @@
-//! HTTP/1.1 client for one server, with bodies in memory.
+//! HTTP/1.1 client for one server, with responses in memory.
 
 use std::io;
 use std::path::Path;
@@ -6,14 +6,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse, FusedFuture};
+use futures::stream::BoxStream;
+use futures::{FutureExt, TryStreamExt};
 use http::{HeaderValue, Request, Response, Uri, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full, Limited, StreamBody};
+use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -29,7 +31,18 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum number of idle connections.
-const IDLE_CONNECTIONS_MAX: usize = 16;
+const IDLE_CONNECTIONS_MAX: usize = 32;
+
+/// Capacity in bytes of each direction of a connection within the process.
+const PIPE_LEN: usize = 128 * 1024;
+
+/// Body of a request that is produced while it is sent.
+pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
+
+/// Server in this process: a function that serves one connection until it is closed.
+pub type InProcessServer = Arc<dyn Fn(DuplexStream) -> BoxFuture<'static, ()> + Send + Sync>;
+
+type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// Client of one HTTP or HTTPS server. Follows no redirect and uses no proxy. Clones share their idle connections.
 #[derive(Clone)]
@@ -39,12 +52,14 @@ pub struct HttpClient {
     /// `None` for plain HTTP.
     tls: Option<TlsConnector>,
     guard: Option<AddressGuard>,
+    /// Server that takes the place of the network.
+    in_process: Option<InProcessServer>,
     idle: Arc<Mutex<Vec<IdleConnection>>>,
 }
 
 /// Connection without a task of its own: the request that uses the connection also polls it.
 struct Connection {
-    sender: http1::SendRequest<Full<Bytes>>,
+    sender: http1::SendRequest<RequestBody>,
     /// Future that reads and writes the socket until the connection ends.
     driver: Fuse<BoxFuture<'static, hyper::Result<()>>>,
 }
@@ -61,6 +76,15 @@ impl HttpClient {
     /// # Errors
     /// When `endpoint` is not an HTTP or HTTPS URL, or no CA certificate can be read.
     pub fn new(endpoint: Uri, ca_file: &Path) -> io::Result<Self> {
+        let tls = (endpoint.scheme_str() == Some("https")).then(|| tls_config(ca_file));
+        Self::with_tls(endpoint, tls.transpose()?)
+    }
+
+    /// Creates a client with ready TLS settings, which HTTPS needs and HTTP ignores.
+    ///
+    /// # Errors
+    /// When `endpoint` is not an HTTP or HTTPS URL, or the settings are missing.
+    pub fn with_tls(endpoint: Uri, tls: Option<Arc<ClientConfig>>) -> io::Result<Self> {
         let (Some(scheme @ ("http" | "https")), Some(authority)) =
             (endpoint.scheme_str(), endpoint.authority())
         else {
@@ -70,12 +94,26 @@ impl HttpClient {
         Ok(Self {
             host: authority.as_str().parse().map_err(io::Error::other)?,
             tls: (scheme == "https")
-                .then(|| tls_config(ca_file).map(TlsConnector::from))
-                .transpose()?,
+                .then(|| tls.ok_or_else(|| io::Error::other("HTTPS needs TLS settings")))
+                .transpose()?
+                .map(TlsConnector::from),
             endpoint,
             guard: None,
+            in_process: None,
             idle: Arc::default(),
         })
+    }
+
+    /// Creates a client that opens no socket. The request that uses a connection also runs its server.
+    pub fn in_process(server: InProcessServer) -> Self {
+        Self {
+            endpoint: Uri::from_static("http://localhost"),
+            host: HeaderValue::from_static("localhost"),
+            tls: None,
+            guard: None,
+            in_process: Some(server),
+            idle: Arc::default(),
+        }
     }
 
     /// Returns a client that connects only to addresses that `guard` permits. If the host has none, requests fail
@@ -103,39 +141,61 @@ impl HttpClient {
         response_limit: usize,
     ) -> io::Result<Response<Bytes>> {
         request.headers_mut().insert(header::HOST, self.host());
-        let (mut connection, response) = self.begin(request.map(Full::new)).await?;
-        let (head, body) = response.into_parts();
-        let collecting = async {
-            let collected = Limited::new(body, response_limit).collect().await;
-            collected.map_err(io::Error::other)
-        };
-        let body = drive(&mut connection.driver, collecting).await?.to_bytes();
+        let (mut connection, response) = self.begin(request).await?;
+        let response = connection.collect(response, response_limit).await?;
         self.put_idle(connection);
-        Ok(Response::from_parts(head, body))
+        Ok(response)
+    }
+
+    /// Like [`Self::send`], but never repeats the request. It needs the headers `Host` and `Content-Length`.
+    pub(crate) async fn send_once(
+        &self,
+        request: Request<ByteStream>,
+        response_limit: usize,
+    ) -> io::Result<Response<Bytes>> {
+        let mut connection = match self.take_idle() {
+            Some(reused) => reused,
+            None => self.connect_in_time().await?,
+        };
+        let request = request.map(|body| StreamBody::new(body.map_ok(Frame::data)).boxed_unsync());
+        let response = connection.send(request).await?;
+        let response = connection.collect(response, response_limit).await?;
+        // A server may reject a request before it has read the body.
+        if response.status().is_success() {
+            self.put_idle(connection);
+        }
+        Ok(response)
     }
 
     /// Returns the value of the `Host` header.
-    pub(crate) fn host(&self) -> HeaderValue {
+    pub fn host(&self) -> HeaderValue {
         self.host.clone()
     }
 
     /// Sends a request, and waits for the head of the response.
-    async fn begin(
-        &self,
-        request: Request<Full<Bytes>>,
-    ) -> io::Result<(Connection, Response<Incoming>)> {
+    async fn begin(&self, request: Request<Bytes>) -> io::Result<(Connection, Response<Incoming>)> {
         if let Some(mut reused) = self.take_idle()
-            && let Ok(response) = reused.send(request.clone()).await
+            && let Ok(response) = reused.send(request.clone().map(whole_body)).await
         {
             return Ok((reused, response));
         }
-        let connecting = tokio::time::timeout(CONNECT_TIMEOUT, Box::pin(self.connect()));
-        let mut connection = connecting.await??;
-        let response = connection.send(request).await?;
+        let mut connection = self.connect_in_time().await?;
+        let response = connection.send(request.map(whole_body)).await?;
         Ok((connection, response))
     }
 
+    async fn connect_in_time(&self) -> io::Result<Connection> {
+        tokio::time::timeout(CONNECT_TIMEOUT, Box::pin(self.connect())).await?
+    }
+
     async fn connect(&self) -> io::Result<Connection> {
+        if let Some(server) = &self.in_process {
+            let (near, far) = tokio::io::duplex(PIPE_LEN);
+            let Connection { sender, driver } = Connection::open(near).await?;
+            let both = futures::future::join(driver, server(far));
+            let driver = both.map(|(ended, ())| ended).boxed().fuse();
+            return Ok(Connection { sender, driver });
+        }
         let host = self.endpoint.host().unwrap_or_default();
         let host = host.trim_matches(['[', ']']);
         let default_port = if self.tls.is_some() { 443 } else { 80 };
@@ -191,13 +251,28 @@ impl Connection {
         })
     }
 
-    async fn send(&mut self, request: Request<Full<Bytes>>) -> io::Result<Response<Incoming>> {
+    async fn send(&mut self, request: Request<RequestBody>) -> io::Result<Response<Incoming>> {
         let sending = async {
             self.sender.ready().await.map_err(io::Error::other)?;
             let response = self.sender.send_request(request).await;
             response.map_err(io::Error::other)
         };
         drive(&mut self.driver, sending).await
+    }
+
+    /// Reads the body of a response, of at most `limit` bytes.
+    async fn collect(
+        &mut self,
+        response: Response<Incoming>,
+        limit: usize,
+    ) -> io::Result<Response<Bytes>> {
+        let (head, body) = response.into_parts();
+        let collecting = async {
+            let collected = Limited::new(body, limit).collect().await;
+            collected.map_err(io::Error::other)
+        };
+        let body = drive(&mut self.driver, collecting).await?.to_bytes();
+        Ok(Response::from_parts(head, body))
     }
 }
 
@@ -209,6 +284,10 @@ impl IdleConnection {
             && driver.now_or_never().is_none()
             && (&mut self.expiry).now_or_never().is_none()
     }
+}
+
+fn whole_body(bytes: Bytes) -> RequestBody {
+    Full::new(bytes).map_err(io::Error::other).boxed_unsync()
 }
 
 /// Waits for a step of an exchange while polling its connection.

@@ -4,7 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, Request, header};
+use http::request::Builder;
+use http::{Method, Request, Response, header};
 
 use super::xml::{elements, unescape};
 use super::{Bucket, encode, if_found, is_truncated, rejection};
@@ -54,14 +55,24 @@ impl Bucket {
         let parts = upload.parts.concat();
         let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
         let request = Request::post(upload.target);
-        let response = self.call_within(COMPLETION_TIMEOUT, request, body.into());
-        match if_found(response.await)? {
-            // S3 may send the status 200 first, and an error in the body later.
-            Some(response) if String::from_utf8_lossy(response.body()).contains("<Code>") => {
-                Err(rejection(&Method::POST, &response))
-            }
-            _ => Ok(()),
+        if_found(self.call_completion(request, body.into()).await).map(drop)
+    }
+
+    /// Like [`Self::call`], for a request that completes an upload.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects the request, possibly with the status 200.
+    pub async fn call_completion(
+        &self,
+        request: Builder,
+        body: Bytes,
+    ) -> io::Result<Response<Bytes>> {
+        let response = self.call_within(COMPLETION_TIMEOUT, request, body).await?;
+        // S3 may send the status 200 first, and an error in the body later.
+        if String::from_utf8_lossy(response.body()).contains("<Code>") {
+            return Err(rejection(&Method::POST, &response));
         }
+        Ok(response)
     }
 
     /// Aborts the open uploads of an object. Fails if more than one page of them exists; a further call continues.

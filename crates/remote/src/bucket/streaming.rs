@@ -1,0 +1,49 @@
+//! Requests that are sent only once, with a body of any length.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use http::request::Builder;
+use http::{Response, header};
+use tokio::sync::Notify;
+
+use super::{Bucket, REQUEST_TIMEOUT, successful};
+use crate::ByteStream;
+
+/// Maximum length in bytes of the response to a write.
+const RESPONSE_LIMIT: usize = 64 * 1024;
+
+impl Bucket {
+    /// Sends a request once, with a body of `len` bytes, and returns its successful response. The signature does
+    /// not cover the body, so the request should have a `Content-MD5`.
+    ///
+    /// # Errors
+    /// When the body fails, the transfer stalls for a minute, or the server rejects the request.
+    pub async fn call_once(
+        &self,
+        request: Builder,
+        len: u64,
+        body: ByteStream,
+    ) -> io::Result<Response<Bytes>> {
+        let progress = Arc::new(Notify::new());
+        let reported = Arc::clone(&progress);
+        let request = request
+            .header(header::HOST, self.http.host())
+            .header(header::CONTENT_LENGTH, len)
+            .header("x-amz-content-sha256", "UNSIGNED-PAYLOAD")
+            .body(body.inspect(move |_| reported.notify_one()).boxed())
+            .map_err(io::Error::other)?;
+        let method = request.method().clone();
+        let mut sending = Box::pin(self.http.send_once(self.signed(request), RESPONSE_LIMIT));
+        loop {
+            tokio::select! {
+                biased;
+                sent = &mut sending => return successful(&method, sent?),
+                () = progress.notified() => {}
+                () = tokio::time::sleep(REQUEST_TIMEOUT) => return Err(io::Error::other("no response in time")),
+            }
+        }
+    }
+}

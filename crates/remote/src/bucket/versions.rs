@@ -1,0 +1,128 @@
+//! Listings of versions.
+
+use std::io;
+
+use bytes::Bytes;
+use http::Request;
+use percent_encoding::percent_decode_str;
+
+use super::xml::text;
+use super::{Bucket, encode, is_truncated};
+
+/// Version or delete marker on another server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteVersion {
+    /// Full key.
+    pub key: String,
+    /// Version id, in any format.
+    pub id: String,
+    /// Whether it is the newest version of its key.
+    pub is_latest: bool,
+    /// Length in bytes; `None` for a delete marker.
+    pub len: Option<u64>,
+}
+
+/// Page of a listing of versions.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RemoteVersionPage {
+    /// Versions by key. Some servers list the delete markers of a key apart from its other versions.
+    pub versions: Vec<RemoteVersion>,
+    /// Key and version id after which the next page starts; `None` on the last page.
+    pub next: Option<(String, String)>,
+}
+
+impl Bucket {
+    /// Lists up to `limit` versions whose full keys begin with `prefix`, after a key and a version id. Both may be
+    /// empty.
+    ///
+    /// # Errors
+    /// When the server does not reply, rejects the request, or returns something else than a listing.
+    pub async fn list_versions(
+        &self,
+        prefix: &str,
+        after: (&str, &str),
+        limit: u32,
+    ) -> io::Result<RemoteVersionPage> {
+        let mut target = format!(
+            "{}?versions&encoding-type=url&max-keys={limit}",
+            self.root()
+        );
+        for (name, value) in [
+            ("&prefix=", prefix),
+            ("&key-marker=", after.0),
+            ("&version-id-marker=", after.1),
+        ] {
+            if !value.is_empty() {
+                target.extend([name, &encode(value)]);
+            }
+        }
+        let page = self.call(Request::get(target), Bytes::new()).await?;
+        let page = String::from_utf8_lossy(page.body());
+        parse(&page, is_truncated(&page)?)
+            .ok_or_else(|| io::Error::other("the listing of versions is incomplete"))
+    }
+}
+
+fn parse(page: &str, is_truncated: bool) -> Option<RemoteVersionPage> {
+    let is_encoded = text(page, "EncodingType").is_some();
+    let decode = |key: String| {
+        if !is_encoded {
+            return key;
+        }
+        percent_decode_str(&key.replace('+', " "))
+            .decode_utf8_lossy()
+            .into_owned()
+    };
+    let mut versions = Vec::new();
+    for row in page
+        .split("<Version>")
+        .flat_map(|rows| rows.split("<DeleteMarker>"))
+        .skip(1)
+    {
+        let is_marker = row.contains("</DeleteMarker>");
+        versions.push(RemoteVersion {
+            key: decode(text(row, "Key")?),
+            id: text(row, "VersionId")?,
+            is_latest: text(row, "IsLatest")? == "true",
+            len: if is_marker {
+                None
+            } else {
+                Some(text(row, "Size")?.parse().ok()?)
+            },
+        });
+    }
+    versions.sort_by(|left, right| left.key.cmp(&right.key));
+    let next = if is_truncated {
+        let id = text(page, "NextVersionIdMarker").unwrap_or_default();
+        Some((decode(text(page, "NextKeyMarker")?), id))
+    } else {
+        None
+    };
+    Some(RemoteVersionPage { versions, next })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ROWS: &str = "<Version><Size>3</Size><Key>b+%2B</Key><VersionId>1</VersionId><IsLatest>false</IsLatest></Version>\
+        <DeleteMarker><Key>a&amp;</Key><VersionId>2</VersionId><IsLatest>true</IsLatest></DeleteMarker>";
+
+    #[test]
+    fn keys_are_sorted_and_decoded_only_if_the_server_has_encoded_them() {
+        for (encoding, key) in [("", "b+%2B"), ("<EncodingType>url</EncodingType>", "b +")] {
+            let page = parse(&format!("{ROWS}{encoding}"), false).unwrap();
+            let rows: Vec<_> = page
+                .versions
+                .iter()
+                .map(|row| (row.key.as_str(), row.is_latest, row.len))
+                .collect();
+            assert_eq!(rows, [("a&", true, None), (key, false, Some(3))]);
+        }
+    }
+
+    #[test]
+    fn truncated_page_needs_a_continuation() {
+        assert_eq!(parse(ROWS, true), None);
+    }
+}
