@@ -1,0 +1,191 @@
+//! A source with one of its destinations, and the lookup of a version on the other side.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_remote::{Bucket, Rejection, encode, xml};
+use cairn_s3::replication::accepts_replicas;
+use cairn_types::id::VersionId;
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::data::ListedVersion;
+use cairn_types::namespace::feed::{Consumer, Period};
+use cairn_types::replication::CopyState;
+use http::{HeaderMap, Request, Response};
+
+use crate::error::{CopyError, if_present};
+use crate::rules::RuleSet;
+use crate::source::Source;
+use crate::{Dependencies, Destination};
+
+/// Source bucket and a destination that has just responded.
+pub(crate) struct Link {
+    pub(crate) source: Source,
+    /// Name of the destination.
+    pub(crate) name: String,
+    pub(crate) client: Bucket,
+    pub(crate) capabilities: Capabilities,
+    pub(crate) rules: RuleSet,
+}
+
+/// Properties of a destination.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Capabilities {
+    /// Whether it keeps the ids and times of versions.
+    pub(crate) is_native: bool,
+    /// Whether both sides have Object Lock.
+    pub(crate) has_lock: bool,
+    /// Whether it also gives a retention to versions that have none.
+    pub(crate) has_default_retention: bool,
+}
+
+impl Capabilities {
+    /// Queries a destination. The error is `Refused` if the server works, but the bucket cannot take replicas.
+    pub(crate) async fn probe(client: &Bucket, has_lock: bool) -> Result<Self, CopyError> {
+        let get = |name| {
+            client.call(
+                Request::get(format!("{}?{name}", client.root())),
+                Bytes::new(),
+            )
+        };
+        let refused = |reason: &str| Err(CopyError::Refused(reason.to_owned()));
+        let versioning = get("versioning").await.map_err(probe_error)?;
+        if field(&versioning, "Status").as_deref() != Some("Enabled") {
+            return refused("the destination bucket does not have versioning enabled");
+        }
+        let is_native = accepts_replicas(versioning.headers());
+        // Otherwise a version would arrive twice: now with a new id, and after the upgrade with its own.
+        if !is_native
+            && versioning
+                .headers()
+                .get("server")
+                .is_some_and(|name| name == "Cairn")
+        {
+            return refused("the destination needs an upgrade to metadata format 8");
+        }
+        let mut has_default_retention = false;
+        if has_lock {
+            let Some(lock) = if_present(get("object-lock").await).map_err(probe_error)? else {
+                return refused(
+                    "the source bucket has Object Lock, but the destination bucket does not",
+                );
+            };
+            has_default_retention = field(&lock, "Mode").is_some();
+        }
+        Ok(Self {
+            is_native,
+            has_lock,
+            has_default_retention,
+        })
+    }
+}
+
+impl Link {
+    pub(crate) async fn open(
+        services: &Arc<Dependencies>,
+        consumer: &Consumer,
+        periods: &[Period],
+    ) -> Result<Self, CopyError> {
+        let buckets = services.engine.buckets();
+        let bucket = buckets.lookup(&consumer.bucket_name).await?;
+        let current = buckets.settings(&bucket).await?.value;
+        let name = consumer.id.name.clone();
+        let destination =
+            Destination::named(&name).filter(|_| current.bucket.bucket == consumer.id.bucket);
+        let destination = destination.ok_or_else(|| {
+            CopyError::Unavailable("the bucket no longer has this destination".to_owned())
+        })?;
+        let client = destination.client(services, &current.bucket.owner)?;
+        Ok(Self {
+            rules: RuleSet::of(periods)?,
+            capabilities: Capabilities::probe(&client, current.settings.lock.is_some()).await?,
+            source: Source::new(Arc::clone(services), current),
+            name,
+            client,
+        })
+    }
+
+    /// Returns the id that a version has at the destination, if it is known.
+    pub(crate) fn remote_id(&self, version: VersionId, copy: Option<&CopyState>) -> Option<String> {
+        if self.capabilities.is_native {
+            return Some(version.to_string());
+        }
+        copy?.foreign_version.clone()
+    }
+
+    /// Returns the path and query of a version at the destination.
+    pub(crate) fn target(&self, key: &ObjectKey, id: &str) -> String {
+        format!(
+            "{}?versionId={}",
+            self.client.path(key.as_str()),
+            encode(id)
+        )
+    }
+
+    /// Returns the headers of a version at the destination, if it exists. A delete marker has no headers.
+    pub(crate) async fn head(
+        &self,
+        key: &ObjectKey,
+        id: &str,
+    ) -> Result<Option<HeaderMap>, CopyError> {
+        let is_marker =
+            |rejection: &Rejection| rejection.status == 405 || rejection.is_delete_marker;
+        match self
+            .client
+            .call(Request::head(self.target(key, id)), Bytes::new())
+            .await
+        {
+            Err(error) if Rejection::of(&error).is_some_and(is_marker) => {
+                Ok(Some(HeaderMap::new()))
+            }
+            result => Ok(if_present(result)?.map(|response| response.into_parts().0.headers)),
+        }
+    }
+
+    /// Finds the version of the source whose copy has the id `id`.
+    pub(crate) async fn original(
+        &self,
+        key: &ObjectKey,
+        id: &str,
+    ) -> Result<Option<ListedVersion>, CopyError> {
+        if self.capabilities.is_native {
+            return match VersionId::parse(id) {
+                Ok(id) => self.source.listed(key, id).await,
+                Err(_) => Ok(None),
+            };
+        }
+        let has_id = |version: &ListedVersion| {
+            self.copy_of(version)
+                .is_some_and(|copy| copy.foreign_version.as_deref() == Some(id))
+        };
+        let mut after = None;
+        loop {
+            let (versions, next) = self.source.list_key(key, after).await?;
+            let found = versions.into_iter().find(has_id);
+            if found.is_some() || next.is_none() {
+                return Ok(found);
+            }
+            after = next;
+        }
+    }
+
+    pub(crate) fn copy_of<'a>(&self, version: &'a ListedVersion) -> Option<&'a CopyState> {
+        version.replication.as_ref()?.copy(&self.name)
+    }
+}
+
+/// Returns the text of an element in the body of a response.
+pub(crate) fn field(response: &Response<Bytes>, name: &str) -> Option<String> {
+    xml::text(&String::from_utf8_lossy(response.body()), name)
+}
+
+fn probe_error(error: io::Error) -> CopyError {
+    let is_refusal = Rejection::of(&error)
+        .is_some_and(|rejection| matches!(rejection.status.as_u16(), 300..=405 | 501));
+    let text = CopyError::from(error).to_string();
+    if is_refusal {
+        CopyError::Refused(text)
+    } else {
+        CopyError::Unavailable(format!("the destination is unavailable: {text}"))
+    }
+}

@@ -1,0 +1,233 @@
+//! One step of a consumer: a batch of the feed, then a page of the walk.
+
+mod changes;
+mod foreign;
+mod settings;
+mod transfer;
+mod version;
+mod walk;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use cairn_feed::{Handler, Step, Work};
+use cairn_runtime::timer_now;
+use cairn_types::id::{GroupId, VersionId};
+use cairn_types::name::ObjectKey;
+use cairn_types::replication::{CopyState, RecordedCopy};
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+
+use crate::error::CopyError;
+use crate::link::{Capabilities, Link};
+use crate::rules::RuleSet;
+use crate::state::{SavedState, Walk};
+use crate::{PARALLEL_KEYS, Replication};
+
+/// Time after which the feed and the walk each start no further transfer, so that progress is saved.
+const SLICE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Time after which doubtful errors count as a refusal, if the destination has responded all along.
+const DOUBT_TIMEOUT: Duration = Duration::from_mins(30);
+
+/// Maximum number of versions whose doubtful errors are timed.
+const DOUBTS_MAX: usize = 100;
+
+/// Number of copies whose states are stored by one command.
+const RECORD_BATCH_LEN: usize = 250;
+
+/// Work of one step.
+struct Pass {
+    link: Link,
+    group: GroupId,
+    /// Running walk, as it was at the start of the step.
+    walk: Option<Walk>,
+    deadline: Instant,
+    results: Mutex<PassResults>,
+}
+
+/// Results that the concurrent copies of a step share.
+#[derive(Default)]
+struct PassResults {
+    state: SavedState,
+    /// States that are not stored yet. They are stored before the cursor or the walk moves on.
+    copies: Vec<RecordedCopy>,
+    /// Errors that will be retried.
+    errors: Vec<String>,
+}
+
+impl Handler for Replication {
+    fn handle<'a>(&'a self, work: &'a Work) -> BoxFuture<'a, Step> {
+        Box::pin(async move {
+            let (mut state, mut step) = (SavedState::of(&work.consumer), Step::default());
+            if work.missed > 0 {
+                let handled = work.consumer.progress.cursor.sequence - work.missed;
+                state.restart_walk().missed_after.get_or_insert(handled);
+            }
+            if let Err(error) = self.advance(work, &mut state, &mut step).await {
+                state.doubts.clear();
+                step.error = Some(error.to_string());
+            }
+            step.is_busy = state.walk.is_some();
+            step.state = Some(state.encode());
+            step
+        })
+    }
+}
+
+impl Replication {
+    async fn advance(
+        &self,
+        work: &Work,
+        state: &mut SavedState,
+        step: &mut Step,
+    ) -> Result<(), CopyError> {
+        let rules = RuleSet::of(&work.periods)?;
+        let hash = xxhash_rust::xxh3::xxh3_64(&rules.encode());
+        let are_rules_new = std::mem::replace(&mut state.rules_hash, hash) != hash;
+        if are_rules_new && rules.iter().any(|rule| rule.existing_objects == Some(true)) {
+            state.restart_walk();
+        }
+        let is_relevant = |entry| rules.relevant(entry, &work.consumer.id.name).is_some();
+        if state.walk.is_none() && state.uploads.is_empty() && !work.entries.iter().any(is_relevant)
+        {
+            step.cursor = work.entries.last().map(|entry| entry.position);
+            return Ok(());
+        }
+        let mut pass = Pass {
+            link: Link::open(&self.services, &work.consumer, &work.periods).await?,
+            group: work.group,
+            walk: state.walk.clone(),
+            deadline: timer_now() + SLICE_TIMEOUT,
+            results: Mutex::new(PassResults {
+                state: state.clone(),
+                ..PassResults::default()
+            }),
+        };
+        let result = pass.run(work, step).await;
+        let results = std::mem::take(&mut *pass.results());
+        *state = results.state;
+        step.error = results.errors.into_iter().next();
+        if step.error.is_none() {
+            state.doubts.clear();
+        }
+        result
+    }
+}
+
+impl Pass {
+    async fn run(&mut self, work: &Work, step: &mut Step) -> Result<(), CopyError> {
+        let cursor = self.follow(&work.entries).await;
+        self.store_copies().await?;
+        step.cursor = cursor;
+        if let Some(walk) = &self.walk {
+            self.deadline = timer_now() + SLICE_TIMEOUT;
+            let rest = self.walk_page(walk).await?;
+            self.store_copies().await?;
+            self.results().state.walk = rest;
+        }
+        self.abort_needless_uploads().await
+    }
+
+    fn results(&self) -> MutexGuard<'_, PassResults> {
+        self.results.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns `Unfinished` if no further transfer should start in this step.
+    fn check_slice(&self) -> Result<(), CopyError> {
+        if timer_now() >= self.deadline || self.results().errors.len() >= PARALLEL_KEYS {
+            return Err(CopyError::Unfinished);
+        }
+        Ok(())
+    }
+
+    /// Notes the error with which the work on a key has stopped.
+    fn postpone(&self, key: &ObjectKey, error: &CopyError) {
+        if *error != CopyError::Unfinished {
+            self.count("retried");
+            self.results()
+                .errors
+                .push(format!("{error} (key {:?})", key.as_str()));
+        }
+    }
+
+    /// Decides about the result of sending a change. Returns the reason if the change is given up, and an error if
+    /// it has to be retried.
+    async fn settle(
+        &self,
+        key: &ObjectKey,
+        version: VersionId,
+        sent: Result<(), CopyError>,
+    ) -> Result<Option<String>, CopyError> {
+        let mut reason = match sent {
+            Ok(()) => {
+                self.count("completed");
+                return Ok(None);
+            }
+            Err(CopyError::Refused(reason)) => reason,
+            Err(CopyError::Doubtful(reason)) if self.is_doubted_too_long(version) => reason,
+            Err(error) => return Err(error),
+        };
+        // The version is not at fault if the whole destination has become unusable during this step.
+        Capabilities::probe(&self.link.client, self.link.capabilities.has_lock).await?;
+        reason.truncate(reason.floor_char_boundary(CopyState::MAX_TEXT_LEN));
+        self.count("failed");
+        let state = &mut self.results().state;
+        if state.failed == 0 {
+            let (bucket, destination) = (self.link.source.bucket.name.as_str(), &self.link.name);
+            tracing::warn!(bucket, destination, reason, "failed to replicate a version");
+        }
+        state.failed += 1;
+        state.last_failure = Some(format!("{reason} (key {:?})", key.as_str()));
+        state.doubts.remove(&version.to_string());
+        Ok(Some(reason))
+    }
+
+    fn is_doubted_too_long(&self, version: VersionId) -> bool {
+        let now = self.link.source.now().as_millis();
+        let doubts = &mut self.results().state.doubts;
+        let since = *doubts.entry(version.to_string()).or_insert(now);
+        if doubts.len() > DOUBTS_MAX {
+            doubts.pop_last();
+        }
+        Duration::from_millis(now.saturating_sub(since)) >= DOUBT_TIMEOUT
+    }
+
+    /// Queues the state of a copy, and stores a full batch.
+    async fn record(&self, copy: RecordedCopy) -> Result<(), CopyError> {
+        self.results().copies.push(copy);
+        if self.results().copies.len() >= RECORD_BATCH_LEN {
+            self.store_copies().await?;
+        }
+        Ok(())
+    }
+
+    async fn store_copies(&self) -> Result<(), CopyError> {
+        let copies = std::mem::take(&mut self.results().copies);
+        for batch in copies.chunks(RECORD_BATCH_LEN) {
+            if let Err(error) = self.store(batch.to_vec()).await {
+                // Other keys count as finished because their states are in the queue.
+                self.results().copies.extend_from_slice(&copies);
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores states, and returns whether all their versions still exist.
+    async fn store(&self, copies: Vec<RecordedCopy>) -> Result<bool, CopyError> {
+        let source = &self.link.source;
+        let objects = source.services.engine.objects();
+        let exist = objects
+            .record_copies(self.group, source.bucket.bucket, copies)
+            .await?;
+        Ok(!exist.contains(&false))
+    }
+
+    fn count(&self, result: &str) {
+        let metrics = &self.link.source.services.metrics;
+        metrics
+            .counter("cairn_replication_changes_total", &[("result", result)])
+            .inc();
+    }
+}

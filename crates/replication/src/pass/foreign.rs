@@ -1,0 +1,78 @@
+//! Creation of versions at a destination that assigns its own ids.
+//!
+//! The id of a copy is stored before the key's next version is sent. So only the destination's newest version of
+//! a key can be one whose response was lost.
+
+use cairn_remote::RemoteVersion;
+use cairn_s3::replication::Rule;
+use cairn_types::id::VersionId;
+use cairn_types::name::ObjectKey;
+use cairn_types::replication::CopyState;
+
+use super::Pass;
+use crate::error::CopyError;
+use crate::headers;
+use crate::source::Version;
+
+impl Pass {
+    /// Creates the copy unless an earlier attempt has done so, and returns its id.
+    pub(super) async fn create_foreign(
+        &self,
+        version: &Version,
+        rule: &Rule,
+    ) -> Result<String, CopyError> {
+        if let Some(newest) = self.newest(&version.key).await? {
+            match self.original_id(version, &newest).await? {
+                Some(id) if id == version.id => return usable(Some(&newest.id)),
+                Some(id) if id.order() > version.id.order() => {
+                    let reason =
+                        "the destination has a newer version, and cannot insert this one below it";
+                    return Err(CopyError::Refused(reason.to_owned()));
+                }
+                _ => {}
+            }
+        }
+        let response = self.create(version, rule).await?;
+        usable(headers::text(&response, "x-amz-version-id"))
+    }
+
+    async fn newest(&self, key: &ObjectKey) -> Result<Option<RemoteVersion>, CopyError> {
+        let page = self
+            .link
+            .client
+            .list_versions(key.as_str(), ("", ""), 1)
+            .await?;
+        Ok(page
+            .versions
+            .into_iter()
+            .find(|listed| listed.key == key.as_str() && listed.is_latest))
+    }
+
+    /// Returns the id of the source version of which `newest` is a copy.
+    async fn original_id(
+        &self,
+        sending: &Version,
+        newest: &RemoteVersion,
+    ) -> Result<Option<VersionId>, CopyError> {
+        if newest.len.is_some() {
+            let found = self
+                .link
+                .head(&sending.key, &newest.id)
+                .await?
+                .unwrap_or_default();
+            return Ok(headers::text(&found, headers::SOURCE_VERSION)
+                .and_then(|id| VersionId::parse(id).ok()));
+        }
+        // A delete marker has no metadata. One that belongs to no version serves as the copy of any marker.
+        let original = self.link.original(&sending.key, &newest.id).await?;
+        let unclaimed = (sending.object.is_none() && newest.id != "null").then_some(sending.id);
+        Ok(original.map(|original| original.version).or(unclaimed))
+    }
+}
+
+/// Rejects an id with which a later request could address another version.
+fn usable(id: Option<&str>) -> Result<String, CopyError> {
+    let id = id.filter(|id| *id != "null" && (1..=CopyState::MAX_TEXT_LEN).contains(&id.len()));
+    id.map(str::to_owned)
+        .ok_or_else(|| CopyError::Refused("the destination has returned no version id".to_owned()))
+}

@@ -1,0 +1,88 @@
+//! Changes of the tags and the lock of an existing copy.
+
+use std::io;
+
+use bytes::Bytes;
+use cairn_s3::xml::lock::{write_legal_hold, write_retention};
+use cairn_s3::xml::tagging::write_tagging;
+use cairn_types::lock::{ObjectLock, RetentionMode};
+use cairn_types::settings::ObjectSettings;
+use http::Request;
+use http::request::Builder;
+use md5::{Digest, Md5};
+
+use super::Pass;
+use crate::error::{CopyError, if_present};
+use crate::source::Version;
+use crate::{headers, native};
+
+impl Pass {
+    /// Sends tags and lock. A copy that was deleted at the destination stays deleted.
+    pub(super) async fn send_settings(
+        &self,
+        version: &Version,
+        settings: &ObjectSettings,
+        id: &str,
+    ) -> Result<(), CopyError> {
+        let (link, capabilities) = (&self.link, self.link.capabilities);
+        let mut present = ObjectLock::default();
+        if capabilities.has_lock {
+            present = headers::lock(&link.head(&version.key, id).await?.unwrap_or_default());
+        }
+        let mut lock = self.lock_in_force(settings.lock);
+        let present = self.lock_in_force(present);
+        if capabilities.has_default_retention {
+            lock.retention = lock.retention.or(present.retention);
+        }
+        let bypasses = present.retention.is_some_and(|present| {
+            present.mode == RetentionMode::Governance
+                && !present.allows_change_to(lock.retention, self.link.source.now(), false)
+        });
+        let request =
+            |name: &str| Request::put(format!("{}&{name}", link.target(&version.key, id)));
+        let bypassing = |request| {
+            headers::with_optional(
+                request,
+                "x-amz-bypass-governance-retention",
+                bypasses.then_some("true"),
+            )
+        };
+        let tags = write_tagging(&settings.tags);
+        if capabilities.is_native {
+            let request = native::settings(
+                bypassing(request("tagging")),
+                version,
+                capabilities.has_lock.then_some(lock),
+            );
+            return Ok(self.put_document(request, tags).await?);
+        }
+        if let Some(hold) = lock
+            .legal_hold
+            .filter(|hold| present.legal_hold != Some(*hold))
+        {
+            self.put_document(request("legal-hold"), write_legal_hold(hold))
+                .await?;
+        }
+        if lock.retention != present.retention {
+            let document = lock
+                .retention
+                .map_or_else(|| "<Retention/>".to_owned(), write_retention);
+            self.put_document(bypassing(request("retention")), document)
+                .await?;
+        }
+        Ok(self.put_document(request("tagging"), tags).await?)
+    }
+
+    /// Returns a lock without an expired retention, which S3 servers reject.
+    pub(super) fn lock_in_force(&self, lock: ObjectLock) -> ObjectLock {
+        let retention = lock
+            .retention
+            .filter(|retention| retention.until > self.link.source.now());
+        ObjectLock { retention, ..lock }
+    }
+
+    async fn put_document(&self, request: Builder, document: String) -> io::Result<()> {
+        let request = headers::with_md5(request, Md5::digest(&document).into());
+        if_present(self.link.client.call(request, Bytes::from(document)).await).map(drop)
+    }
+}

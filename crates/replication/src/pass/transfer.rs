@@ -1,0 +1,129 @@
+//! Transfer of a new version or delete marker. Bytes are streamed, and verified by their MD5.
+
+mod multipart;
+
+use std::ops::Range;
+
+use cairn_s3::checksum;
+use cairn_s3::replication::Rule;
+use cairn_types::checksum::ObjectChecksum;
+use cairn_types::encryption::EncryptionMode;
+use cairn_types::etag::ETag;
+use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::storage_class::StorageClass;
+use futures::{FutureExt, StreamExt};
+use http::request::Builder;
+use http::{HeaderMap, Request};
+
+use super::Pass;
+use crate::error::CopyError;
+use crate::source::{ObjectReader, Version};
+use crate::{headers, native};
+
+/// Bytes of a version that one request carries.
+struct Body {
+    range: Range<u64>,
+    etag: ETag,
+    checksum: Option<ObjectChecksum>,
+}
+
+impl Pass {
+    /// Creates the copy of a version, and returns the headers of the last response.
+    pub(super) async fn create(
+        &self,
+        version: &Version,
+        rule: &Rule,
+    ) -> Result<HeaderMap, CopyError> {
+        let link = &self.link;
+        let path = link.client.path(version.key.as_str());
+        let Some(object) = &version.object else {
+            let mut request = Request::delete(path);
+            if link.capabilities.is_native {
+                request = native::creation(request, version);
+            }
+            let response = link
+                .client
+                .call_once(request, 0, futures::stream::empty().boxed())
+                .await?;
+            return Ok(response.into_parts().0.headers);
+        };
+        let reader = link.source.open(object).await?;
+        let request = self.described(version, object, rule);
+        if let Content::Parts { upload, .. } = &object.content {
+            return self
+                .upload(request, version, &reader, *upload)
+                .boxed()
+                .await;
+        }
+        let body = Body {
+            range: 0..object.len,
+            etag: object.etag.clone(),
+            checksum: object.checksum.clone(),
+        };
+        self.put(request.method("PUT").uri(path), &reader, &body)
+            .await
+    }
+
+    /// Starts a request with the headers of a new version.
+    fn described(&self, version: &Version, object: &ObjectVersion, rule: &Rule) -> Builder {
+        let mut request = headers::with_encryption(Request::builder(), object, rule);
+        for (name, value) in headers::stored(&object.headers) {
+            request = request.header(name, value);
+        }
+        request = headers::with_settings(
+            request,
+            &object.settings.tags,
+            self.lock_in_force(object.settings.lock),
+        );
+        let mut class = rule.destination.storage_class;
+        if self.link.capabilities.is_native {
+            class = class.or(Some(object.headers.storage_class));
+            request = native::creation(request, version);
+        } else {
+            request = request.header(headers::SOURCE_VERSION, version.id.to_string());
+        }
+        headers::with_optional(
+            request,
+            "x-amz-storage-class",
+            class.map(StorageClass::name),
+        )
+    }
+
+    async fn put(
+        &self,
+        request: Builder,
+        reader: &ObjectReader<'_>,
+        body: &Body,
+    ) -> Result<HeaderMap, CopyError> {
+        let (link, object) = (&self.link, reader.object);
+        // The ETag is not the MD5 under SSE-KMS.
+        let is_kms = matches!(
+            headers::encryption_mode(object),
+            Some(EncryptionMode::Kms(_))
+        );
+        let md5 = if is_kms {
+            reader.md5(body.range.clone()).await?
+        } else {
+            body.etag.md5()
+        };
+        let mut request = headers::with_md5(request, md5);
+        // Other servers support few algorithms, or none.
+        if let Some(ObjectChecksum { checksum, .. }) = &body.checksum
+            && link.capabilities.is_native
+        {
+            request = request.header(
+                checksum::header_name(checksum.algorithm()),
+                checksum::encode(checksum),
+            );
+        }
+        let len = body.range.end - body.range.start;
+        let stream = reader.stream(body.range.clone()).await?;
+        let response = link.client.call_once(request, len, stream).await?;
+        link.source
+            .services
+            .metrics
+            .counter("cairn_replication_bytes_total", &[])
+            .inc_by(len);
+        Ok(response.into_parts().0.headers)
+    }
+}

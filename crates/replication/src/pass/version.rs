@@ -1,0 +1,151 @@
+//! Replication of one version: decides what the destination lacks, sends it, and records the result.
+
+use bytes::Bytes;
+use cairn_s3::replication::Rule;
+use cairn_types::id::VersionId;
+use cairn_types::name::ObjectKey;
+use cairn_types::replication::{CopyState, RecordedCopy};
+use cairn_types::time::Timestamp;
+use futures::FutureExt;
+use http::Request;
+
+use super::Pass;
+use crate::error::{CopyError, if_present};
+use crate::native;
+use crate::source::Version;
+use crate::state::Walk;
+
+/// Work that a version needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Need {
+    /// It has not been sent.
+    Creation,
+    /// The destination may have it.
+    Check,
+    /// Only its tags and lock may be sent.
+    Settings,
+}
+
+impl Pass {
+    /// Brings the copy of a version up to date, for an entry of the feed or for a walk.
+    pub(super) async fn replicate(
+        &self,
+        key: &ObjectKey,
+        id: VersionId,
+        is_null: bool,
+        walk: Option<&Walk>,
+    ) -> Result<(), CopyError> {
+        let link = &self.link;
+        let Some(version) = link.source.version(key, id, is_null).await? else {
+            return Ok(());
+        };
+        let Some(rule) = link.rules.of_version(key, version.object.as_deref()) else {
+            return Ok(());
+        };
+        let Some(need) = self.need(&version, rule, walk) else {
+            return Ok(());
+        };
+        let mut remote_id = link.remote_id(id, version.state.copy(&link.name));
+        let sent = self
+            .send(&version, rule, need, &mut remote_id)
+            .boxed()
+            .await;
+        let state = CopyState {
+            destination: link.name.clone(),
+            change: version.state.change,
+            failure: self.settle(key, id, sent).await?,
+            foreign_version: remote_id.clone().filter(|_| !link.capabilities.is_native),
+        };
+        if version.state.copy(&link.name) == Some(&state) {
+            return Ok(());
+        }
+        let copy = RecordedCopy {
+            key: key.clone(),
+            version: id,
+            state,
+        };
+        let deletes = rule.version_deletions == Some(true);
+        if link.capabilities.is_native && !deletes {
+            return self.record(copy).await;
+        }
+        // Stored at once: the key's next version needs the foreign id, and so does the entry of a deletion.
+        let exists = self.store(vec![copy]).await?;
+        match remote_id {
+            Some(remote_id) if !exists && deletes && !is_null => {
+                self.delete(key, id, &remote_id).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes the copy of a version.
+    pub(super) async fn delete(
+        &self,
+        key: &ObjectKey,
+        version: VersionId,
+        remote_id: &str,
+    ) -> Result<(), CopyError> {
+        let mut request = Request::delete(self.link.target(key, remote_id));
+        if self.link.capabilities.is_native {
+            request = native::deletion(request, version);
+        }
+        let sent = if_present(self.link.client.call(request, Bytes::new()).await);
+        self.settle(key, version, sent.map(drop).map_err(CopyError::from))
+            .await
+            .map(drop)
+    }
+
+    fn need(&self, version: &Version, rule: &Rule, walk: Option<&Walk>) -> Option<Need> {
+        let (state, name) = (&version.state, &self.link.name);
+        let is_resync = walk.is_some_and(|walk| walk.is_resync);
+        let is_queued = |copy: &RecordedCopy| {
+            copy.version == version.id
+                && copy.key == version.key
+                && copy.state.change >= state.change
+        };
+        let is_settled =
+            state.current_copy(name).is_some() || self.results().copies.iter().any(is_queued);
+        if (is_settled && !is_resync) || walk.is_some_and(|walk| !walk.covers(rule, state.change)) {
+            return None;
+        }
+        if state.replica.is_some() && !walk.is_some_and(|walk| walk.includes_replicas) {
+            return (rule.replica_modifications == Some(true) && state.change > 0)
+                .then_some(Need::Settings);
+        }
+        Some(match state.copy(name) {
+            None if walk.is_none() => Need::Creation,
+            Some(copy) if copy.failure.is_none() && !is_resync => Need::Settings,
+            _ => Need::Check,
+        })
+    }
+
+    /// Sets `remote_id` as soon as the copy exists, so that it is recorded even if its settings are refused.
+    async fn send(
+        &self,
+        version: &Version,
+        rule: &Rule,
+        need: Need,
+        remote_id: &mut Option<String>,
+    ) -> Result<(), CopyError> {
+        let is_absent = match (need, &*remote_id) {
+            (Need::Settings, _) => false,
+            (Need::Check, Some(id)) => self.link.head(&version.key, id).await?.is_none(),
+            (Need::Check | Need::Creation, _) => true,
+        };
+        if is_absent && self.link.capabilities.is_native {
+            self.create(version, rule).await?;
+        } else if is_absent {
+            *remote_id = Some(self.create_foreign(version, rule).await?);
+        }
+        // Also after a creation: an earlier attempt may have made the copy, with the settings of that time.
+        match (&version.object, remote_id) {
+            (Some(object), Some(id))
+                if need == Need::Settings
+                    || version.state.settings_changed > Timestamp::default() =>
+            {
+                self.send_settings(version, &object.settings, id).await
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Servers that the operator has configured, and the destinations that rules name.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_iam::SecretKey;
+use cairn_remote::{Bucket, BucketConfig, HttpClient};
+use cairn_runtime::SystemClock;
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
+use cairn_s3::replication::Configuration;
+use cairn_types::name::BucketName;
+use cairn_types::namespace::feed::{ConsumerKind, Subscription};
+use cairn_types::namespace::root::BucketEntry;
+use futures::future::try_join_all;
+
+use crate::error::CopyError;
+use crate::link::Capabilities;
+use crate::{Dependencies, rules};
+
+/// Maximum wait for a remote while a configuration is checked.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Access key that logs show for copies within the cluster. It is valid only inside a process.
+const LOCAL_KEY: &str = "cairn-replication";
+
+/// S3 server to which buckets may be replicated.
+#[derive(Debug, Clone)]
+pub struct Remote {
+    /// Client of the server.
+    pub http: HttpClient,
+    /// Region in signatures; printable ASCII.
+    pub region: String,
+    /// Id of the access key; printable ASCII.
+    pub access_key: String,
+    /// Secret of the access key.
+    pub secret_key: SecretKey,
+    /// Canonical ids of those whose buckets may use the server, in addition to the root user; `*` for all.
+    pub owners: Vec<String>,
+}
+
+/// Configured servers by name. Clones share their connections.
+#[derive(Debug, Clone, Default)]
+pub struct Remotes(Arc<BTreeMap<String, Remote>>);
+
+/// Bucket that receives replicas. Its text, `BUCKET` or `REMOTE/BUCKET`, is the name of its consumer.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Destination {
+    /// Name of the server; `None` for this cluster.
+    pub remote: Option<String>,
+    /// Name of the bucket.
+    pub bucket: String,
+}
+
+impl Destination {
+    /// Parses `arn:aws:s3:::BUCKET`, `arn:aws:s3:::REMOTE/BUCKET` or `arn:minio:replication::REMOTE:BUCKET`.
+    pub fn parse(arn: &str) -> Option<Self> {
+        match arn.splitn(6, ':').collect::<Vec<_>>().as_slice() {
+            ["arn", "aws", "s3", "", "", name] => Self::named(name),
+            ["arn", "minio", "replication", _, remote, bucket] => {
+                Self::named(&format!("{remote}/{bucket}"))
+            }
+            _ => None,
+        }
+    }
+
+    /// Parses the name of a consumer.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        let (remote, bucket) = name
+            .split_once('/')
+            .map_or((None, name), |(remote, bucket)| (Some(remote), bucket));
+        (remote != Some("") && BucketName::parse(bucket).is_ok()).then(|| Self {
+            remote: remote.map(str::to_owned),
+            bucket: bucket.to_owned(),
+        })
+    }
+
+    /// Creates the client with which a bucket of `owner` reaches the destination.
+    pub(crate) fn client(&self, services: &Dependencies, owner: &str) -> Result<Bucket, CopyError> {
+        if let Some(name) = &self.remote {
+            let remote = services
+                .remotes
+                .permitted(name, owner, owner == services.root_owner);
+            return Ok(remote?.client(&self.bucket));
+        }
+        let (gateway, owner) = (Arc::clone(&services.local), owner.to_owned());
+        let serve = move |connection| {
+            Arc::clone(&gateway).serve_as(owner.clone(), SecretKey::new(LOCAL_KEY), connection)
+        };
+        let own = Remote {
+            http: HttpClient::in_process(Arc::new(serve)),
+            // A gateway accepts signatures for any region.
+            region: "us-east-1".to_owned(),
+            access_key: LOCAL_KEY.to_owned(),
+            secret_key: SecretKey::new(LOCAL_KEY),
+            owners: Vec::new(),
+        };
+        Ok(own.client(&self.bucket))
+    }
+}
+
+impl std::fmt::Display for Destination {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.remote {
+            Some(remote) => write!(f, "{remote}/{}", self.bucket),
+            None => f.write_str(&self.bucket),
+        }
+    }
+}
+
+impl Remote {
+    fn client(&self, bucket: &str) -> Bucket {
+        let config = BucketConfig {
+            bucket: bucket.to_owned(),
+            prefix: String::new(),
+            region: self.region.clone(),
+            access_key: self.access_key.clone(),
+            secret_key: self.secret_key.clone(),
+        };
+        Bucket::new(self.http.clone(), config, SystemClock::shared())
+    }
+}
+
+impl Remotes {
+    /// Creates the set. Sends no request.
+    pub fn new(remotes: BTreeMap<String, Remote>) -> Self {
+        Self(Arc::new(remotes))
+    }
+
+    /// Checks a configuration, and returns a subscription for each destination of its enabled rules. The caller
+    /// checks the destinations in this cluster. A remote that does not respond passes, so that rules can be changed
+    /// during its outage.
+    ///
+    /// # Errors
+    /// A destination is malformed, is not permitted to the bucket's owner, or cannot take replicas.
+    pub async fn subscriptions(
+        &self,
+        source: &BucketEntry,
+        is_root_owned: bool,
+        has_lock: bool,
+        configuration: &Configuration,
+    ) -> Result<Vec<Subscription>, S3Error> {
+        let destinations = rules::by_destination(configuration)?;
+        let (mut checks, mut subscriptions) = (Vec::new(), Vec::new());
+        for (destination, rules) in &destinations {
+            if let Some(name) = &destination.remote {
+                let remote = self.permitted(name, &source.owner, is_root_owned);
+                let remote = remote.map_err(|error| unusable(destination, &error))?;
+                checks.push(Box::pin(check(remote, destination, has_lock)));
+            }
+            subscriptions.push(Subscription {
+                kind: ConsumerKind::Replication,
+                name: destination.to_string(),
+                rules: rules.encode(),
+            });
+        }
+        try_join_all(checks).await?;
+        Ok(subscriptions)
+    }
+
+    /// Returns a remote that `owner` may use. The error does not reveal whether the name exists.
+    fn permitted(&self, name: &str, owner: &str, is_root: bool) -> Result<&Remote, CopyError> {
+        let is_listed = |remote: &&Remote| {
+            is_root
+                || remote
+                    .owners
+                    .iter()
+                    .any(|listed| listed == "*" || listed == owner)
+        };
+        self.0.get(name).filter(is_listed).ok_or_else(|| {
+            CopyError::Unavailable(format!("[replication.remotes.{name}] is not configured, or its owners do not include the bucket's owner"))
+        })
+    }
+}
+
+async fn check(remote: &Remote, destination: &Destination, has_lock: bool) -> Result<(), S3Error> {
+    let client = remote.client(&destination.bucket);
+    match tokio::time::timeout(CHECK_TIMEOUT, Capabilities::probe(&client, has_lock)).await {
+        Ok(Err(error @ CopyError::Refused(_))) => Err(unusable(destination, &error)),
+        _ => Ok(()),
+    }
+}
+
+fn unusable(destination: &Destination, error: &CopyError) -> S3Error {
+    S3Error::with_message(
+        Code::InvalidRequest,
+        format!("Cannot replicate to {destination}: {error}"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_forms_of_a_destination_have_one_name() {
+        for (arn, name) in [
+            ("arn:aws:s3:::copy", Some("copy")),
+            ("arn:aws:s3:::west/copy", Some("west/copy")),
+            ("arn:minio:replication:eu:west:copy", Some("west/copy")),
+            ("arn:minio:replication:::copy", None),
+            ("arn:aws:s3:::west/copy/folder", None),
+            ("arn:aws:s3:::west/copy?acl", None),
+            ("arn:aws:sqs:::copy", None),
+            ("copy", None),
+        ] {
+            let parsed = Destination::parse(arn).map(|parsed| parsed.to_string());
+            assert_eq!(parsed.as_deref(), name, "{arn}");
+        }
+    }
+}
