@@ -1,0 +1,55 @@
+//! The operator's targets by name.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cairn_runtime::SharedClock;
+
+use crate::{SettingError, Target, TargetSettings};
+
+/// All targets in the configuration of a process. Clones share their connections.
+#[derive(Debug, Clone, Default)]
+pub struct Targets(Arc<BTreeMap<String, Target>>);
+
+/// Setting of a target that is invalid, or names an unusable file.
+#[derive(Debug, thiserror::Error)]
+#[error("events.targets.{name}.{mistake}")]
+pub struct OpenError {
+    name: String,
+    mistake: SettingError,
+}
+
+impl Targets {
+    /// Checks the settings and their files. Blocks while it reads them, and connects to no server.
+    ///
+    /// # Errors
+    /// The first mistake.
+    pub fn new(
+        settings: &BTreeMap<String, TargetSettings>,
+        clock: &SharedClock,
+    ) -> Result<Self, OpenError> {
+        let mut targets = BTreeMap::new();
+        for (name, settings) in settings {
+            let target = Target::open(name, settings, clock).map_err(|mistake| OpenError {
+                name: name.clone(),
+                mistake,
+            })?;
+            targets.insert(normalize(name), target);
+        }
+        Ok(Self(Arc::new(targets)))
+    }
+
+    /// Finds a target, also by the spelling of its name in a variable, which MinIO's ARNs have.
+    pub fn get(&self, name: &str) -> Option<&Target> {
+        self.0.get(&normalize(name))
+    }
+
+    /// Returns the targets in the order of their names.
+    pub fn iter(&self) -> impl Iterator<Item = &Target> {
+        self.0.values()
+    }
+}
+
+fn normalize(name: &str) -> String {
+    name.to_ascii_lowercase().replace('_', "-")
+}

@@ -1,0 +1,274 @@
+//! Settings of a target, and their validation.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use cairn_runtime::Secret;
+
+use crate::Kind;
+use crate::address::{Address, split_login};
+
+/// All keys of `[events.targets.NAME]`. A key precedes the keys that are its suffix. Those that end in `_file`
+/// are paths.
+pub const KEYS: &[&str] = &[
+    "type",
+    "url",
+    "accounts",
+    "ca_file",
+    "cert_file",
+    "secret_key_file",
+    "key_file",
+    "username",
+    "password_file",
+    "token_file",
+    "batch_size",
+    "topic",
+    "sasl_mechanism",
+    "subject",
+    "exchange",
+    "routing_key",
+    "stream",
+    "table",
+    "region",
+    "access_key",
+];
+
+/// Keys whose value is a list with commas between its items.
+pub const LIST_KEYS: &[&str] = &["url", "accounts"];
+
+const COMMON_KEYS: &[&str] = &["type", "url", "accounts"];
+const TLS_KEYS: &[&str] = &["ca_file", "cert_file", "key_file"];
+
+/// Maximum number of messages in one exchange with a server.
+pub(crate) const BATCH_SIZE_MAX: usize = 1000;
+
+/// Maximum number of servers of one target.
+const ADDRESSES_MAX: usize = 8;
+
+/// Values of one section `[events.targets.NAME]`, as they were typed.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct TargetSettings {
+    values: BTreeMap<&'static str, String>,
+    /// Password or token that is not in a file.
+    pub(crate) secret: Option<Secret<String>>,
+}
+
+/// Invalid or missing value. The text never repeats a URL or a secret.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{key} {reason}")]
+pub struct SettingError {
+    /// One of [`KEYS`].
+    pub key: &'static str,
+    /// Rest of a sentence that begins with the key, such as `must be set`.
+    pub reason: String,
+}
+
+impl TargetSettings {
+    /// Stores a value.
+    ///
+    /// # Panics
+    /// When `key` is not in [`KEYS`].
+    pub fn set(&mut self, key: &str, value: String) {
+        let known = KEYS.iter().find(|known| **known == key);
+        self.values
+            .insert(known.expect("the caller takes the key from KEYS"), value);
+    }
+
+    /// Stores the token of a webhook, which applies if no file with a secret is set.
+    pub fn set_token(&mut self, token: Secret<String>) {
+        self.secret = Some(token);
+    }
+
+    /// Checks the values and their combination. Reads no file.
+    ///
+    /// # Errors
+    /// The first mistake.
+    pub fn check(&self) -> Result<(), SettingError> {
+        self.parse().map(drop)
+    }
+
+    /// Checks all values, and returns the type and at least one address.
+    pub(crate) fn parse(&self) -> Result<(Kind, Vec<Address>), SettingError> {
+        let Some(kind) = Kind::ALL
+            .into_iter()
+            .find(|kind| kind.name() == self.text("type"))
+        else {
+            let names = Kind::ALL.map(Kind::name).join(", ");
+            return Err(invalid("type", format!("must be one of {names}")));
+        };
+        let addresses = self.addresses(kind)?;
+        let has_tls = addresses.iter().all(|address| address.has_tls);
+        let known = [
+            COMMON_KEYS,
+            TLS_KEYS,
+            kind.required_keys(),
+            kind.optional_keys(),
+        ]
+        .concat();
+        for (key, value) in self.values.iter().filter(|(_, value)| !value.is_empty()) {
+            if !known.contains(key) {
+                return Err(invalid(key, format!("does not apply to the type {kind}")));
+            }
+            if TLS_KEYS.contains(key) && !has_tls {
+                return Err(invalid(key, "needs a url with TLS"));
+            }
+            check_value(kind, key, value)?;
+        }
+        if let Some(key) = kind.required_keys().iter().find(|key| !self.has(key)) {
+            return Err(invalid(key, format!("must be set for the type {kind}")));
+        }
+        self.check_login(kind)?;
+        Ok((kind, addresses))
+    }
+
+    /// Returns a value. An empty one counts as not set.
+    pub(crate) fn get(&self, key: &str) -> Option<&str> {
+        Some(self.text(key)).filter(|value| !value.is_empty())
+    }
+
+    /// Returns a value, or an empty text.
+    pub(crate) fn text(&self, key: &str) -> &str {
+        self.values.get(key).map_or("", String::as_str)
+    }
+
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.get(key).is_some()
+    }
+
+    fn addresses(&self, kind: Kind) -> Result<Vec<Address>, SettingError> {
+        let text = self.text("url");
+        // The path of a webhook can contain commas.
+        let is_single = kind.is_http() && !items(text).skip(1).any(|item| item.contains("://"));
+        let urls = if is_single {
+            vec![text]
+        } else {
+            items(text).collect()
+        };
+        if urls.len() > 1 && (kind.is_http() || kind == Kind::Redis) {
+            return Err(invalid(
+                "url",
+                format!("must be one URL for the type {kind}"),
+            ));
+        }
+        if urls.len() > ADDRESSES_MAX {
+            return Err(invalid(
+                "url",
+                format!("must be at most {ADDRESSES_MAX} URLs"),
+            ));
+        }
+        if urls.iter().any(|url| split_login(url).is_some()) {
+            return Err(invalid(
+                "url",
+                "must not contain credentials: set username and password_file",
+            ));
+        }
+        let addresses: Option<_> = urls.iter().map(|url| Address::parse(kind, url)).collect();
+        addresses.ok_or_else(|| invalid("url", format!("must be {}", kind.url_syntax())))
+    }
+
+    fn check_login(&self, kind: Kind) -> Result<(), SettingError> {
+        let is_password_optional = matches!(kind, Kind::Postgresql | Kind::Mqtt);
+        let dependencies = [
+            ("cert_file", "key_file", true),
+            ("key_file", "cert_file", true),
+            ("sasl_mechanism", "username", true),
+            ("password_file", "username", kind != Kind::Redis),
+            ("username", "password_file", !is_password_optional),
+        ];
+        for (key, needed, applies) in dependencies {
+            if applies && self.has(key) && !self.has(needed) {
+                return Err(invalid(needed, format!("must be set together with {key}")));
+            }
+        }
+        if self.has("token_file") && self.has("username") {
+            return Err(invalid(
+                "token_file",
+                "must not be set together with username",
+            ));
+        }
+        if kind == Kind::Amqp && !self.has("username") && !self.has("cert_file") {
+            return Err(invalid(
+                "username",
+                "or cert_file must be set for the type amqp",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for TargetSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = self.values.iter().filter(|(key, _)| **key != "url");
+        f.debug_map().entries(shown).finish_non_exhaustive()
+    }
+}
+
+/// Splits the value of one of [`LIST_KEYS`].
+pub(crate) fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim)
+}
+
+pub(crate) fn invalid(key: &'static str, reason: impl Into<String>) -> SettingError {
+    let reason = reason.into();
+    SettingError { key, reason }
+}
+
+fn check_value(kind: Kind, key: &'static str, value: &str) -> Result<(), SettingError> {
+    let is_short = value.len() <= 255 && !value.contains(char::is_control);
+    let (is_valid, expected) = match key {
+        "accounts" => (
+            items(value).all(is_account),
+            "a list of \"default\", \"*\" and account ids of 12 digits",
+        ),
+        "batch_size" => (
+            matches!(value.parse(), Ok(1..=BATCH_SIZE_MAX)),
+            "a number from 1 to 1000",
+        ),
+        "topic" if kind == Kind::Kafka => (
+            is_name(value, "._-", 249),
+            "at most 249 letters, digits, dots, _ and -",
+        ),
+        "topic" => (
+            is_short && !value.contains(['+', '#']),
+            "at most 255 bytes without wildcards",
+        ),
+        "subject" => (
+            is_short && !value.contains(['*', '>', ' ']) && !value.split('.').any(str::is_empty),
+            "at most 255 bytes without wildcards, spaces and empty parts",
+        ),
+        "sasl_mechanism" => (
+            matches!(
+                &*value.to_lowercase(),
+                "plain" | "scram-sha-256" | "scram-sha-512"
+            ),
+            "plain, scram-sha-256 or scram-sha-512",
+        ),
+        "table" => (
+            value.splitn(2, '.').all(|part| is_name(part, "_", 63)),
+            "TABLE or SCHEMA.TABLE, each of at most 63 letters, digits and _",
+        ),
+        "region" => (is_name(value, "-_", 63), "a name such as us-east-1"),
+        "access_key" => (is_name(value, "-_.+=@:", 255), "the id of an access key"),
+        "username" | "exchange" | "routing_key" | "stream" => {
+            (is_short, "one line of at most 255 bytes")
+        }
+        _ => return Ok(()),
+    };
+    if !is_valid {
+        return Err(invalid(key, format!("must be {expected}, not {value:?}")));
+    }
+    Ok(())
+}
+
+fn is_account(text: &str) -> bool {
+    matches!(text, "default" | "*")
+        || (text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+fn is_name(text: &str, punctuation: &str, len_max: usize) -> bool {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || punctuation.contains(letter);
+    (1..=len_max).contains(&text.len()) && text.chars().all(is_allowed)
+}
