@@ -1,12 +1,13 @@
-//! Actions of both services.
+//! Actions of all services.
 
 use cairn_iam::Action;
 
 use crate::iam::{self, IamAction};
 use crate::query::{ErrorCode, Params, QueryError, Service};
+use crate::sns::SnsAction;
 use crate::sts::StsAction;
 
-/// Action of IAM or STS that Cairn implements.
+/// Action of IAM, STS or SNS that Cairn implements.
 #[derive(Debug, Clone, Copy)]
 pub struct ApiAction(pub(crate) Route);
 
@@ -14,6 +15,7 @@ pub struct ApiAction(pub(crate) Route);
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Route {
     Iam(&'static IamAction),
+    Sns(SnsAction),
     Sts(StsAction),
 }
 
@@ -21,7 +23,9 @@ impl ApiAction {
     /// Returns every action, those of STS first.
     pub fn all() -> impl Iterator<Item = Self> {
         let sts = StsAction::ALL.iter().copied().map(Route::Sts);
-        sts.chain(iam::ACTIONS.iter().map(Route::Iam)).map(Self)
+        sts.chain(iam::ACTIONS.iter().map(Route::Iam))
+            .chain(SnsAction::ALL.map(Route::Sns))
+            .map(Self)
     }
 
     /// Returns the action that the parameters `Action` and `Version` select. `Version` may be absent.
@@ -53,6 +57,7 @@ impl ApiAction {
     pub fn permission(self) -> Action {
         match self.0 {
             Route::Iam(action) => action.permission,
+            Route::Sns(action) => action.permission(),
             Route::Sts(action) => action.permission(),
         }
     }
@@ -69,6 +74,7 @@ impl ApiAction {
     pub const fn service(self) -> Service {
         match self.0 {
             Route::Iam(_) => Service::Iam,
+            Route::Sns(_) => Service::Sns,
             Route::Sts(_) => Service::Sts,
         }
     }
@@ -76,7 +82,7 @@ impl ApiAction {
     /// Whether a request must be signed. The other actions authenticate the caller by their parameters.
     pub fn needs_signature(self) -> bool {
         match self.0 {
-            Route::Iam(_) => true,
+            Route::Iam(_) | Route::Sns(_) => true,
             Route::Sts(action) => action.needs_signature(),
         }
     }

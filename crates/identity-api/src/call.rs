@@ -1,13 +1,13 @@
 //! Input of an action.
 
-use cairn_iam::context::Context;
+use cairn_iam::context::{Context, Value};
 use cairn_identity::Signer;
 use cairn_types::time::Timestamp;
 
 use crate::action::ApiAction;
 use crate::query::{ErrorCode, Params, QueryError};
 
-/// Request to IAM or STS, after the gateway has verified its signature.
+/// Request to IAM, STS or SNS, after the gateway has verified its signature.
 #[derive(Debug, Clone, Copy)]
 pub struct Call<'a> {
     /// Action that the parameters select.
@@ -25,6 +25,14 @@ pub struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
+    /// Returns the region of the cluster.
+    pub(crate) fn region(&self) -> Option<&'a str> {
+        match self.context.get("aws:RequestedRegion") {
+            [Value::Text(region)] => Some(region),
+            _ => None,
+        }
+    }
+
     /// Returns the signer, or `MissingAuthenticationToken` for an unsigned request.
     pub(crate) fn signer(&self) -> Result<&'a Signer, QueryError> {
         let message = "Request is missing Authentication Token";

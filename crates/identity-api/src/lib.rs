@@ -1,4 +1,4 @@
-//! The IAM and STS APIs of AWS.
+//! The IAM and STS APIs of AWS, and the topics of SNS.
 //!
 //! The gateway reads a request's [`Params`], finds its [`ApiAction`], verifies the signature, and passes the
 //! [`Call`] to [`IdentityApi::handle`]. This crate validates and authorizes the call, runs it on the
@@ -10,6 +10,7 @@ mod document;
 mod failure;
 mod iam;
 mod query;
+mod sns;
 pub mod sts;
 
 use bytes::Bytes;
@@ -24,7 +25,7 @@ pub use iam::explain;
 pub use query::{BODY_LEN_MAX, ErrorCode, Params, QueryError, Service};
 use sts::Sts;
 
-/// Handler of all calls to IAM and STS.
+/// Handler of all calls to IAM, STS and SNS.
 #[derive(Debug)]
 pub struct IdentityApi {
     identities: IdentityService,
@@ -50,6 +51,7 @@ impl IdentityApi {
     pub async fn handle(&self, call: &Call<'_>) -> Result<Response<Bytes>, QueryError> {
         let reply = match call.action.0 {
             Route::Iam(action) => action.run(self, call).await?,
+            Route::Sns(action) => Box::pin(action.run(self, call)).await?,
             Route::Sts(action) => action.run(self, call).await?,
         };
         Ok(reply.into_response(call.action.service(), call.action.name(), call.request_id))

@@ -1,4 +1,4 @@
-//! AWS query protocol, which IAM and STS share: form-encoded parameters in, XML out.
+//! AWS query protocol, which IAM, STS and SNS share: form-encoded parameters in, XML out.
 
 mod error;
 mod params;
@@ -15,6 +15,8 @@ pub(crate) use rule::{Alphabet, Rule};
 pub enum Service {
     /// Identity and Access Management.
     Iam,
+    /// Simple Notification Service.
+    Sns,
     /// Security Token Service.
     Sts,
 }
@@ -24,6 +26,7 @@ impl Service {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Iam => "iam",
+            Self::Sns => "sns",
             Self::Sts => "sts",
         }
     }
@@ -32,6 +35,7 @@ impl Service {
     pub const fn version(self) -> &'static str {
         match self {
             Self::Iam => "2010-05-08",
+            Self::Sns => "2010-03-31",
             Self::Sts => "2011-06-15",
         }
     }

@@ -12,6 +12,7 @@ mod record;
 mod resolve;
 mod service;
 mod token;
+mod topic;
 mod transaction;
 
 pub use directory::{AWS_ACCOUNT, DEFAULT_ACCOUNT, Directory, PolicyUsage};
@@ -19,11 +20,12 @@ pub use error::{IdentityError, LookupError};
 pub use key_pair::KeyPair;
 pub use limits::Limits;
 pub use record::{
-    AccessKey, Entity, Group, Kind, LastUse, ManagedPolicy, OidcProvider, Permissions,
+    AccessKey, Entity, Group, IamRecord, Kind, LastUse, ManagedPolicy, OidcProvider, Permissions,
     PolicyHolder, PolicyVersion, Record, Role, Tag, Trust, User, UserKind,
 };
 pub use service::{
     IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject, Signer,
 };
 pub use token::{FederatedOrigin, SessionDetails};
+pub use topic::{PushEndpoint, Topic};
 pub use transaction::Transaction;

@@ -3,8 +3,8 @@
 //! Source: AWS, "IAM and AWS STS quotas".
 
 use crate::{
-    Group, IdentityError, Kind, ManagedPolicy, OidcProvider, Permissions, Record, Role, User,
-    UserKind,
+    Group, IdentityError, Kind, ManagedPolicy, OidcProvider, Permissions, Record, Role, Topic,
+    User, UserKind,
 };
 
 /// Number of access keys that the root group allows a stored account.
@@ -78,6 +78,8 @@ impl Limits {
     pub const CLIENT_IDS: usize = 100;
     /// Thumbprints per provider.
     pub const THUMBPRINTS: usize = 5;
+    /// Topics per account.
+    pub const TOPICS: usize = 1_000;
 
     /// Checks that an account may have `count` entities of a kind.
     pub(crate) fn check_count(&self, kind: Kind, count: usize) -> Result<(), IdentityError> {
@@ -87,6 +89,7 @@ impl Limits {
             Kind::Role => ("RolesPerAccount", count, self.roles),
             Kind::Policy => ("PoliciesPerAccount", count, self.policies),
             Kind::Provider => ("OpenIdConnectProvidersPerAccount", count, self.providers),
+            Kind::Topic => ("TopicsPerAccount", count, Self::TOPICS),
         })
     }
 
@@ -190,6 +193,12 @@ impl Limited for OidcProvider {
             ("ClientIdsPerProvider", client_ids, Limits::CLIENT_IDS),
             ("ThumbprintsPerProvider", thumbprints, Limits::THUMBPRINTS),
         ]
+    }
+}
+
+impl Limited for Topic {
+    fn quota_usage(&self, _: &Limits) -> Vec<QuotaUsage> {
+        Vec::new()
     }
 }
 

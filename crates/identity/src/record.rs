@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 pub use permissions::{Permissions, PolicyHolder};
-pub use stored::{Kind, Record};
+pub use stored::{IamRecord, Kind, Record};
 pub(crate) use stored::{RecordName, decode};
 
 /// Fields that all users, groups, roles, policies and providers have.
@@ -204,7 +204,7 @@ pub struct LastUse {
     /// Time of the request.
     #[prost(uint64, tag = "1")]
     pub time_ms: u64,
-    /// Service of the request: `s3`, `iam` or `sts`.
+    /// Service of the request: `s3`, `iam`, `sts` or `sns`.
     #[prost(string, tag = "2")]
     pub service: String,
 }

@@ -6,6 +6,7 @@ mod lookup;
 mod origin;
 mod sessions;
 mod signer;
+mod topics;
 
 use std::fmt;
 use std::sync::Arc;

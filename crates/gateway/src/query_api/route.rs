@@ -27,11 +27,11 @@ pub(crate) fn is_query_request(parts: &Parts, addressing: &Addressing) -> bool {
 
 /// Returns the service for the XML namespace of an error that occurs before the action is known.
 pub(crate) fn presumed_service(parts: &Parts) -> Service {
-    if header_text(parts, header::AUTHORIZATION).contains("/iam/aws4_request") {
-        Service::Iam
-    } else {
-        Service::Sts
-    }
+    let authorization = header_text(parts, header::AUTHORIZATION);
+    [Service::Iam, Service::Sns]
+        .into_iter()
+        .find(|service| authorization.contains(&format!("/{}/aws4_request", service.name())))
+        .unwrap_or(Service::Sts)
 }
 
 fn header_text(parts: &Parts, name: HeaderName) -> &str {

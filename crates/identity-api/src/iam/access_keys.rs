@@ -72,7 +72,7 @@ pub(super) fn last_use(scope: &Scope<'_>) -> Result {
         );
         xml.text(
             "Region",
-            last_use.and(scope.region()).unwrap_or(NOT_APPLICABLE),
+            last_use.and(scope.region).unwrap_or(NOT_APPLICABLE),
         );
         xml.close("AccessKeyLastUsed");
     }))

@@ -1,7 +1,6 @@
 //! Actions and parameters that users, groups, roles, policies and providers share.
 
-use cairn_iam::ArnKind;
-use cairn_identity::{Permissions, Record, Transaction};
+use cairn_identity::{IamRecord, Permissions, Transaction};
 use cairn_s3::date::format_iso8601_seconds;
 use cairn_s3::xml::writer::XmlWriter;
 use cairn_types::time::Timestamp;
@@ -30,10 +29,9 @@ pub(super) enum Selector {
 }
 
 /// Kind of entity, as the API presents it.
-pub(super) trait Resource: Record {
+pub(super) trait Resource: IamRecord {
     /// Word for the kind in the names of parameters and elements, such as `User` in `NewUserName`.
     const NOUN: &'static str;
-    const ARN_KIND: ArnKind;
     const SELECTOR: Selector;
     /// Length and characters of a name at a creation or renaming.
     const NAME: Rule = Rule::new(1, 128, Alphabet::NAME);

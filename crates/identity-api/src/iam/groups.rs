@@ -1,6 +1,5 @@
 //! Actions on groups and their members.
 
-use cairn_iam::ArnKind;
 use cairn_identity::{Group, Transaction, User};
 
 use super::Result;
@@ -10,7 +9,6 @@ use super::scope::Scope;
 
 impl Resource for Group {
     const NOUN: &'static str = "Group";
-    const ARN_KIND: ArnKind = ArnKind::Group;
     const SELECTOR: Selector = Selector::Name("GroupName");
 
     fn step_before_deletion(&self, scope: &Scope<'_>) -> Option<&'static str> {

@@ -1,6 +1,5 @@
 //! Actions on managed policies and their versions.
 
-use cairn_iam::ArnKind;
 use cairn_iam::policy::Attachment;
 use cairn_identity::{AWS_ACCOUNT, ManagedPolicy, PolicyVersion, Transaction};
 use cairn_s3::xml::writer::XmlWriter;
@@ -17,7 +16,6 @@ const VERSION_ID: Rule = Rule::new(2, 32, Alphabet::Word(".-"));
 
 impl Resource for ManagedPolicy {
     const NOUN: &'static str = "Policy";
-    const ARN_KIND: ArnKind = ArnKind::Policy;
     const SELECTOR: Selector = Selector::Arn("PolicyArn");
 
     fn step_before_deletion(&self, scope: &Scope<'_>) -> Option<&'static str> {

@@ -1,6 +1,5 @@
 //! Actions on OIDC providers. None of them contacts the provider.
 
-use cairn_iam::ArnKind;
 use cairn_identity::{Limits, OidcProvider, Transaction};
 
 use super::entities::{self, Resource, Selector};
@@ -14,7 +13,6 @@ const THUMBPRINT: Rule = Rule::new(40, 40, Alphabet::Word(""));
 
 impl Resource for OidcProvider {
     const NOUN: &'static str = "OpenIDConnectProvider";
-    const ARN_KIND: ArnKind = ArnKind::OidcProvider;
     const SELECTOR: Selector = Selector::Arn("OpenIDConnectProviderArn");
 }
 

@@ -2,7 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use cairn_iam::ArnKind;
 use cairn_iam::policy::Attachment;
 use cairn_identity::{Role, Transaction, Trust};
 use cairn_s3::xml::writer::XmlWriter;
@@ -18,7 +17,6 @@ const MAX_SESSION_SECONDS: RangeInclusive<u32> = 3_600..=43_200;
 
 impl Resource for Role {
     const NOUN: &'static str = "Role";
-    const ARN_KIND: ArnKind = ArnKind::Role;
     const SELECTOR: Selector = Selector::Name("RoleName");
     const NAME: Rule = Rule::new(1, 64, Alphabet::NAME);
 
@@ -46,7 +44,7 @@ impl Resource for Role {
         xml.open("RoleLastUsed");
         if let Some(last_use) = scope.directory.role_last_use(self) {
             entities::write_time(xml, "LastUsedDate", last_use.time_ms);
-            xml.optional_text("Region", scope.region());
+            xml.optional_text("Region", scope.region);
         }
         xml.close("RoleLastUsed");
     }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use cairn_iam::context::{Context, Value};
+use cairn_iam::context::Context;
 use cairn_iam::policy::Attachment;
 use cairn_iam::{Arn, Identity};
-use cairn_identity::{AWS_ACCOUNT, Directory, IdentityService, Record, Signer};
+use cairn_identity::{AWS_ACCOUNT, Directory, IamRecord, IdentityService, Signer};
 use cairn_s3::dialect::Dialect;
 
 use super::Result;
@@ -22,6 +22,8 @@ const EXISTING_NAME: Rule = Rule::new(1, 128, Alphabet::Graphic);
 pub(super) struct Scope<'a> {
     pub(super) params: &'a Params,
     pub(super) context: &'a Context,
+    /// Region of the cluster.
+    pub(super) region: Option<&'a str>,
     pub(super) signer: &'a Signer,
     /// Caller with the permissions that it has in `directory`.
     pub(super) caller: Arc<Identity>,
@@ -40,6 +42,7 @@ impl<'a> Scope<'a> {
         Ok(Self {
             params: call.params,
             context: call.context,
+            region: call.region(),
             signer,
             caller: api.identities.confirm(directory, signer)?,
             directory,
@@ -51,14 +54,6 @@ impl<'a> Scope<'a> {
     /// Returns the number of the caller's account.
     pub(super) fn account(&self) -> &'a str {
         self.signer.credential.identity.account().as_str()
-    }
-
-    /// Returns the region of the cluster.
-    pub(super) fn region(&self) -> Option<&'a str> {
-        match self.context.get("aws:RequestedRegion") {
-            [Value::Text(region)] => Some(region),
-            _ => None,
-        }
     }
 
     /// Returns the ARN that an entity with this path and name would have.
@@ -86,7 +81,7 @@ impl<'a> Scope<'a> {
         record.ok_or_else(|| no_such_entity(R::KIND, name))
     }
 
-    pub(super) fn by_arn<R: Record>(&self, arn: &str) -> Option<&'a R> {
+    pub(super) fn by_arn<R: IamRecord>(&self, arn: &str) -> Option<&'a R> {
         visible(self.directory, self.account(), arn)
     }
 
@@ -98,7 +93,7 @@ impl<'a> Scope<'a> {
 }
 
 /// Returns the entity with this ARN if it belongs to `account` or is built in.
-pub(super) fn visible<'a, R: Record>(
+pub(super) fn visible<'a, R: IamRecord>(
     directory: &'a Directory,
     account: &str,
     arn: &str,

@@ -3,7 +3,7 @@
 use cairn_iam::authorization::{Decision, decide_action};
 use cairn_iam::context::Context;
 use cairn_iam::{Action, Identity};
-use cairn_identity::{Directory, Role, User};
+use cairn_identity::{Directory, Role, Topic, User};
 use cairn_s3::xml::writer::XmlWriter;
 
 use super::authorize::keys_of_target;
@@ -34,6 +34,7 @@ const UNSUPPORTED: [&str; 7] = [
 
 /// Decides an action by the identity's own policies, as a call to IAM would. If `resource` is the ARN of a
 /// stored entity, its tags and its boundary are condition keys, unless `context` has other values for them.
+/// For a topic, its policy counts too.
 pub fn explain(
     directory: &Directory,
     identity: &Identity,
@@ -41,6 +42,9 @@ pub fn explain(
     resource: &str,
     context: &Context,
 ) -> Decision {
+    if action.as_str().starts_with("sns:") && Topic::parse_arn(resource).is_some() {
+        return directory.decide_on_topic(&Some(identity).into(), action, resource, context);
+    }
     let target = target::by_arn(directory, identity.account().as_str(), resource);
     let row = ACTIONS.iter().find(|row| row.permission == action);
     let mut keys = keys_of_target(directory, &target, row.map_or(&[], |row| row.checks));

@@ -1,6 +1,5 @@
 //! Actions on users.
 
-use cairn_iam::ArnKind;
 use cairn_identity::{Transaction, User, UserKind};
 
 use super::entities::{self, Resource, Selector};
@@ -10,7 +9,6 @@ use crate::query::{Alphabet, ErrorCode, QueryError, Reply, Rule};
 
 impl Resource for User {
     const NOUN: &'static str = "User";
-    const ARN_KIND: ArnKind = ArnKind::User;
     const SELECTOR: Selector = Selector::Name("UserName");
     const NAME: Rule = Rule::new(1, 64, Alphabet::NAME);
 

@@ -1,4 +1,4 @@
-//! Errors of IAM and STS.
+//! Errors of IAM, STS and SNS.
 //!
 //! Source: AWS, "Common Error Types" of the IAM API reference, and the errors of each action.
 
@@ -14,7 +14,7 @@ use super::reply::{printable, xml_response};
 /// Defines the codes from rows of name and status.
 macro_rules! codes {
     ($($name:ident $status:ident)+) => {
-        /// Error code of IAM or STS.
+        /// Error code of IAM, STS or SNS.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum ErrorCode {
             $(#[doc = concat!("Code with the status `", stringify!($status), "`.")] $name,)+
@@ -40,6 +40,7 @@ macro_rules! codes {
 
 codes! {
     AccessDenied FORBIDDEN
+    AuthorizationError FORBIDDEN
     DeleteConflict CONFLICT
     EntityAlreadyExists CONFLICT
     ExpiredToken FORBIDDEN
@@ -50,6 +51,7 @@ codes! {
     InvalidClientTokenId FORBIDDEN
     InvalidIdentityToken BAD_REQUEST
     InvalidInput BAD_REQUEST
+    InvalidParameter BAD_REQUEST
     InvalidParameterValue BAD_REQUEST
     LimitExceeded CONFLICT
     MalformedPolicyDocument BAD_REQUEST
@@ -57,6 +59,7 @@ codes! {
     MissingAction BAD_REQUEST
     MissingAuthenticationToken FORBIDDEN
     NoSuchEntity NOT_FOUND
+    NotFound NOT_FOUND
     NotImplemented NOT_IMPLEMENTED
     PackedPolicyTooLarge BAD_REQUEST
     RequestEntityTooLarge PAYLOAD_TOO_LARGE
@@ -66,11 +69,12 @@ codes! {
     ServiceUnavailable SERVICE_UNAVAILABLE
     SignatureDoesNotMatch FORBIDDEN
     Throttling BAD_REQUEST
+    TopicLimitExceeded FORBIDDEN
     UnmodifiableEntity BAD_REQUEST
     ValidationError BAD_REQUEST
 }
 
-/// Failure of a call to IAM or STS.
+/// Failure of a call to IAM, STS or SNS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueryError {
     code: ErrorCode,

@@ -106,8 +106,25 @@ impl Params {
     /// Any other spelling is rejected, because ignoring a member, such as a session policy, could grant more
     /// than the client intends.
     pub(crate) fn members(&self, name: &str, len_max: usize) -> Result<Vec<String>, QueryError> {
+        self.numbered(name, "member", len_max)
+    }
+
+    /// Returns the keys and values of a map: `NAME.entry.1.key`, `NAME.entry.1.value`, and so on.
+    pub(crate) fn map(&self, name: &str, len_max: usize) -> Result<Vec<(&str, &str)>, QueryError> {
+        let part = |name: String| self.get(&name).ok_or_else(|| QueryError::missing(&name));
+        let pair = |entry| {
+            Ok((
+                part(format!("{entry}.key"))?,
+                part(format!("{entry}.value"))?,
+            ))
+        };
+        let entries = self.numbered(name, "entry", len_max)?;
+        entries.into_iter().map(pair).collect()
+    }
+
+    fn numbered(&self, name: &str, word: &str, len_max: usize) -> Result<Vec<String>, QueryError> {
         let misspelled =
-            || QueryError::invalid(name, &format!("be a list that starts at {name}.member.1"));
+            || QueryError::invalid(name, &format!("be a list that starts at {name}.{word}.1"));
         // SDKs send an empty list as an empty value.
         if self.get(name).is_some_and(|value| !value.is_empty()) {
             return Err(misspelled());
@@ -116,7 +133,12 @@ impl Params {
         let following = self.0.range(prefix.clone()..);
         let numbers = following
             .map_while(|(key, _)| key.strip_prefix(&prefix))
-            .map(|rest| rest.strip_prefix("member.")?.split('.').next())
+            .map(|rest| {
+                rest.strip_prefix(word)?
+                    .strip_prefix('.')?
+                    .split('.')
+                    .next()
+            })
             .collect::<Option<BTreeSet<_>>>()
             .ok_or_else(misspelled)?;
         if numbers.len() > len_max {
@@ -126,7 +148,7 @@ impl Params {
         let member = |number: String| {
             numbers
                 .contains(number.as_str())
-                .then(|| format!("{name}.member.{number}"))
+                .then(|| format!("{name}.{word}.{number}"))
         };
         (1..=numbers.len())
             .map(|number| member(number.to_string()).ok_or_else(misspelled))

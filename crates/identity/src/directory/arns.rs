@@ -5,14 +5,14 @@ use cairn_iam::{AccountNumber, Arn, ArnKind, Convention};
 use cairn_types::account::CanonicalId;
 
 use super::{AWS_ACCOUNT, DEFAULT_ACCOUNT, Directory};
-use crate::{Entity, Kind, OidcProvider, Record, Role, User, UserKind};
+use crate::{Entity, IamRecord, OidcProvider, Record, Role, User, UserKind};
 
 /// Start of the ARNs of the built-in policies.
 const BUILT_IN_PREFIX: &str = "arn:aws:iam::aws:policy/";
 
 impl Directory {
     /// Returns the ARN of a record as the dialect prints it.
-    pub fn arn<R: Record>(&self, record: &R) -> String {
+    pub fn arn<R: IamRecord>(&self, record: &R) -> String {
         if record.entity().account == AWS_ACCOUNT {
             return [BUILT_IN_PREFIX, &record.entity().name].concat();
         }
@@ -20,13 +20,13 @@ impl Directory {
     }
 
     /// Returns the ARN of a record that is not a built-in policy.
-    pub fn arn_of<R: Record>(&self, record: &R) -> Arn {
+    pub fn arn_of<R: IamRecord>(&self, record: &R) -> Arn {
         let entity = record.entity();
         let account = AccountNumber::parse(&entity.account).unwrap_or_default();
         if self.account_root(&entity.id).is_some() {
             return Arn::root(&account);
         }
-        Arn::new(&account, arn_kind(R::KIND), &entity.path, &entity.name)
+        Arn::new(&account, R::ARN_KIND, &entity.path, &entity.name)
     }
 
     /// Returns the account field of an account's ARNs as the dialect prints it.
@@ -43,7 +43,7 @@ impl Directory {
     }
 
     /// Returns the record, of any account, that has exactly this ARN in either dialect.
-    pub fn by_arn<R: Record>(&self, arn: &str) -> Option<&R> {
+    pub fn by_arn<R: IamRecord>(&self, arn: &str) -> Option<&R> {
         if let Some(name) = arn.strip_prefix(BUILT_IN_PREFIX) {
             return self.find_exactly(AWS_ACCOUNT, name);
         }
@@ -79,12 +79,12 @@ impl Directory {
         Some(&role.entity)
     }
 
-    fn by_parsed_arn<R: Record>(&self, arn: &Arn) -> Option<&R> {
+    fn by_parsed_arn<R: IamRecord>(&self, arn: &Arn) -> Option<&R> {
         let record: &R = self.find_exactly(arn.account.as_str(), &arn.name)?;
-        (arn.kind == arn_kind(R::KIND) && arn.path == record.entity().path).then_some(record)
+        (arn.kind == R::ARN_KIND && arn.path == record.entity().path).then_some(record)
     }
 
-    fn find_exactly<R: Record>(&self, account: &str, name: &str) -> Option<&R> {
+    pub(crate) fn find_exactly<R: Record>(&self, account: &str, name: &str) -> Option<&R> {
         self.find::<R>(account, name)
             .filter(|record| record.entity().name == name)
     }
@@ -106,15 +106,5 @@ impl Directory {
                 let has_tenant = tenant.is_empty() || tenant == names.tenant;
                 (has_tenant && user.kind() == UserKind::Standalone).then_some(user)
             })
-    }
-}
-
-const fn arn_kind(kind: Kind) -> ArnKind {
-    match kind {
-        Kind::User => ArnKind::User,
-        Kind::Group => ArnKind::Group,
-        Kind::Role => ArnKind::Role,
-        Kind::Policy => ArnKind::Policy,
-        Kind::Provider => ArnKind::OidcProvider,
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync};
 
-use crate::{Group, ManagedPolicy, OidcProvider, Record, Role, User, UserKind};
+use crate::{Group, ManagedPolicy, OidcProvider, Record, Role, Topic, User, UserKind};
 
 /// One table for each kind of record.
 #[derive(Clone, Default)]
@@ -14,6 +14,7 @@ pub(crate) struct Tables {
     pub(crate) roles: Table<Role>,
     pub(crate) policies: Table<ManagedPolicy>,
     pub(crate) providers: Table<OidcProvider>,
+    pub(crate) topics: Table<Topic>,
 }
 
 /// Persistent index: a clone takes constant time, and shares all that is not changed afterwards.

@@ -12,7 +12,8 @@ use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 use super::{AWS_ACCOUNT, Counters, DEFAULT_ACCOUNT, Directory, Tables, usage_key};
 use crate::record::{AccountHead, LastUses, RecordName, decode, id};
 use crate::{
-    AccessKey, Entity, Group, Kind, ManagedPolicy, OidcProvider, Record, Role, User, UserKind,
+    AccessKey, Entity, Group, Kind, ManagedPolicy, OidcProvider, Record, Role, Topic, User,
+    UserKind,
 };
 
 impl IdentitySnapshot for Directory {
@@ -129,6 +130,7 @@ impl Directory {
                 Kind::Role => self.apply_entity::<Role>(account, id, value),
                 Kind::Policy => self.apply_entity::<ManagedPolicy>(account, id, value),
                 Kind::Provider => self.apply_entity::<OidcProvider>(account, id, value),
+                Kind::Topic => self.apply_entity::<Topic>(account, id, value),
             },
         }
     }

@@ -14,6 +14,7 @@ pub(crate) fn for_entity(kind: Kind) -> String {
         Kind::Role => "AROA",
         Kind::Policy => "ANPA",
         Kind::Provider => "AOPA",
+        Kind::Topic => "ATPA",
     };
     encode(prefix, random::bytes::<17>())
 }

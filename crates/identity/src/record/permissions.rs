@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message;
 
-use super::Record;
+use super::IamRecord;
 
 /// Maximum length of the inline policies after decompression. It exceeds what the limits let through.
 const UNPACKED_LEN_MAX: usize = 16 * 1024 * 1024;
 
 /// Record that policies can be attached to.
-pub trait PolicyHolder: Record {
+pub trait PolicyHolder: IamRecord {
     /// Returns the policies.
     fn permissions(&self) -> &Permissions;
 

@@ -2,11 +2,13 @@
 
 use std::fmt;
 
+use cairn_iam::ArnKind;
 use cairn_types::account::CanonicalId;
 use cairn_types::namespace::identity::RecordKey;
 use prost::Message;
 
 use super::{Entity, Group, ManagedPolicy, OidcProvider, Permissions, PolicyHolder, Role, User};
+use crate::Topic;
 use crate::directory::{Directory, Table};
 use crate::limits::Limited;
 
@@ -23,9 +25,11 @@ pub enum Kind {
     Policy,
     /// See [`OidcProvider`].
     Provider,
+    /// See [`Topic`].
+    Topic,
 }
 
-/// User, group, role, managed policy or provider.
+/// User, group, role, managed policy, provider or topic.
 #[expect(private_bounds, reason = "only this crate can store a kind of record")]
 pub trait Record: Indexed + Limited + Message + Default + Clone + PartialEq + 'static {
     /// Kind of all records of the type.
@@ -36,6 +40,12 @@ pub trait Record: Indexed + Limited + Message + Default + Clone + PartialEq + 's
 
     /// Returns the name and the tags for a change. The id and the account must stay.
     fn entity_mut(&mut self) -> &mut Entity;
+}
+
+/// Record with an ARN of IAM, unlike a topic.
+pub trait IamRecord: Record {
+    /// Kind of resource in the ARN.
+    const ARN_KIND: ArnKind;
 }
 
 /// Access to the parts of a record that a directory indexes.
@@ -54,7 +64,11 @@ pub(crate) trait Indexed: Sized + 'static {
 }
 
 macro_rules! record {
-    ($record:ty, $kind:ident, $table:ident $(, $permissions:ident)?) => {
+    ($record:ty, $kind:ident $(as $arn:ident)?, $table:ident $(, $permissions:ident)?) => {
+        $(impl IamRecord for $record {
+            const ARN_KIND: ArnKind = ArnKind::$arn;
+        })?
+
         impl Record for $record {
             const KIND: Kind = Kind::$kind;
 
@@ -93,11 +107,12 @@ macro_rules! record {
     };
 }
 
-record!(User, User, users, permissions);
-record!(Group, Group, groups, permissions);
-record!(Role, Role, roles, permissions);
-record!(ManagedPolicy, Policy, policies);
-record!(OidcProvider, Provider, providers);
+record!(User, User as User, users, permissions);
+record!(Group, Group as Group, groups, permissions);
+record!(Role, Role as Role, roles, permissions);
+record!(ManagedPolicy, Policy as Policy, policies);
+record!(OidcProvider, Provider as OidcProvider, providers);
+record!(Topic, Topic, topics);
 
 /// Name of a record. Its owner is the root of its account, or the standalone user that it is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,12 +152,13 @@ impl<'a> RecordName<'a> {
 }
 
 impl Kind {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::User,
         Self::Group,
         Self::Role,
         Self::Policy,
         Self::Provider,
+        Self::Topic,
     ];
 
     const fn word(self) -> &'static str {
@@ -152,6 +168,7 @@ impl Kind {
             Self::Role => "role",
             Self::Policy => "policy",
             Self::Provider => "oidc-provider",
+            Self::Topic => "topic",
         }
     }
 }

@@ -1,0 +1,54 @@
+//! Sealing of the endpoints of topics.
+
+use cairn_client::Buckets;
+use cairn_keys::KeyError;
+use cairn_runtime::Secret;
+use cairn_types::namespace::FEED_VERSION;
+
+use super::IdentityService;
+use crate::{IdentityError, PushEndpoint};
+
+impl IdentityService {
+    /// Checks that all processes can read topics.
+    ///
+    /// # Errors
+    /// `Metadata`, with `UpgradeIncomplete` before metadata format 8.
+    pub async fn require_topics(&self) -> Result<(), IdentityError> {
+        let buckets = Buckets::new(self.shared.meta.clone());
+        Ok(buckets.require_format(FEED_VERSION).await?)
+    }
+
+    /// Seals a URL, of which only `server` stays readable.
+    ///
+    /// # Errors
+    /// `Key` or `Metadata`.
+    pub async fn seal_endpoint(
+        &self,
+        server: String,
+        url: &str,
+    ) -> Result<PushEndpoint, IdentityError> {
+        let key = self.cluster_keys().identity_key().await?;
+        let sealed = key.seal(url.as_bytes(), &associated(&server));
+        Ok(PushEndpoint { server, sealed })
+    }
+
+    /// Returns the URL of an endpoint.
+    ///
+    /// # Errors
+    /// `Key` or `Metadata`.
+    pub async fn open_endpoint(
+        &self,
+        endpoint: &PushEndpoint,
+    ) -> Result<Secret<String>, IdentityError> {
+        let (keys, associated) = (self.cluster_keys(), associated(&endpoint.server));
+        let plain = keys
+            .open_identity_secret(&endpoint.sealed, &associated)
+            .await?;
+        let url = str::from_utf8(plain.expose()).map_err(|_| KeyError::Damaged)?;
+        Ok(Secret::new(url.to_owned()))
+    }
+}
+
+fn associated(server: &str) -> Vec<u8> {
+    format!("push endpoint at {server}").into_bytes()
+}
