@@ -35,7 +35,7 @@ use crate::resource::{Resource, ResourceKind};
 
 pub use decision::{AllowReason, Decision, DenyReason, PolicyStatement};
 pub use disclosure::{disclose, disclose_action};
-pub use services::{TrustCaller, TrustRequest, decide_action, decide_trust};
+pub use services::{TrustCaller, TrustRequest, decide_action, decide_topic, decide_trust};
 
 use own_access::{OwnAccess, ResourceGrant};
 use request_keys::RequestKeys;

@@ -197,7 +197,8 @@ impl Identity {
         federated.unwrap_or(&self.subject_arn)
     }
 
-    fn all_policies(&self) -> impl Iterator<Item = &Policy> {
+    /// Returns the identity policies, the boundary and the session policies.
+    pub fn all_policies(&self) -> impl Iterator<Item = &Policy> {
         let Permissions {
             policies, boundary, ..
         } = &self.permissions;

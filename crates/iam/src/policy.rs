@@ -65,6 +65,8 @@ pub enum Attachment<'a> {
     LaxIdentity,
     /// Trust policy of a role. Statements name principals and actions of STS, and no resources.
     Trust,
+    /// Policy of an SNS topic. Statements name principals, actions of SNS, and any resource.
+    Topic,
 }
 
 /// Request against which a policy is evaluated.
@@ -273,6 +275,12 @@ impl Policy {
             }
         }
         result
+    }
+
+    /// Returns the patterns of the object keys that statements deny or except, such as `secret/*`. A permission
+    /// on `*` does not cover all objects unless it also holds for these.
+    pub fn withheld_keys(&self) -> impl Iterator<Item = &str> {
+        self.statements.iter().flat_map(Statement::withheld_keys)
     }
 
     /// Whether the policy grants public access. It does if a statement allows everyone and has no condition

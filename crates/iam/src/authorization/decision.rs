@@ -40,6 +40,8 @@ pub enum AllowReason {
     BucketPolicy(StatementName),
     /// The role's trust policy allows the action.
     TrustPolicy(StatementName),
+    /// The topic's policy allows the action.
+    TopicPolicy(StatementName),
     /// An ACL grants the permission to this grantee.
     Acl(Grantee),
     /// The action needs no permission.
@@ -53,6 +55,8 @@ pub enum DenyReason {
     ByBucketPolicy(StatementName),
     /// The role's trust policy denies the action.
     ByTrustPolicy(StatementName),
+    /// The topic's policy denies the action.
+    ByTopicPolicy(StatementName),
     /// An identity policy of the requester denies the action.
     ByIdentityPolicy(PolicyStatement),
     /// The requester's permissions boundary denies the action.
@@ -93,6 +97,8 @@ impl Decision {
             | Self::Deny(DenyReason::ByBucketPolicy(name)) => Some(("bucket policy", name)),
             Self::Allow(AllowReason::TrustPolicy(name))
             | Self::Deny(DenyReason::ByTrustPolicy(name)) => Some(("trust policy", name)),
+            Self::Allow(AllowReason::TopicPolicy(name))
+            | Self::Deny(DenyReason::ByTopicPolicy(name)) => Some(("topic policy", name)),
             Self::Allow(AllowReason::IdentityPolicy(source))
             | Self::Deny(
                 DenyReason::ByIdentityPolicy(source)
@@ -118,6 +124,9 @@ impl Decision {
             }
             Self::Allow(Allow::TrustPolicy(_))
             | Self::Deny(Deny::ByTrustPolicy(_) | Deny::NotTrusted) => "trust-policy",
+            Self::Allow(Allow::TopicPolicy(_)) | Self::Deny(Deny::ByTopicPolicy(_)) => {
+                "topic-policy"
+            }
             Self::Allow(Allow::Acl(_)) => "acl",
             Self::Allow(Allow::Unrestricted) | Self::Deny(Deny::NotGranted) => "default",
             Self::Deny(Deny::ByBoundary(_) | Deny::OutsideBoundary(_)) => "boundary",
@@ -180,7 +189,9 @@ impl DenyReason {
 
     const fn denying_policy(&self) -> Option<&'static str> {
         match self {
-            Self::ByBucketPolicy(_) | Self::ByTrustPolicy(_) => Some("a resource-based policy"),
+            Self::ByBucketPolicy(_) | Self::ByTrustPolicy(_) | Self::ByTopicPolicy(_) => {
+                Some("a resource-based policy")
+            }
             Self::ByIdentityPolicy(_) => Some("an identity-based policy"),
             Self::ByBoundary(_) => Some("a permissions boundary"),
             Self::BySessionPolicy(_) => Some("a session policy"),
@@ -212,6 +223,7 @@ impl fmt::Display for AllowReason {
             Self::IdentityPolicy(name) => write!(f, "identity policy {name}"),
             Self::BucketPolicy(name) => write!(f, "bucket policy, {name}"),
             Self::TrustPolicy(name) => write!(f, "trust policy, {name}"),
+            Self::TopicPolicy(name) => write!(f, "topic policy, {name}"),
             Self::Unrestricted => f.write_str("no permission is needed"),
             Self::Acl(Grantee::Account(id)) => {
                 write!(f, "access control list, grant to account {id}")
@@ -229,6 +241,7 @@ impl fmt::Display for DenyReason {
             Self::ByBucketPolicy(name) => write!(f, "bucket policy, {name}"),
             Self::ByIdentityPolicy(name) => write!(f, "identity policy {name}"),
             Self::ByTrustPolicy(name) => write!(f, "trust policy, {name}"),
+            Self::ByTopicPolicy(name) => write!(f, "topic policy, {name}"),
             Self::ByBoundary(name) => write!(f, "permissions boundary {name}"),
             Self::BySessionPolicy(name) => write!(f, "session policy {name}"),
             Self::OutsideBoundary(name) => write!(f, "not allowed by permissions boundary {name}"),

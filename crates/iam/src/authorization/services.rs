@@ -1,4 +1,4 @@
-//! Decisions outside S3: actions of IAM, STS and KMS, and assuming a role.
+//! Decisions outside S3: actions of IAM, STS, KMS and SNS, and assuming a role.
 
 use super::own_access::{OwnAccess, ResourceGrant};
 use super::request_keys::RequestKeys;
@@ -108,6 +108,48 @@ fn check_trust(trust: &TrustRequest<'_>, request: &Request<'_>) -> Result<AllowR
     let needs_no_policy =
         is_same_account || identity.subject().is_root() || identity.convention == Convention::Ceph;
     own.together_with(ResourceGrant { reason, matched }, needs_no_policy)
+}
+
+/// Decides an action on the SNS topic with the ARN `topic`. The root of the topic's account needs no grant, and
+/// cannot lock itself out of changing the policy. Other accounts and services need a grant in `policy`.
+pub fn decide_topic(
+    requester: &Requester<'_>,
+    action: Action,
+    topic: &str,
+    policy: Option<&Policy>,
+    context: &Context,
+) -> Decision {
+    let account = arn::fields(topic).map(|[.., account, _]| account);
+    let member = requester.principal().zip(account);
+    let is_member = member.is_some_and(|(caller, account)| caller.account().is_named_by(account));
+    let request = request_for(requester, action, topic, context);
+    check_topic(&request, policy, is_member).into()
+}
+
+fn check_topic(
+    request: &Request<'_>,
+    policy: Option<&Policy>,
+    is_member: bool,
+) -> Result<AllowReason, DenyReason> {
+    let own = OwnAccess::evaluate(request)?;
+    let identity = request.requester.principal();
+    let needs_no_policy = identity.is_none_or(|identity| identity.subject().is_root());
+    if is_member && needs_no_policy && request.action.as_str() == "sns:SetTopicAttributes" {
+        return own.alone(true);
+    }
+    let evaluation = policy.map(|policy| RequestKeys::for_iam(request).evaluate(policy));
+    let grant = match evaluation.transpose()? {
+        Some(Evaluation::ExplicitDeny(name)) => return Err(DenyReason::ByTopicPolicy(name)),
+        evaluation => evaluation.and_then(Evaluation::into_grant),
+    };
+    let grant = grant.map(|(name, matched)| ResourceGrant {
+        reason: AllowReason::TopicPolicy(name),
+        matched,
+    });
+    if is_member {
+        return own.within_account(needs_no_policy, grant);
+    }
+    own.together_with(grant.ok_or(DenyReason::NotGranted)?, needs_no_policy)
 }
 
 /// Whether the identity's kind of credentials can be used for the action at all.

@@ -1,6 +1,6 @@
 //! Errors of policy documents.
 
-use super::usable::{GLOBAL_KEYS, IDENTITY_KEYS};
+use super::usable::{GLOBAL_KEYS, IDENTITY_KEYS, SOURCE_KEYS};
 
 const PRINCIPAL_HINT: &str =
     r#"Name a user as {"AWS": "arn:aws:iam:::user/ID"}, or everybody as "*"."#;
@@ -90,9 +90,10 @@ pub enum PolicyError {
     ConditionType(String),
     /// The condition key does not exist, or never has a value.
     #[error(
-        "Policy has an invalid condition key: {0} is unknown or not supported. The global keys are {keys}, {identity_keys}.",
+        "Policy has an invalid condition key: {0} is unknown or not supported. The global keys are {keys}, {identity_keys}, {source_keys}.",
         keys = GLOBAL_KEYS.join(", "),
-        identity_keys = IDENTITY_KEYS.join(", ")
+        identity_keys = IDENTITY_KEYS.join(", "),
+        source_keys = SOURCE_KEYS.join(", ")
     )]
     ConditionKey(String),
     /// A condition uses a key that requests for the statement's actions never have.

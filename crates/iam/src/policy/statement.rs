@@ -220,6 +220,21 @@ impl Statement {
         variables.chain(self.conditions.iter().flat_map(Condition::keys))
     }
 
+    /// Returns the part after the first slash of each resource that the statement denies or excepts.
+    pub(super) fn withheld_keys(&self) -> impl Iterator<Item = &str> {
+        let withheld = match (&self.resources, self.effect) {
+            (Selection::Only(listed), Effect::Deny)
+            | (Selection::AllExcept(listed), Effect::Allow) => listed.as_slice(),
+            _ => &[],
+        };
+        let paths = withheld
+            .iter()
+            .filter_map(|resource| resource.patterns().last());
+        paths
+            .map(Pattern::source)
+            .map(|path| path.split_once('/').map_or(path, |(_, key)| key))
+    }
+
     /// Returns `None` if the statement does not apply to the request. Otherwise returns how its principal
     /// matches the requester.
     pub(super) fn applies(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
@@ -364,6 +379,7 @@ fn parse_actions(
             Attachment::Trust if !service.eq_ignore_ascii_case("sts") => {
                 return Err(PolicyError::ActionInTrustPolicy);
             }
+            Attachment::Topic => service.eq_ignore_ascii_case("sns"),
             Attachment::Identity | Attachment::LaxIdentity | Attachment::Trust => true,
         };
         (is_action && is_known)
@@ -385,7 +401,7 @@ fn parse_resources(
     let scope = match attachment {
         Attachment::Bucket { is_lax: true, .. } => ResourceScope::AnyOfS3,
         Attachment::Bucket { name, .. } => ResourceScope::Bucket(name),
-        Attachment::Identity | Attachment::LaxIdentity => ResourceScope::Any,
+        Attachment::Identity | Attachment::LaxIdentity | Attachment::Topic => ResourceScope::Any,
         Attachment::Trust => {
             return match fields.resource.or(fields.not_resource) {
                 Some(_) => Err(PolicyError::Prohibited("Resource")),

@@ -6,6 +6,7 @@ use std::collections::HashSet;
 
 use super::statement::Statement;
 use super::{NamedPrincipal, Policy, PolicyError, vocabulary};
+use crate::acl::Group;
 use crate::arn::{Arn, ArnKind, DEFAULT_ACCOUNT};
 use crate::context::normalize_key;
 use crate::identity::CanonicalId;
@@ -43,6 +44,9 @@ pub(super) const IDENTITY_KEYS: [&str; 7] = [
     "aws:TagKeys",
     "aws:TokenIssueTime",
 ];
+
+/// Condition keys that name the logged bucket when its access log is delivered. No other request has them.
+pub(super) const SOURCE_KEYS: [&str; 2] = ["aws:SourceAccount", "aws:SourceArn"];
 
 /// S3 condition keys that gateways fill in from `IDENTITY_FORMAT` on.
 const BUCKET_TAG_KEYS: [&str; 2] = ["s3:BucketTag/KEY", "s3:ResourceTag/KEY"];
@@ -100,7 +104,8 @@ impl Policy {
     }
 
     /// Like [`Self::check_principals`], but also accepts the accounts, users, roles and role sessions for which
-    /// `exists` holds. A trust policy may also name any service or identity provider.
+    /// `exists` holds. Any policy may name the service that delivers logs.
+    /// A trust policy may also name any service or identity provider.
     ///
     /// # Errors
     /// `UnknownPrincipal` with the first principal that matches nobody.
@@ -123,6 +128,7 @@ impl Policy {
             NamedPrincipal::Account(number) => !is_known(&format!("arn:aws:iam::{number}:root")),
             NamedPrincipal::Arn(text) => !is_known(text),
             NamedPrincipal::CanonicalUser(_) => true,
+            NamedPrincipal::Service(name) if name == Group::LOG_DELIVERY_SERVICE => false,
             NamedPrincipal::Service(_) | NamedPrincipal::Federated(_) => !self.is_trust,
         });
         for (id, tenant) in users {
@@ -180,7 +186,9 @@ fn is_among(key: &str, names: &[&str]) -> bool {
 fn is_supported(key: &str) -> bool {
     let key = normalize_key(key);
     if key.starts_with("aws:") {
-        return is_among(&key, &GLOBAL_KEYS) || is_among(&key, &IDENTITY_KEYS);
+        return is_among(&key, &GLOBAL_KEYS)
+            || is_among(&key, &IDENTITY_KEYS)
+            || is_among(&key, &SOURCE_KEYS);
     }
     vocabulary::is_key(&key)
         && !UNSUPPORTED_PREFIXES

@@ -49,7 +49,7 @@ fn principal_matches_a_user_or_is_rejected() {
         ("AWS", "arn:aws:iam:::role/ben"),
         ("AWS", "123456789012"),
         ("CanonicalUser", "dora"),
-        ("Service", "logging.s3.amazonaws.com"),
+        ("Service", "cloudfront.amazonaws.com"),
         ("Federated", "accounts.example.com"),
     ] {
         let response = team.send("ann", put_policy(&[&allow(kind, name)]));
