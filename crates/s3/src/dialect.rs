@@ -307,6 +307,27 @@ impl Dialect {
         matches!(self, Self::Ceph)
     }
 
+    /// Whether `GetBucketLogging` also returns the elements that have their default values.
+    pub const fn shows_logging_defaults(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Whether access logs have 26 fields instead of 27, and Ceph's names for copies and bulk deletions.
+    pub const fn writes_rgw_log_lines(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Whether the first request after the roll time closes an access log, rather than a timer.
+    pub const fn closes_logs_by_requests(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
+    /// Whether Ceph's permissions and errors apply to logging: only the bucket's owner configures it, the
+    /// target may have another owner, and the target's policy has to name the service and the bare prefix.
+    pub const fn checks_logging_as_rgw(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
     /// Returns the spelling of ARNs, and the other conventions of identities.
     pub const fn convention(self) -> Convention {
         match self {

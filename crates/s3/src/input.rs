@@ -47,10 +47,11 @@ pub use encoding::KeyEncoding;
 pub use list_objects::{ListObjectsInput, ListObjectsV2Input, ListUploadsInput};
 pub use lock::{
     PutObjectLockInput, PutRetentionInput, bypasses_governance, check_retention_is_in_future,
-    default_retention,
+    default_retention, object_lock,
 };
 pub(crate) use multipart::kind_name;
 pub use multipart::{CreateUploadInput, ListPartsInput, UploadInput, UploadPartInput};
+pub(crate) use number::page_len;
 pub use object_settings::{ObjectInput, ObjectSettingsInput};
 pub use policy::PutBucketPolicyInput;
 pub use put_object::{DeleteObjectInput, PutObjectInput};

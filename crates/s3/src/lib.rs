@@ -12,6 +12,7 @@
 
 pub mod auth;
 pub mod body;
+pub mod change_feed;
 pub mod checksum;
 pub mod code;
 pub mod cors;
@@ -22,10 +23,12 @@ pub mod error;
 pub mod form;
 pub mod input;
 pub mod list_token;
+pub mod notification;
 pub mod operations;
 pub mod output;
 pub mod query;
 pub mod query_headers;
+pub mod replication;
 pub mod route;
 pub mod unsupported;
 mod uri;

@@ -3,7 +3,8 @@
 //! Routing, authorization, body limits, metric labels and the compatibility table use these rows. Older names
 //! of operations, such as `PutBucketLifecycle`, have no rows, because their requests are the same.
 //!
-//! Source: AWS, "Amazon S3 API Reference", and the requests that its SDK makes.
+//! Source: AWS, "Amazon S3 API Reference", and the requests that its SDK makes. The operations on the change
+//! feed are extensions of Cairn.
 
 use std::fmt::Write;
 
@@ -119,6 +120,10 @@ operations! {
     PutBucketAccelerateConfiguration: PUT Bucket [Parameter("accelerate")] "s3:PutAccelerateConfiguration" Document(MIB) yes;
     GetBucketAcl: GET Bucket [Parameter("acl")] "s3:GetBucketAcl" None yes;
     PutBucketAcl: PUT Bucket [Parameter("acl")] "s3:PutBucketAcl" Document(MIB) yes;
+    ListBucketChanges: GET Bucket [Parameter("changes")] "s3:ListBucketVersions" None yes;
+    GetBucketChangeFeed: GET Bucket [Parameter("change-feed")] "s3:GetBucketNotification" None yes;
+    PutBucketChangeFeed: PUT Bucket [Parameter("change-feed")] "s3:PutBucketNotification" Document(KIB) yes;
+    DeleteBucketChangeFeed: DELETE Bucket [Parameter("change-feed")] "s3:PutBucketNotification" None yes;
     GetBucketCors: GET Bucket [Parameter("cors")] "s3:GetBucketCORS" None yes;
     PutBucketCors: PUT Bucket [Parameter("cors")] "s3:PutBucketCORS" Document(MIB) yes;
     DeleteBucketCors: DELETE Bucket [Parameter("cors")] "s3:PutBucketCORS" None yes;
@@ -132,8 +137,9 @@ operations! {
     DeleteBucketLifecycle: DELETE Bucket [Parameter("lifecycle")] "s3:PutLifecycleConfiguration" None yes;
     GetBucketLogging: GET Bucket [Parameter("logging")] "s3:GetBucketLogging" None yes;
     PutBucketLogging: PUT Bucket [Parameter("logging")] "s3:PutBucketLogging" Document(MIB) yes;
+    PostBucketLogging: POST Bucket [Parameter("logging")] "s3:PutBucketLogging" None yes;
     GetBucketNotificationConfiguration: GET Bucket [Parameter("notification")] "s3:GetBucketNotification" None yes;
-    PutBucketNotificationConfiguration: PUT Bucket [Parameter("notification")] "s3:PutBucketNotification" Document(MIB) no;
+    PutBucketNotificationConfiguration: PUT Bucket [Parameter("notification")] "s3:PutBucketNotification" Document(MIB) yes;
     GetBucketOwnershipControls: GET Bucket [Parameter("ownershipControls")] "s3:GetBucketOwnershipControls" None yes;
     PutBucketOwnershipControls: PUT Bucket [Parameter("ownershipControls")] "s3:PutBucketOwnershipControls" Document(MIB) yes;
     DeleteBucketOwnershipControls: DELETE Bucket [Parameter("ownershipControls")] "s3:PutBucketOwnershipControls" None yes;
@@ -142,8 +148,8 @@ operations! {
     DeleteBucketPolicy: DELETE Bucket [Parameter("policy")] "s3:DeleteBucketPolicy" None yes;
     GetBucketPolicyStatus: GET Bucket [Parameter("policyStatus")] "s3:GetBucketPolicyStatus" None yes;
     GetBucketReplication: GET Bucket [Parameter("replication")] "s3:GetReplicationConfiguration" None yes;
-    PutBucketReplication: PUT Bucket [Parameter("replication")] "s3:PutReplicationConfiguration" Document(MIB) no;
-    DeleteBucketReplication: DELETE Bucket [Parameter("replication")] "s3:PutReplicationConfiguration" None no;
+    PutBucketReplication: PUT Bucket [Parameter("replication")] "s3:PutReplicationConfiguration" Document(MIB) yes;
+    DeleteBucketReplication: DELETE Bucket [Parameter("replication")] "s3:PutReplicationConfiguration" None yes;
     GetBucketRequestPayment: GET Bucket [Parameter("requestPayment")] "s3:GetBucketRequestPayment" None yes;
     PutBucketRequestPayment: PUT Bucket [Parameter("requestPayment")] "s3:PutBucketRequestPayment" Document(MIB) yes;
     GetBucketTagging: GET Bucket [Parameter("tagging")] "s3:GetBucketTagging" None yes;

@@ -141,6 +141,17 @@ fn document(xml: XmlWriter) -> Response<Bytes> {
     response
 }
 
+/// Returns a 200 response with a JSON document.
+pub(crate) fn json_document(text: impl Into<Bytes>) -> Response<Bytes> {
+    let mut response = Response::new(text.into());
+    set(
+        response.headers_mut(),
+        header::CONTENT_TYPE,
+        "application/json",
+    );
+    response
+}
+
 /// Returns a response without a body.
 fn empty(status: StatusCode) -> Response<Bytes> {
     let mut response = Response::new(Bytes::new());

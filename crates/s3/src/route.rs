@@ -277,7 +277,7 @@ fn find_operation(parts: &Parts, kind: TargetKind, query: &Query) -> Result<Oper
     }
     let left_over = query.iter().map(|(name, _)| name).find(|name| {
         let is_used = found.is_some_and(|found| found.row().has_parameter(name));
-        !is_used && is_subresource(&parts.method, name)
+        !is_used && is_subresource(&parts.method, kind, name)
     });
     match (found, left_over) {
         (Some(found), None) => unknown::refuse(found, parts, query).map(|()| found),
@@ -325,7 +325,7 @@ fn method_not_allowed(method: &Method) -> S3Error {
 }
 
 /// Returns whether a parameter changes the operation, so that it must not be ignored.
-fn is_subresource(method: &Method, name: &str) -> bool {
+fn is_subresource(method: &Method, kind: TargetKind, name: &str) -> bool {
     let reads = *method == Method::GET || *method == Method::HEAD;
     match name {
         // In a read, `partNumber` selects the part to return.
@@ -333,6 +333,8 @@ fn is_subresource(method: &Method, name: &str) -> bool {
         // In other object stores, this parameter appends to the object. If it were ignored, the request would
         // replace the object.
         "append" => true,
+        // S3 does not reserve these names, so web pages may append them to the URLs of objects.
+        "changes" | "change-feed" => kind == TargetKind::Bucket,
         name => Operation::rows()
             .iter()
             .flat_map(|row| row.selectors)

@@ -9,7 +9,7 @@ use cairn_lifecycle::Configuration;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::S3Error;
 use cairn_s3::xml::access_control::parse_access_control;
-use cairn_s3::xml::bucket_logging::parse_no_logging;
+use cairn_s3::xml::bucket_logging::parse_logging;
 use cairn_s3::xml::complete_upload::parse_complete;
 use cairn_s3::xml::cors::{parse_cors, write_cors};
 use cairn_s3::xml::create_bucket::parse_create_bucket;
@@ -19,8 +19,10 @@ use cairn_s3::xml::lifecycle::{parse_lifecycle, write_lifecycle};
 use cairn_s3::xml::lock::{
     parse_legal_hold, parse_object_lock, parse_retention, write_legal_hold, write_retention,
 };
+use cairn_s3::xml::notification::{parse_notification, write_notification};
 use cairn_s3::xml::ownership_controls::{parse_ownership_controls, write_ownership_controls};
 use cairn_s3::xml::public_access_block::{parse_public_access_block, write_public_access_block};
+use cairn_s3::xml::replication::{parse_replication, write_replication};
 use cairn_s3::xml::restore::parse_restore;
 use cairn_s3::xml::switches::{
     parse_accelerate, parse_request_payment, write_accelerate, write_request_payment,
@@ -34,9 +36,9 @@ fuzz_target!(|input: &[u8]| {
     let Some((kind, document)) = input.split_first() else {
         return;
     };
-    match kind % 17 {
+    match kind % 19 {
         0 => drop(parse_access_control(document)),
-        1 => drop(parse_no_logging(document)),
+        1 => drop(parse_logging(document)),
         2 => drop(parse_complete(document)),
         3 => check_round_trip(document, parse_cors, write_cors),
         4 => drop(parse_create_bucket(document)),
@@ -70,7 +72,11 @@ fuzz_target!(|input: &[u8]| {
         13 => drop(parse_versioning(document)),
         14 => check_round_trip(document, parse_encryption, write_encryption),
         15 => drop(parse_restore(document)),
-        _ => check_lifecycle(document),
+        16 => check_lifecycle(document),
+        17 => check_round_trip(document, parse_replication, write_replication),
+        _ => check_round_trip(document, parse_notification, |rules| {
+            write_notification(rules)
+        }),
     }
 });
 

@@ -50,7 +50,14 @@ pub fn sign_request(
     let payload = parts.headers.entry(payload_name);
     let payload = payload.or_insert_with(|| ascii(EMPTY_SHA256));
     let payload = String::from_utf8_lossy(payload.as_bytes()).into_owned();
-    let signed = ["host", super::claim::PAYLOAD_HEADER, "x-amz-date"].map(str::to_owned);
+    let is_signed = |name: &&str| {
+        matches!(*name, "host" | "content-md5" | "content-type")
+            || name.starts_with("x-amz-")
+            || name.starts_with("x-cairn-")
+    };
+    let names = parts.headers.keys().map(HeaderName::as_str);
+    let mut signed: Vec<String> = names.filter(is_signed).map(str::to_owned).collect();
+    signed.sort_unstable();
     let query = Query::parse(parts.uri.query()).expect("the caller's query is well-formed");
     let canonical = canonical::request(parts, &query, &signed, &payload)
         .expect("the caller's path is well-formed");

@@ -91,11 +91,11 @@ pub fn bypasses_governance(headers: &HeaderMap) -> bool {
         .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"true"))
 }
 
-/// Parses the lock of a new object from the headers. Does not check that its retention ends in the future.
+/// Parses the lock of a new object or a replica from the headers. Does not check that its retention ends in the future.
 ///
 /// # Errors
 /// `InvalidArgument` for unknown values, and for a mode without a date or a date without a mode.
-pub(super) fn object_lock(request: &Request<'_>) -> Result<ObjectLock, S3Error> {
+pub fn object_lock(request: &Request<'_>) -> Result<ObjectLock, S3Error> {
     let mode = request.header(MODE)?.filter(|text| !text.is_empty());
     let until = request.header(UNTIL)?.filter(|text| !text.is_empty());
     let retention = match (mode, until) {

@@ -9,7 +9,7 @@ pub(super) const PAGE_LIMIT: u32 = 1000;
 /// Parses the requested number of entries. The default is `PAGE_LIMIT`, and higher numbers are reduced to it.
 ///
 /// Source: AWS accepts 0 to 2147483647.
-pub(super) fn page_len(query: &Query, name: &'static str) -> Result<u32, S3Error> {
+pub(crate) fn page_len(query: &Query, name: &'static str) -> Result<u32, S3Error> {
     let Some(text) = query.get_nonempty(name) else {
         return Ok(PAGE_LIMIT);
     };

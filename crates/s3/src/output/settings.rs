@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use cairn_types::lock::ObjectLock;
 use cairn_types::version::NamedVersion;
-use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 
 use super::versions::set_version;
-use super::{empty, set, set_content_type};
+use super::{empty, json_document, set, set_content_type};
 use crate::date::format_iso8601;
 use crate::xml::lock::{hold_name, mode_name};
 use crate::xml::writer::XmlWriter;
@@ -48,12 +48,7 @@ pub fn with_version_id(
 
 /// Returns the response of `GetBucketPolicy` with the policy as it was stored.
 pub fn bucket_policy(text: Bytes) -> Response<Bytes> {
-    let mut response = Response::new(text);
-    response.headers_mut().insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("application/json"),
-    );
-    response
+    json_document(text)
 }
 
 /// Returns the response of `PutBucketPolicy`.
@@ -107,6 +102,8 @@ pub fn set_legal_hold(headers: &mut HeaderMap, lock: &ObjectLock) {
 
 #[cfg(test)]
 mod tests {
+    use http::header;
+
     use super::*;
     use crate::cors::{CorsMethod, Pattern, Rule, Rules};
     use cairn_types::lock::{LegalHold, Retention, RetentionMode};

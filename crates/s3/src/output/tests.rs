@@ -577,6 +577,7 @@ fn list_versions_response_matches_s3() {
         encoding: KeyEncoding::Url { space: "%20" },
     };
     let row = |order, is_null, object| ListedVersion {
+        replication: None,
         owner: None,
         key: key("a&c"),
         version: VersionId::new(Order::new(order), 1),

@@ -19,17 +19,15 @@ use crate::xml::writer::XmlWriter;
 /// `NoSuchConfiguration` if the configuration is addressed by id.
 pub fn unconfigured(operation: Operation, bucket: &BucketName) -> Result<Response<Bytes>, S3Error> {
     let missing = |code| Err(S3Error::new(code).detail("BucketName", bucket.as_str()));
-    let empty_list = |root| Ok(flat_document(root, Some(("IsTruncated", "false"))));
+    let empty_list = |root| Ok(flat_document(root, "IsTruncated", "false"));
     // The root elements are named as in the API reference, because the AWS SDK for Rust rejects other names.
     match operation {
-        Operation::GetBucketAbac => Ok(flat_document("AbacStatus", Some(("Status", "Disabled")))),
+        Operation::GetBucketAbac => Ok(flat_document("AbacStatus", "Status", "Disabled")),
         Operation::GetBucketDefaultStorageClass => Ok(flat_document(
             "DefaultStorageClassConfiguration",
-            Some(("DefaultStorageClass", "STANDARD")),
+            "DefaultStorageClass",
+            "STANDARD",
         )),
-        Operation::GetBucketNotificationConfiguration => {
-            Ok(flat_document("NotificationConfiguration", None))
-        }
         Operation::ListBucketAnalyticsConfigurations => {
             empty_list("ListBucketAnalyticsConfigurationResult")
         }
@@ -41,19 +39,16 @@ pub fn unconfigured(operation: Operation, bucket: &BucketName) -> Result<Respons
         }
         Operation::ListBucketMetricsConfigurations => empty_list("ListMetricsConfigurationsResult"),
         Operation::GetBucketMetadataConfiguration => missing(Code::MetadataConfigurationNotFound),
-        Operation::GetBucketReplication => missing(Code::ReplicationConfigurationNotFoundError),
         Operation::GetBucketWebsite => missing(Code::NoSuchWebsiteConfiguration),
         _ => Err(Code::NoSuchConfiguration.into()),
     }
 }
 
-/// Returns a document whose root contains at most one element, given as name and text.
-fn flat_document(root: &str, child: Option<(&str, &str)>) -> Response<Bytes> {
+/// Returns a document whose root contains one element, given as name and text.
+fn flat_document(root: &str, name: &str, text: &str) -> Response<Bytes> {
     let mut xml = XmlWriter::document();
     xml.open_root(root);
-    if let Some((name, text)) = child {
-        xml.text(name, text);
-    }
+    xml.text(name, text);
     xml.close(root);
     document(xml)
 }

@@ -14,6 +14,7 @@ use crate::query::Query;
 /// Query parameters of existing operations that are not sub-resources, even if a client sends them with an
 /// empty value.
 const ARGUMENTS: &[&str] = &[
+    "after",
     "allow-unordered",
     "bucket-region",
     "cache-control",

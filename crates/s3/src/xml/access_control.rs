@@ -132,7 +132,7 @@ fn read(document: &[u8]) -> Result<AclDocument, Malformed> {
     })
 }
 
-fn read_grant(grant: &Element) -> Result<NamedGrant, Malformed> {
+pub(super) fn read_grant(grant: &Element) -> Result<NamedGrant, Malformed> {
     grant.children(&["Grantee", "Permission"])?;
     let permission = grant.required("Permission")?.trim();
     Ok(NamedGrant {

@@ -15,7 +15,7 @@ use crate::date::format_http_date;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
 use crate::uri::{self, Slash};
-use crate::xml::reader::{Element, Malformed};
+use crate::xml::reader::{Element, invalid_request, malformed};
 
 pub use write::write_lifecycle;
 
@@ -121,12 +121,4 @@ fn parse_minimum_size(header: Option<&str>, dialect: Dialect) -> Result<MinimumS
             "Invalid TransitionDefaultMinimumObjectSize found: {other:.64}"
         ))),
     }
-}
-
-fn malformed(hint: &str) -> S3Error {
-    S3Error::from(Malformed).hint(hint)
-}
-
-fn invalid_request(message: impl Into<String>) -> S3Error {
-    S3Error::with_message(Code::InvalidRequest, message.into())
 }

@@ -15,7 +15,7 @@ use quick_xml::events::{BytesRef, BytesStart, Event};
 use crate::code::Code;
 use crate::error::S3Error;
 
-/// Maximum nesting of elements. The documents of S3 need five levels.
+/// Maximum nesting of elements. The documents of S3 need six levels.
 const DEPTH_LIMIT: usize = 8;
 
 /// Error for a document that is malformed or has unexpected elements. `From` converts it to `MalformedXML`.
@@ -32,6 +32,37 @@ impl From<Malformed> for S3Error {
 /// that was found and the expected values.
 pub(crate) fn invalid_text(element: &str, found: &str, expected: &str) -> S3Error {
     S3Error::from(Malformed).hint(&format!("{element} must be {expected}, not \"{found}\""))
+}
+
+/// Creates a `MalformedXML` error with a hint.
+pub(crate) fn malformed(hint: &str) -> S3Error {
+    S3Error::from(Malformed).hint(hint)
+}
+
+/// Creates the error for a well-formed document that has a contradiction or exceeds a limit.
+pub(crate) fn invalid_request(message: impl Into<String>) -> S3Error {
+    S3Error::with_message(Code::InvalidRequest, message.into())
+}
+
+/// Returns all children. An unknown one is an error, because a rule that ignored a misspelled condition would
+/// select more objects than the client intends.
+pub(crate) fn known_children<'a>(
+    parent: &'a Element,
+    allowed: &[&str],
+) -> Result<&'a [Element], S3Error> {
+    parent.children(allowed).map_err(|_| {
+        let (parent, allowed) = (parent.name(), allowed.join(", "));
+        malformed(&format!("{parent} can only contain {allowed}"))
+    })
+}
+
+/// Parses the required `Status` of a rule or an option.
+pub(crate) fn is_enabled(parent: &Element) -> Result<bool, S3Error> {
+    match parent.optional("Status")?.unwrap_or_default().trim() {
+        "Enabled" => Ok(true),
+        "Disabled" => Ok(false),
+        other => Err(invalid_text("Status", other, "Enabled or Disabled")),
+    }
 }
 
 /// Adds a hint about the encoding to a parse error if `document` is not UTF-8.

@@ -8,7 +8,7 @@ use super::{invalid_request, malformed};
 use crate::date::parse_iso8601;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
-use crate::xml::reader::{Element, invalid_text};
+use crate::xml::reader::{Element, invalid_text, is_enabled, known_children};
 
 /// Largest size in a filter in bytes, as on AWS.
 const SIZE_LIMIT: u64 = 1000 << 40;
@@ -40,11 +40,7 @@ pub(super) fn rule(element: &Element, dialect: Dialect, default_id: u128) -> Res
     let id = element.optional("ID")?.filter(|id| !id.is_empty());
     let mut rule = Rule {
         id: id.map_or_else(|| format!("{default_id:032x}"), str::to_owned),
-        is_enabled: match element.optional("Status")?.unwrap_or_default().trim() {
-            "Enabled" => true,
-            "Disabled" => false,
-            other => return Err(invalid_text("Status", other, "Enabled or Disabled")),
-        },
+        is_enabled: is_enabled(element)?,
         filter: filter(element, dialect)?,
         ..Rule::default()
     };
@@ -246,15 +242,6 @@ fn integer<T: std::str::FromStr>(parent: &Element, name: &str) -> Result<Option<
         number.map_err(|_| invalid_text(name, text, "an integer"))
     };
     parent.optional(name)?.map(parse).transpose()
-}
-
-/// Returns all children. An unknown one is an error, because ignoring a misspelled condition would delete
-/// more than the client intends.
-fn known_children<'a>(parent: &'a Element, allowed: &[&str]) -> Result<&'a [Element], S3Error> {
-    parent.children(allowed).map_err(|_| {
-        let (parent, allowed) = (parent.name(), allowed.join(", "));
-        malformed(&format!("{parent} can only contain {allowed}"))
-    })
 }
 
 fn missing(action: &Element, content: &str) -> S3Error {

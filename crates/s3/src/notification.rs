@@ -1,0 +1,84 @@
+//! Rules that select the changes of a bucket for a receiver of events.
+
+mod destination;
+mod event;
+
+use cairn_types::namespace::feed::ChangeKind;
+
+pub use destination::{Destination, DestinationKind, EventFormat};
+pub use event::EventType;
+
+/// One queue, topic or function configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rule {
+    /// Name, unique in the bucket.
+    pub id: String,
+    /// Receiver of the events.
+    pub destination: Destination,
+    /// Selected events; at least one.
+    pub events: Vec<EventType>,
+    /// Required start of the key.
+    pub prefix: Option<KeyFilter>,
+    /// Required end of the key.
+    pub suffix: Option<KeyFilter>,
+}
+
+/// Prefix or suffix. AWS expects it form-encoded and MinIO plain, so a key can match either spelling.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyFilter {
+    pub(crate) text: String,
+    decoded: Option<String>,
+}
+
+impl KeyFilter {
+    pub(crate) fn new(text: &str, format: EventFormat) -> Self {
+        let decoded = crate::uri::decode(text, crate::uri::Plus::Space).ok();
+        Self {
+            text: text.to_owned(),
+            decoded: decoded.filter(|decoded| decoded != text && format != EventFormat::Minio),
+        }
+    }
+}
+
+impl Rule {
+    /// Returns the name of the event for a change, such as `s3:ObjectCreated:Put`, if the rule selects it.
+    pub fn event_name(&self, kind: ChangeKind, key: &str) -> Option<&'static str> {
+        let has_key = spellings(self.prefix.as_ref()).any(|prefix| key.starts_with(prefix))
+            && spellings(self.suffix.as_ref()).any(|suffix| key.ends_with(suffix));
+        if !has_key {
+            return None;
+        }
+        let mut events = self.events.iter();
+        events.find_map(|event| event.select(kind, self.destination.format))
+    }
+
+    /// Whether two rules can select the same event although they must not. AWS never allows that, MinIO does
+    /// for different receivers.
+    pub(crate) fn conflicts_with(&self, other: &Self) -> bool {
+        let is_exclusive = self.destination.arn == other.destination.arn
+            || [self, other].map(|rule| rule.destination.format) == [EventFormat::Aws; 2];
+        let (prefix, suffix) = (self.prefix.as_ref(), self.suffix.as_ref());
+        let is_shared = |own: &EventType| other.events.iter().any(|event| own.overlaps(*event));
+        is_exclusive
+            && overlap(prefix, other.prefix.as_ref(), |key, part| {
+                key.starts_with(part)
+            })
+            && overlap(suffix, other.suffix.as_ref(), |key, part| {
+                key.ends_with(part)
+            })
+            && self.events.iter().any(is_shared)
+    }
+}
+
+fn spellings(filter: Option<&KeyFilter>) -> impl Iterator<Item = &str> {
+    let text = filter.map_or("", |filter| &filter.text);
+    std::iter::once(text).chain(filter.and_then(|filter| filter.decoded.as_deref()))
+}
+
+fn overlap(
+    left: Option<&KeyFilter>,
+    right: Option<&KeyFilter>,
+    has: fn(&str, &str) -> bool,
+) -> bool {
+    spellings(left).any(|left| spellings(right).any(|right| has(left, right) || has(right, left)))
+}
