@@ -9,9 +9,11 @@ use cairn_s3::error::S3Error;
 use cairn_s3::input::{
     AclInput, GrantSource, ObjectSettingsInput, check_retention_is_in_future, resolve_grants,
 };
+use cairn_s3::replication::ReplicaHeaders;
 use cairn_s3::xml::access_control::NamedGrant;
 use cairn_types::account::CanonicalId;
 use cairn_types::lock::ObjectLock;
+use cairn_types::replication::ReplicationState;
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 
@@ -43,6 +45,8 @@ pub(crate) struct RequestedSettings {
     pub(crate) tags: Tags,
     /// Retention and legal hold.
     pub(crate) lock: ObjectLock,
+    /// Identity of a replica; `None` for other objects.
+    pub(crate) replication: Option<Box<ReplicationState>>,
 }
 
 impl RequestedSettings {
@@ -53,15 +57,23 @@ impl RequestedSettings {
     pub(crate) async fn resolve(
         gateway: &Gateway,
         input: ObjectSettingsInput,
+        replica: Option<ReplicaHeaders>,
         now: Timestamp,
     ) -> Result<Self, ApiError> {
-        if let Some(retention) = input.lock.retention {
+        // The retention of a replica may have ended before it arrives.
+        if let (Some(retention), None) = (input.lock.retention, &replica) {
             check_retention_is_in_future(retention, now)?;
         }
         Ok(Self {
             acl: RequestedAcl::resolve(gateway, input.acl).await?,
             tags: input.tags,
             lock: input.lock,
+            replication: replica.map(|sent| {
+                Box::new(ReplicationState::of_replica(
+                    sent.replica,
+                    sent.settings_changed,
+                ))
+            }),
         })
     }
 }

@@ -36,6 +36,7 @@ use crate::proxies::ConnectionSource;
 use crate::request_body::RequestBody;
 use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
+use crate::request_log::note;
 use crate::response_body::ResponseBody;
 use document::Document;
 pub use endpoint::Endpoint;
@@ -69,6 +70,8 @@ impl Gateway {
         labels.count_request(&self.metrics);
         let request_id = HttpRequestId::new();
         let origin = source.origin_of(&parts.headers);
+        note::call("active-storage", request_id, origin);
+        note::operation(route.path());
         let span = request_span(request_id, origin);
         span.record("operation", display(route.path()));
         let served = match &route {
@@ -118,6 +121,7 @@ impl Gateway {
 
         let own_endpoints = OwnEndpoints::of_request(self, parts, source);
         let url = ObjectUrl::parse(&document.url, &self.addressing, &own_endpoints)?;
+        note::resource(&url.route);
         let engine = RequestEngine::new(&self.engine, &self.clock);
         let authorizing = self.authorize_read(&verified, parts, &url, origin, &engine);
         let access = authorizing.await?;

@@ -306,6 +306,8 @@ impl ApiError {
             | Code::NoSuchBucketPolicy
             | Code::NoSuchCORSConfiguration
             | Code::NoSuchLifecycleConfiguration
+            | Code::NoSuchChangeFeed
+            | Code::ReplicationConfigurationNotFoundError
             | Code::NoSuchPublicAccessBlockConfiguration
             | Code::NoSuchTagSet
             | Code::OwnershipControlsNotFoundError
@@ -558,6 +560,8 @@ impl From<Refusal> for ApiError {
                     "Restore is not allowed for the object's current storage class",
                 );
             }
+            Refusal::ReplicaConflict => Code::ReplicaConflict,
+            Refusal::ReplicaFromFuture => Code::ReplicaFromFuture,
             Refusal::ObjectTooLarge => Code::EntityTooLarge,
             Refusal::ChecksumMismatch => {
                 return Self::with_message(

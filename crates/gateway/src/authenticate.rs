@@ -15,6 +15,8 @@ use http::request::Parts;
 
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
+use crate::in_process::InProcessCaller;
+use crate::request_log::note;
 
 /// Name of S3 in the record of a key's last use.
 pub(crate) const S3_SERVICE: &str = "s3";
@@ -28,6 +30,11 @@ impl Gateway {
         query: &Query,
     ) -> Result<Verified, ApiError> {
         let claim = self.authenticator.parse_claim(parts, query)?;
+        if let Some(InProcessCaller(credential)) = parts.extensions.get() {
+            let (credential, now) = (Some(credential.clone()), self.clock.now());
+            let verified = self.authenticator.verify_claim(&claim, credential, now);
+            return Ok(verified.inspect(note::caller)?);
+        }
         self.verify_claim(&claim).await
     }
 
@@ -74,7 +81,9 @@ impl Gateway {
             Err(LookupError::ExpiredToken) => return Err(Code::ExpiredToken.into()),
             Err(LookupError::Failed(error)) => return Err(error.into()),
         };
+        note::access_key(access_key);
         let verified = verify(Some(signer.credential.clone()))?;
+        note::caller(&verified);
         if signer.federation().is_some() {
             // Boxed, so that a call of the provider does not enlarge the future of every request.
             let confirmed = Box::pin(self.identities.api.confirm_session(&signer)).await;

@@ -40,6 +40,7 @@ use http::request::Parts;
 use crate::api_error::ApiError;
 use crate::identities::account_of_owner;
 use crate::request_engine::RequestEngine;
+use crate::request_log::note;
 use crate::rules::{BucketRules, RulesCache};
 pub(crate) use bucket_access::{BucketAccess, SettingsRetries, upload_key};
 pub(crate) use caller::RequestCaller;
@@ -179,6 +180,7 @@ impl Authorizer {
         if !route.allows_tenant(split_tenant(&entry.owner).0) {
             return Err(Code::NoSuchBucket.into());
         }
+        note::bucket(&access);
         check_expected_owner(&parts.headers, &access.owner_ids(&entry))?;
         self.check_anonymous_upload(&caller, route)?;
         access.check_payer().await?;
@@ -249,7 +251,7 @@ impl Authorizer {
     }
 
     /// Fetches the current rules of a bucket and caches them. Unchanged settings are not parsed again.
-    async fn fetch_rules(
+    pub(crate) async fn fetch_rules(
         &self,
         name: &BucketName,
         engine: &RequestEngine,

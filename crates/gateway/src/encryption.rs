@@ -18,6 +18,7 @@ use crate::authorize::RequestCaller;
 use crate::origin::{self, Origin};
 
 pub(crate) use chosen::ChosenEncryption;
+pub(crate) use key_access::authorize_key_replication;
 use key_access::{DECRYPT, authorize_key, key_arn};
 
 impl Gateway {

@@ -28,6 +28,7 @@ mod framing;
 mod header_case;
 mod http2;
 mod identities;
+mod in_process;
 mod lifecycle_headers;
 pub mod listen;
 mod lookahead;
@@ -40,6 +41,7 @@ mod rate_limit;
 mod request_body;
 mod request_engine;
 mod request_id;
+mod request_log;
 mod request_metrics;
 mod request_url;
 mod response_body;
@@ -51,20 +53,25 @@ mod tls;
 mod upload_body;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use cairn_engine::Engine;
 use cairn_engine::budget::Budget;
+use cairn_events::Notifier;
 use cairn_keys::Keys;
 use cairn_lifecycle::Day;
+use cairn_logging::{AccessLogConfig, AccessLogs, AuditLog};
 use cairn_quota::RateLimiter;
+use cairn_replication::Remotes;
 use cairn_runtime::metrics::{Counter, Gauge};
 use cairn_runtime::{Metrics, SharedClock, timer_now};
 use cairn_s3::auth::Authenticator;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::route::Addressing;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub use active_storage::{ActiveStorageConfig, Endpoint};
@@ -77,6 +84,7 @@ pub use identities::Identities;
 pub use proxies::TrustedProxies;
 use query_api::QueryAuthenticators;
 use request_body::{RequestBody, UnreadFlag};
+use request_log::RequestLogs;
 pub use response_body::{ResponseBody, StreamError};
 pub use tls::{Tls, TlsError};
 
@@ -130,6 +138,19 @@ pub struct Signatures {
     pub expires_code: Code,
 }
 
+/// Services that a gateway uses besides the engine.
+#[derive(Debug)]
+pub struct Services {
+    /// Users, roles and their API.
+    pub identities: Identities,
+    /// Providers of encryption keys.
+    pub keys: Keys,
+    /// Other stores to which buckets may replicate.
+    pub remotes: Remotes,
+    /// Targets of notifications.
+    pub notifier: Notifier,
+}
+
 /// State shared by all connections and requests of a gateway.
 pub struct Gateway {
     engine: Engine,
@@ -137,6 +158,13 @@ pub struct Gateway {
     limits: RateLimiter,
     identities: Identities,
     keys: Keys,
+    remotes: Remotes,
+    notifier: Notifier,
+    /// Permits for long polls on change feeds.
+    feed_watches: Semaphore,
+    /// Whether the metadata format with feeds was found to be active, which is final.
+    has_feeds: AtomicBool,
+    logs: Arc<RequestLogs>,
     authenticator: Authenticator,
     query_authenticators: QueryAuthenticators,
     addressing: Addressing,
@@ -157,21 +185,35 @@ impl Gateway {
     /// because both compare request deadlines with it.
     pub fn new(
         engine: Engine,
-        identities: Identities,
-        keys: Keys,
+        services: Services,
         config: GatewayConfig,
         clock: SharedClock,
         metrics: Metrics,
     ) -> Self {
+        let identities = services.identities;
         let addressing =
             Addressing::new(config.domains.iter().cloned()).with_dialect(config.dialect);
         let limits = RateLimiter::new(engine.buckets().meta().clone(), metrics.clone());
         Self {
+            logs: Arc::new(RequestLogs {
+                access: AccessLogs::new(
+                    AccessLogConfig::default(),
+                    config.dialect,
+                    engine.buckets(),
+                    &metrics,
+                ),
+                audit: AuditLog::default(),
+                clock: Arc::clone(&clock),
+            }),
             authorizer: Authorizer::new(config.dialect, identities.service.clone(), limits.clone()),
             limits,
             engine,
             identities,
-            keys,
+            keys: services.keys,
+            remotes: services.remotes,
+            notifier: services.notifier,
+            feed_watches: Semaphore::new(ops::change_feed::WATCHES_MAX),
+            has_feeds: AtomicBool::new(false),
             authenticator: authenticator(&config, &addressing),
             query_authenticators: QueryAuthenticators::new(&config.region),
             addressing,

@@ -465,7 +465,7 @@ async fn tls_handshake(
 
 /// Serves the requests of a connection with `service` until the client closes the connection or the process
 /// shuts down.
-async fn drive<I, S, B>(
+pub(crate) async fn drive<I, S, B>(
     stream: I,
     service: S,
     unread: &UnreadFlag,

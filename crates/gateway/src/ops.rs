@@ -6,13 +6,17 @@ mod bucket_acl;
 mod bucket_cors;
 mod bucket_encryption;
 mod bucket_lifecycle;
+mod bucket_logging;
+mod bucket_notification;
 mod bucket_object_lock;
 mod bucket_ownership_controls;
 mod bucket_policy;
+mod bucket_replication;
 mod bucket_settings;
 mod bucket_switches;
 mod bucket_tagging;
 mod bucket_versioning;
+pub(crate) mod change_feed;
 mod commit;
 mod complete_multipart_upload;
 mod copy_object;
@@ -37,6 +41,7 @@ pub(crate) mod post_object;
 mod public_access_block;
 mod put_object;
 mod quota;
+mod replica;
 mod resource_tags;
 mod restore_object;
 mod unconfigured;
@@ -44,6 +49,7 @@ mod upload_part;
 mod upload_part_copy;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use cairn_engine::{Engine, Target};
@@ -63,6 +69,7 @@ use cairn_types::checksum::ChecksumAlgorithm;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::UploadInfo;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::namespace::{FEED_VERSION, Refusal};
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, TryFutureExt};
 use http::request::Parts;
@@ -135,6 +142,10 @@ pub(crate) fn dispatch(
         }
         Operation::GetBucketAcl => bucket_acl::get(context).boxed(),
         Operation::PutBucketAcl => bucket_acl::put(context, body).boxed(),
+        Operation::ListBucketChanges => change_feed::list(context).boxed(),
+        Operation::GetBucketChangeFeed => change_feed::get(context).boxed(),
+        Operation::PutBucketChangeFeed => change_feed::put(context, body).boxed(),
+        Operation::DeleteBucketChangeFeed => change_feed::delete(context).boxed(),
         Operation::GetBucketCors => bucket_cors::get(context).boxed(),
         Operation::PutBucketCors => bucket_cors::put(context, body).boxed(),
         Operation::DeleteBucketCors => bucket_cors::delete(context).boxed(),
@@ -144,8 +155,13 @@ pub(crate) fn dispatch(
         Operation::GetBucketLifecycleConfiguration => bucket_lifecycle::get(context).boxed(),
         Operation::PutBucketLifecycleConfiguration => bucket_lifecycle::put(context, body).boxed(),
         Operation::DeleteBucketLifecycle => bucket_lifecycle::delete(context).boxed(),
-        Operation::GetBucketLogging => bucket_switches::get_logging(context).boxed(),
-        Operation::PutBucketLogging => bucket_switches::put_logging(context, body).boxed(),
+        Operation::GetBucketLogging => bucket_logging::get(context).boxed(),
+        Operation::PutBucketLogging => bucket_logging::put(context, body).boxed(),
+        Operation::PostBucketLogging => bucket_logging::post(context).boxed(),
+        Operation::GetBucketNotificationConfiguration => bucket_notification::get(context).boxed(),
+        Operation::PutBucketNotificationConfiguration => {
+            bucket_notification::put(context, body).boxed()
+        }
         Operation::GetBucketOwnershipControls => bucket_ownership_controls::get(context).boxed(),
         Operation::PutBucketOwnershipControls => {
             bucket_ownership_controls::put(context, body).boxed()
@@ -157,6 +173,9 @@ pub(crate) fn dispatch(
         Operation::PutBucketPolicy => bucket_policy::put(context, body).boxed(),
         Operation::DeleteBucketPolicy => bucket_policy::delete(context).boxed(),
         Operation::GetBucketPolicyStatus => bucket_policy::status(context).boxed(),
+        Operation::GetBucketReplication => bucket_replication::get(context).boxed(),
+        Operation::PutBucketReplication => bucket_replication::put(context, body).boxed(),
+        Operation::DeleteBucketReplication => bucket_replication::delete(context).boxed(),
         Operation::GetBucketRequestPayment => bucket_switches::get_payment(context).boxed(),
         Operation::PutBucketRequestPayment => bucket_switches::put_payment(context, body).boxed(),
         Operation::GetBucketTagging => bucket_tagging::get(context).boxed(),
@@ -175,7 +194,6 @@ pub(crate) fn dispatch(
 
         Operation::GetBucketAbac
         | Operation::GetBucketDefaultStorageClass
-        | Operation::GetBucketNotificationConfiguration
         | Operation::ListBucketAnalyticsConfigurations
         | Operation::ListBucketIntelligentTieringConfigurations
         | Operation::ListBucketInventoryConfigurations
@@ -185,7 +203,6 @@ pub(crate) fn dispatch(
         | Operation::GetBucketInventoryConfiguration
         | Operation::GetBucketMetricsConfiguration
         | Operation::GetBucketMetadataConfiguration
-        | Operation::GetBucketReplication
         | Operation::GetBucketWebsite => unconfigured::get(context).boxed(),
 
         Operation::PutObject => put_object::serve(context, body).boxed(),
@@ -225,9 +242,6 @@ pub(crate) fn dispatch(
         | Operation::CreateSession
         | Operation::PutBucketAbac
         | Operation::PutBucketDefaultStorageClass
-        | Operation::PutBucketNotificationConfiguration
-        | Operation::PutBucketReplication
-        | Operation::DeleteBucketReplication
         | Operation::PutBucketWebsite
         | Operation::DeleteBucketWebsite
         | Operation::PutBucketAnalyticsConfiguration
@@ -420,7 +434,27 @@ impl<'a> OperationContext<'a> {
         input: ObjectSettingsInput,
     ) -> Result<RequestedSettings, ApiError> {
         let now = self.gateway.clock.now();
-        RequestedSettings::resolve(self.gateway, input, now).await
+        let replica = replica::headers(*self).await?;
+        RequestedSettings::resolve(self.gateway, input, replica, now).await
+    }
+
+    /// Whether the metadata format with feeds and replicas is active. Once it is, this needs no query.
+    pub(crate) async fn has_feeds(&self) -> Result<bool, ApiError> {
+        let known = &self.gateway.has_feeds;
+        if !known.load(Ordering::Relaxed) {
+            let format = self.engine().buckets().meta().apply_version().await?;
+            known.fetch_or(format >= FEED_VERSION, Ordering::Relaxed);
+        }
+        Ok(known.load(Ordering::Relaxed))
+    }
+
+    /// Rejects the request with `NotImplemented` unless `has_feeds` holds.
+    pub(crate) async fn require_feeds(&self) -> Result<(), ApiError> {
+        if self.has_feeds().await? {
+            Ok(())
+        } else {
+            Err(Refusal::UpgradeIncomplete.into())
+        }
     }
 
     /// Returns the user or session that signed the request.

@@ -47,11 +47,12 @@ use crate::query_api::{QueryFailure, is_query_request, presumed_service};
 use crate::request_body::RequestBody;
 use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
+use crate::request_log::note;
 use crate::request_metrics::RequestMetrics;
 use crate::response_body::ResponseBody;
 
 /// Value of `x-amz-id-2`, S3's extended request id. It is sent because clients expect and log it.
-const HOST_ID: &str = "cairn";
+pub(crate) const HOST_ID: &str = "cairn";
 
 /// Header that reports whether a failed request has changed anything.
 pub(crate) const EFFECT_HEADER: &str = "x-cairn-effect";
@@ -82,11 +83,11 @@ struct RequestRecord {
 }
 
 impl Gateway {
-    /// Serves one request. Errors and panics become error responses.
+    /// Responds to one request. Errors and panics become error responses.
     ///
     /// # Errors
     /// A fault rule requires that the client gets no response.
-    pub(crate) async fn serve(
+    pub(crate) async fn respond(
         &self,
         request: Request<RequestBody>,
         source: &ConnectionSource,
@@ -109,6 +110,7 @@ impl Gateway {
         }
         let engine = RequestEngine::new(&self.engine, &self.clock);
         let request_id = HttpRequestId::new();
+        note::call("s3", request_id, origin);
         let span = request_span(request_id, origin);
         let mut record = RequestRecord {
             operation: UNKNOWN_OPERATION,
@@ -155,6 +157,7 @@ impl Gateway {
     ) -> Result<Response<ResponseBody>, ApiError> {
         let mut route = self.route(parts).await?;
         let row = route.operation.row();
+        note::route(&route);
         record.operation = row.name;
         Span::current().record("operation", display(row.name));
         if matches!(
@@ -166,6 +169,7 @@ impl Gateway {
 
         let (verified, payload) = if route.operation == Operation::PostObject {
             let (verified, form) = post_object::open(self, parts, &mut route, body).await?;
+            note::resource(&route);
             engine.restart_deadline();
             (verified, RequestPayload::Form(form))
         } else {
@@ -186,6 +190,7 @@ impl Gateway {
         }
 
         let caller = RequestCaller::new(&verified, parts, &route, self.environment(origin));
+        let caller = caller.with_request(request_id, row.operation);
         let dev = &mut record.dev;
         dev.prepare(self, (row.operation, &route), &caller, engine)
             .await?;
@@ -374,9 +379,11 @@ fn error_context<'a>(format: &'a ErrorFormat, request_id: &'a str) -> ErrorConte
     }
 }
 
-/// Logs server errors. `NotImplemented` and exceeded rates have a 5xx status, but are the client's mistakes.
+/// Notes an error for the logs of requests, and logs server errors.
+/// `NotImplemented` and exceeded rates have a 5xx status, but are the client's mistakes.
 /// Injected errors are not logged either, because their fault rule has already logged them.
 pub(crate) fn log_error(error: &ApiError) {
+    note::error(error);
     let code = error.code();
     let is_client_fault =
         code == Code::NotImplemented || error.reason == Some(UnavailableReason::RateLimit);

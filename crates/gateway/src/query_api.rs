@@ -1,4 +1,4 @@
-//! IAM and STS on the S3 endpoint: recognizes their requests, receives the parameters, verifies the signature
+//! IAM, STS and SNS on the S3 endpoint: recognizes their requests, receives the parameters, verifies the signature
 //! and calls the action. Every failure is reported in the form of their query protocol.
 //!
 //! The body is received before the signature is verified, because clients sign its hash without sending it.
@@ -30,6 +30,7 @@ use crate::origin::Origin;
 use crate::pipeline::{UNKNOWN_OPERATION, add_common_headers, request_span};
 use crate::request_body::RequestBody;
 use crate::request_id::HttpRequestId;
+use crate::request_log::note;
 use crate::response_body::ResponseBody;
 use crate::{Gateway, document_body};
 pub(crate) use failure::QueryFailure;
@@ -42,23 +43,25 @@ const CROSS_ORIGIN_ACTION: &str = "AssumeRoleWithWebIdentity";
 /// Maximum length of the body for an action that needs no signature. A web token has at most 20,000 bytes.
 const UNSIGNED_BODY_LEN_MAX: usize = 64 * 1024;
 
-/// Verifiers of signatures for IAM and STS. Each accepts Version 4 for its own service, in any region.
+/// Verifiers of signatures for IAM, SNS and STS. Each accepts Version 4 for its own service, in any region.
 #[derive(Debug)]
 pub(crate) struct QueryAuthenticators {
     iam: Authenticator,
+    sns: Authenticator,
     sts: Authenticator,
 }
 
 impl QueryAuthenticators {
     pub(crate) fn new(region: &str) -> Self {
-        let [iam, sts] = [Service::Iam, Service::Sts]
+        let [iam, sns, sts] = [Service::Iam, Service::Sns, Service::Sts]
             .map(|service| Authenticator::new(region, true).of_service(service.name()));
-        Self { iam, sts }
+        Self { iam, sns, sts }
     }
 
     const fn of(&self, service: Service) -> &Authenticator {
         match service {
             Service::Iam => &self.iam,
+            Service::Sns => &self.sns,
             Service::Sts => &self.sts,
         }
     }
@@ -74,6 +77,7 @@ impl Gateway {
     ) -> Response<ResponseBody> {
         let received_at = self.clock.monotonic();
         let request_id = HttpRequestId::new();
+        note::call(presumed_service(&parts).name(), request_id, origin);
         let span = request_span(request_id, origin);
         let mut action = None;
         let calling = self.call_action(&parts, body, (request_id, origin), &mut action);
@@ -117,6 +121,7 @@ impl Gateway {
         let parse = move |body: &[u8]| Params::parse(uri.query(), body);
         let params = self.process_document(body.clone(), parse).await?;
         let action = *selected.insert(ApiAction::of(&params)?);
+        note::action(action, &params);
         Span::current().record("operation", display(action.name()));
         let len_max = if action.needs_signature() {
             BODY_LEN_MAX

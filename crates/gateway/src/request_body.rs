@@ -12,6 +12,7 @@ use http_body::{Body, Frame, SizeHint};
 use tokio::time::Sleep;
 
 use crate::body_drain::DrainedBody;
+use crate::request_log::note;
 
 /// Minimum number of bytes that a client has to send per idle timeout while the gateway waits for it. With
 /// the default timeout of 30 s, this rate is slower than any modem. Without a minimum, a client that sends a
@@ -95,6 +96,7 @@ impl<B: Body> RequestBody<B> {
     fn record_progress(&mut self, frame: &Frame<Bytes>) {
         let len = frame.data_ref().map_or(0, Bytes::len);
         let len = u64::try_from(len).unwrap_or(u64::MAX);
+        note::received(len);
         self.received.inc_by(len);
         self.received_len = self.received_len.saturating_add(len);
         if self.received_len >= PROGRESS_LEN {

@@ -5,7 +5,7 @@ use std::fmt;
 use cairn_runtime::random;
 
 /// Random id of an HTTP request: the value of `x-amz-request-id` and of the log field `request_id`.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct HttpRequestId(u64);
 
 impl HttpRequestId {

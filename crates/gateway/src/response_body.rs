@@ -1,18 +1,21 @@
 //! Bodies of responses.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures::Stream;
 use http_body::{Body, Frame, SizeHint};
 
+use crate::request_log::Recording;
 use crate::request_metrics::RequestMetrics;
 
 /// Body of a response: either a buffer in memory or a stream.
 pub struct ResponseBody {
     content: Content,
     metrics: Option<RequestMetrics>,
+    recording: Option<Arc<Recording>>,
 }
 
 type ByteStream = Pin<Box<dyn Stream<Item = Result<Bytes, StreamError>> + Send>>;
@@ -68,6 +71,13 @@ impl ResponseBody {
             ..self
         }
     }
+
+    /// Attaches the request's recording, so that the request is logged when this body is dropped.
+    #[must_use]
+    pub(crate) fn with_recording(mut self, recording: Arc<Recording>) -> Self {
+        self.recording = Some(recording);
+        self
+    }
 }
 
 impl From<Content> for ResponseBody {
@@ -75,6 +85,7 @@ impl From<Content> for ResponseBody {
         Self {
             content,
             metrics: None,
+            recording: None,
         }
     }
 }
@@ -127,12 +138,23 @@ impl Body for ResponseBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StreamError>>> {
-        let Self { content, metrics } = &mut *self;
+        let Self {
+            content,
+            metrics,
+            recording,
+        } = &mut *self;
         let next = {
             // Log lines written while the body is produced belong to the request's span.
             let _entered = metrics.as_ref().map(RequestMetrics::enter);
-            ready!(content.poll_bytes(cx))
+            ready!(match recording {
+                Some(recording) => recording.in_scope(|| content.poll_bytes(cx)),
+                None => content.poll_bytes(cx),
+            })
         };
+        if let Some(recording) = recording {
+            let len = next.iter().flatten().map(len_of).sum();
+            recording.add_sent(len, content.remaining_len() == Some(0));
+        }
         if let (Some(Ok(bytes)), Some(metrics)) = (&next, metrics) {
             metrics.add_sent(len_of(bytes));
         }

@@ -13,14 +13,19 @@ use cairn_iam::policy::{Attachment, Policy};
 use cairn_iam::public_access::PublicAccessBlock;
 use cairn_iam::{AccountNumber, CanonicalId};
 use cairn_lifecycle::Configuration;
+use cairn_logging::BucketLog;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 
 use cairn_s3::encryption::BucketEncryption;
+use cairn_s3::error::S3Error;
+use cairn_s3::notification;
 use cairn_s3::xml::encryption::parse_encryption;
+use cairn_s3::xml::notification::parse_notification;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
+use cairn_s3::xml::replication::parse_replication;
 use cairn_s3::xml::switches::{Payer, parse_request_payment};
 use cairn_s3::xml::tagging::parse_tagging;
 
@@ -51,6 +56,9 @@ pub(crate) struct BucketRules {
     pub(crate) payer: Payer,
     pub(crate) encryption: BucketEncryption,
     pub(crate) lifecycle: Option<Configuration>,
+    pub(crate) notifications: Vec<notification::Rule>,
+    pub(crate) replication: cairn_replication::Rules,
+    pub(crate) log: Option<Arc<BucketLog>>,
     policy: Option<Policy>,
 }
 
@@ -84,12 +92,35 @@ impl BucketRules {
             }
         };
         Ok(Self {
-            ownership: ownership(&settings)?.unwrap_or(default_ownership),
-            public_access: public_access(&settings)?,
-            payer: payer(&settings)?,
-            encryption: encryption(&settings)?,
+            ownership: parsed(
+                &settings,
+                DocumentKind::OwnershipControls,
+                parse_ownership_controls,
+            )?
+            .unwrap_or(default_ownership),
+            public_access: parsed(
+                &settings,
+                DocumentKind::PublicAccessBlock,
+                parse_public_access_block,
+            )?
+            .unwrap_or_default(),
+            payer: parsed(
+                &settings,
+                DocumentKind::RequestPayment,
+                parse_request_payment,
+            )?
+            .unwrap_or_default(),
+            encryption: parsed(&settings, DocumentKind::Encryption, parse_encryption)?
+                .unwrap_or_default(),
+            log: BucketLog::of(bucket, &settings)
+                .map_err(|error| ApiError::internal(error.to_string()))?,
             lifecycle: lifecycle(&settings)?,
-            tags: tags(&settings)?,
+            tags: parsed(&settings, DocumentKind::Tagging, parse_tagging)?.unwrap_or_default(),
+            notifications: parsed(&settings, DocumentKind::Notification, parse_notification)?
+                .unwrap_or_default(),
+            replication: parsed(&settings, DocumentKind::Replication, parse_replication)?
+                .map(|rules| cairn_replication::Rules::new(&rules))
+                .unwrap_or_default(),
             account,
             acl: settings.acl.clone().unwrap_or_else(|| Acl::private(&owner)),
             owner,
@@ -133,56 +164,22 @@ impl BucketRules {
             .iter()
             .map(|tag| size_of_val(tag) + tag.0.len() + tag.1.len())
             .sum();
-        RULES_BYTES + policy + documents + lifecycle + tags
+        // Most documents are kept both as text and parsed.
+        RULES_BYTES + policy + 2 * documents + lifecycle + tags
     }
 }
 
-fn ownership(settings: &BucketSettings) -> Result<Option<Ownership>, ApiError> {
-    let Some(document) = settings.documents.get(&DocumentKind::OwnershipControls) else {
-        return Ok(None);
-    };
-    let parsed = parse_ownership_controls(document.text());
-    parsed.map(Some).map_err(|error| {
-        ApiError::internal(format!("parse the ownership controls of a bucket: {error}"))
+/// Parses one of the bucket's XML documents; `None` if it is not set.
+fn parsed<T>(
+    settings: &BucketSettings,
+    kind: DocumentKind,
+    parse: fn(&[u8]) -> Result<T, S3Error>,
+) -> Result<Option<T>, ApiError> {
+    let document = settings.documents.get(&kind);
+    let parsed = document.map(|document| parse(document.text())).transpose();
+    parsed.map_err(|error| {
+        ApiError::internal(format!("parse the {kind:?} document of a bucket: {error}"))
     })
-}
-
-fn public_access(settings: &BucketSettings) -> Result<PublicAccessBlock, ApiError> {
-    let Some(document) = settings.documents.get(&DocumentKind::PublicAccessBlock) else {
-        return Ok(PublicAccessBlock::default());
-    };
-    parse_public_access_block(document.text()).map_err(|error| {
-        ApiError::internal(format!(
-            "parse the public access block of a bucket: {error}"
-        ))
-    })
-}
-
-fn payer(settings: &BucketSettings) -> Result<Payer, ApiError> {
-    let Some(document) = settings.documents.get(&DocumentKind::RequestPayment) else {
-        return Ok(Payer::default());
-    };
-    parse_request_payment(document.text()).map_err(|error| {
-        ApiError::internal(format!(
-            "parse the payment configuration of a bucket: {error}"
-        ))
-    })
-}
-
-fn encryption(settings: &BucketSettings) -> Result<BucketEncryption, ApiError> {
-    let Some(document) = settings.documents.get(&DocumentKind::Encryption) else {
-        return Ok(BucketEncryption::default());
-    };
-    parse_encryption(document.text())
-        .map_err(|error| ApiError::internal(format!("parse the encryption of a bucket: {error}")))
-}
-
-fn tags(settings: &BucketSettings) -> Result<Vec<(String, String)>, ApiError> {
-    let Some(document) = settings.documents.get(&DocumentKind::Tagging) else {
-        return Ok(Vec::new());
-    };
-    parse_tagging(document.text())
-        .map_err(|error| ApiError::internal(format!("parse the tags of a bucket: {error}")))
 }
 
 fn lifecycle(settings: &BucketSettings) -> Result<Option<Configuration>, ApiError> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Config, Dependencies, Engine};
+use cairn_events::{Notifier, NotifierConfig};
 use cairn_federation::{Federation, FederationConfig};
 use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_identity::{IdentityConfig, IdentityService, Limits};
@@ -13,6 +14,7 @@ use cairn_identity_api::IdentityApi;
 use cairn_identity_api::sts::Sts;
 use cairn_keys::{Keys, KeysConfig};
 use cairn_lifecycle::Day;
+use cairn_replication::Remotes;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::in_process;
 use cairn_rpc::socket::Dialer;
@@ -22,7 +24,7 @@ use cairn_s3::dialect::Dialect;
 use cairn_types::cluster::Topology;
 use cairn_types::id::{ClusterId, Epoch, NodeId, PoolId};
 
-use crate::{ActiveStorageConfig, Gateway, GatewayConfig, Identities, Signatures};
+use crate::{ActiveStorageConfig, Gateway, GatewayConfig, Identities, Services, Signatures};
 
 const CLUSTER: ClusterId = ClusterId::new(1);
 const NODE: NodeId = NodeId::new(1);
@@ -62,7 +64,18 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         metrics: metrics.clone(),
     };
     let keys = Keys::new(meta.clone(), None, KeysConfig::default(), &metrics);
-    let identities = identities(meta, keys.clone(), clock);
+    let identities = identities(meta.clone(), keys.clone(), clock);
+    let services = Services {
+        notifier: Notifier::new(
+            NotifierConfig::default(),
+            meta,
+            identities.service.clone(),
+            metrics.clone(),
+        ),
+        remotes: Remotes::default(),
+        identities,
+        keys,
+    };
     let config = GatewayConfig {
         region: "us-east-1".to_owned(),
         dialect: Dialect::Aws,
@@ -79,7 +92,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         dev: None,
     };
     let engine = Engine::new(parts, Config::default());
-    Gateway::new(engine, identities, keys, config, Arc::clone(clock), metrics)
+    Gateway::new(engine, services, config, Arc::clone(clock), metrics)
 }
 
 fn identities(meta: MetaClient, keys: Keys, clock: &SharedClock) -> Identities {

@@ -19,6 +19,7 @@ use crate::authorize::{BucketAccess, RequestCaller};
 use crate::cold_tier::check_readable;
 use crate::origin::Origin;
 use crate::request_engine::RequestEngine;
+use crate::request_log::note;
 
 impl Gateway {
     /// Runs the checks that precede a `GetObject`. The permission for the object itself is checked by
@@ -59,6 +60,7 @@ pub(super) async fn reduce(
     for _ in access.engine().read_attempts() {
         // Boxed because this future is large.
         let version = Box::pin(meant_version(access, url)).await?;
+        note::object_len(version.len);
         check_readable(&version)?;
         let key = gateway.open_data_key(
             access.caller(),

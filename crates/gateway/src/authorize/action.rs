@@ -3,6 +3,7 @@
 use cairn_iam::Action;
 use cairn_iam::authorization::AllowReason;
 use cairn_s3::operations::Operation;
+use cairn_s3::replication::is_replica_request;
 use http::HeaderMap;
 
 /// Pairs of IAM actions on objects. The first applies to requests without a version id, the second to
@@ -109,6 +110,13 @@ pub(super) fn header_actions(operation: Operation, headers: &HeaderMap) -> Vec<H
         }
         _ => {}
     }
+    let replication = match operation {
+        Operation::PutObject | Operation::CreateMultipartUpload => Some(REPLICATE_OBJECT),
+        Operation::DeleteObject => Some(REPLICATE_DELETE),
+        _ => None,
+    };
+    let replication = replication.filter(|_| is_replica_request(headers));
+    actions.extend(replication.map(HeaderAction::Separate));
     actions
 }
 
@@ -130,6 +138,15 @@ pub(super) fn compares_etag(operation: Operation, headers: &HeaderMap) -> bool {
 
 /// Action required to delete a version under retention in governance mode, or to shorten the retention.
 pub(crate) const BYPASS_GOVERNANCE: Action = Action::new("s3:BypassGovernanceRetention");
+
+/// Additional action for storing a replica.
+pub(crate) const REPLICATE_OBJECT: Action = Action::new("s3:ReplicateObject");
+
+/// Additional action for a replicated delete marker or deletion.
+pub(crate) const REPLICATE_DELETE: Action = Action::new("s3:ReplicateDelete");
+
+/// Additional action for a replicated change of tags or lock.
+pub(crate) const REPLICATE_TAGS: Action = Action::new("s3:ReplicateTags");
 
 #[cfg(test)]
 mod tests {

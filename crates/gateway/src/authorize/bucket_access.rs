@@ -1,6 +1,7 @@
 //! Permission checks for one request on one bucket. Tracks the bucket's rules and the permissions granted so
 //! far, and provides the settings guard.
 
+mod prefix;
 mod stored;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,6 +35,7 @@ use super::{Authorizer, RequestCaller};
 use crate::acl::RequestedSettings;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::request_engine::RequestEngine;
+use crate::request_log::note;
 use crate::rules::BucketRules;
 
 /// Maximum number of times that one metadata call is retried after the bucket's settings have changed.
@@ -146,10 +148,13 @@ impl BucketAccess {
 
     /// Returns an engine with a settings guard, and the bucket's entry to pass to that engine's methods. The
     /// methods fail with `SettingsChanged` if the bucket's settings have changed since the rules in use were
-    /// fetched.
+    /// fetched. If the bucket has a change feed, the engine also names the request as the origin of its changes.
     pub(crate) fn guarded_engine(&self) -> (Engine, Arc<BucketEntry>) {
         let state = self.lock();
-        let engine = self.engine.get().guarded(state.guard());
+        let mut engine = self.engine.get().guarded(state.guard());
+        if self.caller.may_change && state.rules.settings.has_change_feed() {
+            engine = engine.with_origin(Arc::new(self.caller.origin()));
+        }
         (engine, Arc::clone(&state.entry))
     }
 
@@ -221,6 +226,7 @@ impl BucketAccess {
         match decision {
             Decision::Allow(grant) => {
                 self.charge_once().await?;
+                note::grant(check.action, &grant);
                 self.lock().granted.push(check);
                 Ok(grant)
             }
@@ -382,6 +388,7 @@ impl BucketAccess {
             acl,
             tags: requested.tags.clone(),
             lock: requested.lock,
+            replication: requested.replication.clone(),
         })
     }
 

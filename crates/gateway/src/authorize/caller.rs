@@ -1,6 +1,7 @@
 //! Caller of a request, and the decisions that depend on no bucket's rules.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
 use cairn_iam::acl::CannedAcl;
@@ -14,11 +15,14 @@ use cairn_iam::{Action, CanonicalId, Identity, Resource};
 use cairn_s3::auth::Verified;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;
+use cairn_types::namespace::feed::{ChangeKind, Origin};
 use http::request::Parts;
 
 use super::context::{self, RequestEnvironment};
 use super::denial::{access_denied, denied, is_iam_principal};
 use crate::api_error::ApiError;
+use crate::pipeline::HOST_ID;
+use crate::request_id::HttpRequestId;
 use crate::rules::BucketRules;
 
 /// Caller of a request, with the properties of the request that ACLs and policies depend on.
@@ -32,6 +36,11 @@ pub(crate) struct RequestCaller {
     pub(super) canned_acl: Option<CannedAcl>,
     /// Whether the caller accepts the charges of a requester-pays bucket (`x-amz-request-payer`).
     pub(super) accepts_charges: bool,
+    /// Whether the request's method can change objects.
+    pub(super) may_change: bool,
+    client: Option<IpAddr>,
+    /// Id of an S3 request, and its operation before a form became a `PutObject`.
+    request: Option<(HttpRequestId, Operation)>,
     /// Values of the policy condition keys for this request. They are collected on demand, because most policies
     /// have no conditions.
     conditions: LazyLock<Context, Box<dyn FnOnce() -> Context + Send>>,
@@ -76,12 +85,46 @@ impl RequestCaller {
             context::request_conditions(&headers, &query, operation, method, environment)
         };
         Self {
+            may_change: !parts.method.is_safe(),
+            client,
+            request: None,
             region,
             canned_acl: canned_acl.and_then(|acl| CannedAcl::parse(acl.trim())),
             accepts_charges: (parts.headers.get("x-amz-request-payer"))
                 .is_some_and(|payer| payer == "requester"),
             conditions: LazyLock::new(Box::new(conditions)),
             identity: verified.caller().identity().cloned(),
+        }
+    }
+
+    /// Adds the id and the operation of an S3 request, for `origin`.
+    pub(crate) const fn with_request(mut self, id: HttpRequestId, operation: Operation) -> Self {
+        self.request = Some((id, operation));
+        self
+    }
+
+    /// Returns the condition keys of the request, for the policy of a resource outside S3.
+    pub(crate) fn all_conditions(&self) -> &Context {
+        &self.conditions
+    }
+
+    /// Describes the request for the change feed.
+    pub(crate) fn origin(&self) -> Origin {
+        let (id, operation) = self.request.unzip();
+        Origin {
+            principal: self
+                .identity
+                .as_deref()
+                .map_or("", Identity::user_id)
+                .to_owned(),
+            source_ip: self.client,
+            request_id: id.map(|id| id.to_string()).unwrap_or_default(),
+            host_id: HOST_ID.to_owned(),
+            created_by: match operation {
+                Some(Operation::PostObject) => Some(ChangeKind::Post),
+                Some(Operation::CopyObject) => Some(ChangeKind::Copy),
+                _ => None,
+            },
         }
     }
 
@@ -97,7 +140,7 @@ impl RequestCaller {
     }
 
     /// Whether the caller is the cluster's root user or one of its sessions.
-    pub(super) fn acts_for_cluster_root(&self) -> bool {
+    pub(crate) fn acts_for_cluster_root(&self) -> bool {
         self.identity
             .as_deref()
             .is_some_and(Identity::acts_for_cluster_root)

@@ -256,6 +256,10 @@ fn add_query(context: &mut Context, query: &Query, operation: Operation) {
             context.add_text("s3:max-keys", text);
         }
     }
+    // Changes are not grouped, so a delimiter must not satisfy a condition.
+    if let (Operation::ListBucketChanges, Some(prefix)) = (operation, query.get("prefix")) {
+        context.add_text("s3:prefix", prefix);
+    }
     if operation == Operation::UntagResource {
         for (_, key) in query.iter().filter(|(name, _)| *name == "tagKeys") {
             context.add_text("aws:TagKeys", key);

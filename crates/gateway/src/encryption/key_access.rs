@@ -46,3 +46,11 @@ pub(super) fn authorize_key(
     let needs_grant = name != DEFAULT_KEY;
     caller.authorize_kms(action, &key_arn(caller.region(), name), needs_grant)
 }
+
+/// Authorizes a rule that replicates versions with SSE-KMS. It decrypts them, whichever key they have.
+///
+/// # Errors
+/// `AccessDenied`.
+pub(crate) fn authorize_key_replication(caller: &RequestCaller) -> Result<(), ApiError> {
+    caller.authorize_kms(DECRYPT, &key_arn(caller.region(), "*"), true)
+}

@@ -9,6 +9,7 @@ use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::output::{bucket_configured, setting, setting_removed};
+use cairn_types::namespace::feed::Subscription;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
 
@@ -89,6 +90,28 @@ pub(super) async fn delete_document(
         })
     });
     Ok(with_index(index.await?, setting_removed()))
+}
+
+/// Replaces or removes a document together with its consumers, and returns the log index of the change.
+pub(super) async fn subscribe(
+    context: OperationContext<'_>,
+    kind: DocumentKind,
+    text: Option<String>,
+    subscriptions: Vec<Subscription>,
+) -> Result<u64, ApiError> {
+    let document = text.map(document).transpose()?;
+    if document.is_some() {
+        context.require_feeds().await?;
+    } else if !context.has_feeds().await? {
+        // No such document can exist yet.
+        return Ok(read(context).await?.index);
+    }
+    let setting = SettingChange::Subscribed {
+        kind,
+        document,
+        subscriptions,
+    };
+    change(context, |_| Ok(setting.clone())).await
 }
 
 /// Creates a document from its text.

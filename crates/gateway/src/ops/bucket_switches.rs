@@ -1,17 +1,15 @@
 //! `GetBucketRequestPayment` and `PutBucketRequestPayment`, `GetBucketAccelerateConfiguration` and
-//! `PutBucketAccelerateConfiguration`, `GetBucketLogging` and `PutBucketLogging`.
+//! `PutBucketAccelerateConfiguration`.
 
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
-use cairn_s3::output::{bucket_configured, setting};
-use cairn_s3::xml::bucket_logging::{parse_no_logging, write_no_logging};
 use cairn_s3::xml::switches::{
     Payer, parse_accelerate, parse_request_payment, write_accelerate, write_request_payment,
 };
 use cairn_types::settings::DocumentKind;
 
 use super::bucket_settings;
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult};
 use crate::request_body::RequestBody;
 
 pub(super) async fn get_payment(context: OperationContext<'_>) -> OperationResult {
@@ -59,24 +57,4 @@ pub(super) async fn put_acceleration(
         .await?;
     let text = write_accelerate(Some(acceleration));
     bucket_settings::put_document(context, DocumentKind::Accelerate, text).await
-}
-
-/// Returns an empty configuration: access logs are not implemented.
-pub(super) async fn get_logging(context: OperationContext<'_>) -> OperationResult {
-    let current = bucket_settings::read(context).await?;
-    let response = setting(write_no_logging());
-    Ok(with_index(current.index, response))
-}
-
-/// Accepts only the configuration that disables access logs.
-pub(super) async fn put_logging(
-    context: OperationContext<'_>,
-    body: RequestBody,
-) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    context
-        .read_document(body, declaration, parse_no_logging)
-        .await?;
-    let current = bucket_settings::read(context).await?;
-    Ok(with_index(current.index, bucket_configured()))
 }

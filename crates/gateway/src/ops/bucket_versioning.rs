@@ -6,8 +6,11 @@ use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::output::{bucket_configured, bucket_versioning};
+use cairn_s3::replication::announce_replicas;
 use cairn_s3::xml::versioning::parse_versioning;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::settings::DocumentKind;
+use cairn_types::version::Versioning;
 
 use super::{OperationContext, OperationResult, with_index};
 use crate::request_body::RequestBody;
@@ -20,7 +23,10 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
         .bucket_access()?
         .retry_on_settings_change(get)
         .await?;
-    let response = bucket_versioning(versioning.value);
+    let mut response = bucket_versioning(versioning.value);
+    if context.has_feeds().await? {
+        announce_replicas(response.headers_mut());
+    }
     Ok(with_index(versioning.index, response))
 }
 
@@ -30,17 +36,35 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let versioning = context
         .read_document(body, declaration, parse_versioning)
         .await?;
+    let access = context.bucket_access()?;
+    access.fresh_rules().await?;
+    let replicates = || {
+        access
+            .rules()
+            .settings
+            .documents
+            .contains_key(&DocumentKind::Replication)
+    };
     let put = |engine: Engine, bucket: Arc<BucketEntry>| async move {
+        if versioning == Versioning::Suspended && replicates() {
+            return Err(Code::InvalidBucketState.into());
+        }
         let buckets = engine.buckets();
         Ok(buckets.set_versioning(&bucket, versioning).await?)
     };
-    match context.bucket_access()?.retry_on_settings_change(put).await {
+    match access.retry_on_settings_change(put).await {
         Ok(changed) => Ok(with_index(changed.index, bucket_configured())),
-        Err(error) if error.code() == Code::InvalidBucketState => Err(S3Error::with_message(
-            Code::InvalidBucketState,
-            "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.",
-        )
-        .into()),
+        Err(error) if error.code() == Code::InvalidBucketState => {
+            let obstacle = if replicates() {
+                "A replication"
+            } else {
+                "An Object Lock"
+            };
+            let message = format!(
+                "{obstacle} configuration is present on this bucket, so the versioning state cannot be changed."
+            );
+            Err(S3Error::with_message(Code::InvalidBucketState, message).into())
+        }
         Err(error) => Err(error),
     }
 }

@@ -12,6 +12,7 @@ use crate::acl::RequestedSettings;
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, SettingsRetries, upload_key};
 use crate::encryption::ChosenEncryption;
+use crate::request_log::note;
 use crate::rules::BucketRules;
 
 /// Object whose bytes are staged and that is ready to be committed.
@@ -67,7 +68,10 @@ pub(super) async fn commit(
         };
         let committed = engine.commit(&target, &mut staged, &described, &object.condition);
         match committed.await {
-            Ok(committed) => return Ok(committed),
+            Ok(committed) => {
+                note::object_len(committed.value.len);
+                return Ok(committed);
+            }
             Err(error) => retries.reauthorize(access, error.into()).await?,
         }
     }

@@ -22,6 +22,7 @@ use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
 use crate::authorize::{completed_version, upload_key};
 use crate::request_body::RequestBody;
+use crate::request_log::note;
 use crate::request_url::request_url;
 
 /// Completes an upload: one commit turns its parts into an object. No data is copied.
@@ -62,6 +63,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         }
     };
     let committed = access.retry_on_settings_change(complete).await?;
+    note::object_len(committed.value.len);
     let output = CompleteUploadOutput {
         location: &request_url(context.parts),
         bucket: &input.target.bucket,

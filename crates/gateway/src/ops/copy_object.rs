@@ -30,6 +30,7 @@ use crate::cold_tier::check_readable;
 use crate::copy_body::CopyBody;
 use crate::delayed_response::CompletedWork;
 use crate::encryption::ChosenEncryption;
+use crate::request_log::note;
 use crate::rules::BucketRules;
 
 /// Maximum length of a copied object: 5 GiB. Larger ones need `UploadPartCopy`.
@@ -60,11 +61,13 @@ pub(super) async fn open_source(
     let (authorizer, caller) = (&context.gateway.authorizer, &context.authorized.caller);
     let access = authorizer.bucket_access(caller, &source.bucket, context.request_engine);
     let access = access.await.map_err(with_source)?;
+    note::copy_source(&access, source, None);
     check_expected_source_owner(&context.parts.headers, &access.owner_ids(&access.entry()))?;
     access.check_payer().await.map_err(with_source)?;
     for _ in context.request_engine.read_attempts() {
         let found = access.authorized_version(&source.key, source.version, GET_OBJECT, true);
         let version = found.await.map_err(with_source)?.value;
+        note::copy_source(&access, source, Some(version.len));
         if copies_tags && !version.settings.tags.is_empty() {
             let action = versioned_action(
                 Operation::GetObjectTagging.row().action,

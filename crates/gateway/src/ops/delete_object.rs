@@ -9,7 +9,7 @@ use cairn_s3::output::object_deleted;
 use cairn_types::namespace::data::{DeleteTarget, Deleted};
 use cairn_types::namespace::root::BucketEntry;
 
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult, replica, with_index};
 use crate::api_error::ApiError;
 
 /// Deletes an object or one of its versions.
@@ -24,6 +24,9 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         marker_owner: access.delete_marker_owner(),
         ..input.key.into()
     };
+    if let Some(sent) = replica::headers(context).await? {
+        return Box::pin(replica::delete(context, target, &sent)).await;
+    }
     let delete = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let targets = std::slice::from_ref(target);
         Ok(engine.delete(&bucket, targets).await?)

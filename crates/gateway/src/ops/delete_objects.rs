@@ -17,6 +17,7 @@ use crate::authorize::action::{BYPASS_GOVERNANCE, versioned_action};
 use crate::authorize::context::delete_entry_conditions;
 use crate::authorize::{BucketAccess, PermissionCheck};
 use crate::request_body::RequestBody;
+use crate::request_log::note;
 
 /// Deletes up to 1,000 objects and versions in one commit, and returns the result of each.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
@@ -35,6 +36,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         DeleteEntry::Refused(..) => None,
     });
     let targets = &targets.collect::<Vec<_>>();
+    note::deleting(targets);
     let (index, outcomes) = if targets.is_empty() {
         (0, Vec::new())
     } else {
@@ -48,6 +50,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         quiet: input.quiet,
         entries: results(entries, outcomes),
     };
+    note::deleted(&output.entries);
     Ok(with_index(index, output.to_response()))
 }
 

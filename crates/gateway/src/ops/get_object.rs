@@ -12,16 +12,18 @@ use cairn_s3::output::{
     describes_parts, object_head, set_legal_hold, set_part_checksum, set_retention,
     set_tagging_count, set_version,
 };
+use cairn_s3::replication::STATUS_HEADER;
 use cairn_types::checksum::ObjectChecksum;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::version::NamedVersion;
-use http::{HeaderValue, Method, Response};
+use http::{HeaderMap, HeaderValue, Method, Response};
 
-use super::{OperationContext, OperationResult};
+use super::{OperationContext, OperationResult, bucket_notification};
 use crate::api_error::ApiError;
 use crate::authorize::BucketAccess;
 use crate::cold_tier::check_readable;
+use crate::request_log::note;
 use crate::response_body::{ResponseBody, StreamError};
 
 /// Returns an object, or only its headers for `HeadObject`.
@@ -59,6 +61,7 @@ async fn read(
     let object =
         access.authorized_version(&input.key, input.version, context.action(), with_content);
     let object = object.await?;
+    note::object_len(object.value.len);
     if with_content {
         check_readable(&object.value)?;
     }
@@ -81,21 +84,42 @@ async fn read(
     let mut head = response_head(access, input, &plan, &object, part_checksum.as_ref());
     gateway.report_encryption(head.headers_mut(), stored.encryption.as_deref(), customer);
     gateway.report_restore(head.headers_mut(), &object.value);
+    report_replication(context, access, head.headers_mut(), &object.value).await;
+    let respond = |body: ResponseBody| {
+        if plan != ReadPlan::NotModified {
+            bucket_notification::report_read(context, access, &object.value);
+        }
+        head.map(|()| body)
+    };
     let range = plan.range(object.value.len).filter(|_| with_content);
     let Some(ByteRange { start, len }) = range else {
-        return Ok(head.map(|()| ResponseBody::empty()));
+        return Ok(respond(ResponseBody::empty()));
     };
     if let Some(bytes) = inline_bytes(&object.value, start, len) {
-        return Ok(head.map(|()| ResponseBody::full(bytes)));
+        return Ok(respond(ResponseBody::full(bytes)));
     }
     let (engine, bucket) = (context.engine(), access.entry());
     match Box::pin(engine.get(&bucket, &object.value, start..start + len, key.as_ref())).await {
         Ok(download) => {
             let stream = futures::stream::unfold(Some(download), next_chunk);
-            Ok(head.map(|()| ResponseBody::sized(stream, len)))
+            Ok(respond(ResponseBody::sized(stream, len)))
         }
         Err(ReadError::Superseded) => Err(ReadFailure::Replaced),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Adds `x-amz-replication-status` if the version is a replica, or if a rule selects it.
+async fn report_replication(
+    context: OperationContext<'_>,
+    access: &BucketAccess,
+    headers: &mut HeaderMap,
+    version: &ObjectVersion,
+) {
+    let (rules, bucket) = (access.rules(), access.entry());
+    let buckets = context.gateway.engine.buckets();
+    if let Some(status) = rules.replication.status(buckets, &bucket, version).await {
+        headers.insert(STATUS_HEADER, HeaderValue::from_static(status));
     }
 }
 

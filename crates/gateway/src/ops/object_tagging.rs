@@ -11,7 +11,7 @@ use cairn_types::namespace::root::BucketEntry;
 use cairn_types::tag::Tags;
 use cairn_types::version::NamedVersion;
 
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult, replica, with_index};
 use crate::api_error::ApiError;
 use crate::authorize::context::tag_conditions;
 use crate::request_body::RequestBody;
@@ -66,6 +66,15 @@ async fn set(
     let object = access.authorized_version_with(key, target.version, action, false, &conditions);
     let object = object.await?.value;
     let version = NamedVersion::of(object.version, object.is_null);
+    if let Some(sent) = replica::headers(context).await? {
+        let index = replica::put_settings(context, key, tags, &sent)
+            .await?
+            .index;
+        return Ok(Indexed {
+            value: version,
+            index,
+        });
+    }
     let set = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let objects = engine.objects();
         Ok(objects.set_tags(&bucket, key, Some(version), tags).await?)

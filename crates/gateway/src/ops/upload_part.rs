@@ -6,6 +6,7 @@ use cairn_s3::output::part_stored;
 use super::commit::commit_part;
 use super::{OperationContext, OperationResult, quota, with_index};
 use crate::request_body::RequestBody;
+use crate::request_log::note;
 
 /// Stores a part. Looks up the upload first, so that a part of an unknown upload is rejected before its body
 /// is read.
@@ -33,6 +34,9 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let staged = context.request_engine.stage(&target, len, source, &options);
     let staged = staged.await?;
     let stored = commit_part(access, &input.target, input.number, staged).await?;
+    if let Some(len) = len {
+        note::object_len(len);
+    }
     let mut response = part_stored(&stored.value.etag, stored.value.checksum.as_ref());
     let encryption = info.headers.encryption.as_deref();
     gateway.report_encryption(response.headers_mut(), encryption, customer);

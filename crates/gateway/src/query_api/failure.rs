@@ -7,6 +7,7 @@ use http::{HeaderValue, Response};
 use crate::api_error::ApiError;
 use crate::pipeline::{DENIED_BY_HEADER, add_reason, log_error};
 use crate::request_id::HttpRequestId;
+use crate::request_log::note;
 use crate::response_body::ResponseBody;
 
 /// Failure of a request to IAM or STS.
@@ -36,6 +37,7 @@ impl QueryFailure {
             Self::Gateway(error) => &translate(error),
             Self::Action(error) => error,
         };
+        note::failure(error.code().name(), error.code().status().is_server_error());
         let mut response = error.to_response(service, &request_id.to_string());
         if let Self::Gateway(error) = self {
             add_reason(response.headers_mut(), error);

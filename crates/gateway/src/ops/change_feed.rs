@@ -1,0 +1,133 @@
+//! `ListBucketChanges`, `GetBucketChangeFeed`, `PutBucketChangeFeed` and `DeleteBucketChangeFeed`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_client::Awaited;
+use cairn_engine::Engine;
+use cairn_s3::change_feed::{ChangesStart, ListChangesInput, feed_status, parse_feed_limits};
+use cairn_s3::code::Code;
+use cairn_s3::output::{bucket_configured, setting_removed};
+use cairn_types::namespace::feed::{FeedId, FeedPage, Stream};
+use cairn_types::namespace::root::BucketEntry;
+use cairn_types::settings::SettingChange;
+
+use super::{OperationContext, OperationResult, bucket_settings, with_index};
+use crate::api_error::ApiError;
+use crate::authorize::BucketAccess;
+use crate::request_body::RequestBody;
+use crate::response_body::ResponseBody;
+
+/// Maximum number of long polls that wait at a metadata node. Each occupies a stream of a connection that all
+/// requests share. Further ones sleep for `RECHECK_INTERVAL` instead.
+pub(crate) const WATCHES_MAX: usize = 128;
+
+/// Time after which a long poll notices a drain of the gateway, or a change of the bucket's settings.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Minimum time between the reads of a long poll whose prefix matches none of the new changes.
+const SKIP_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Number of entries that are read at once when a prefix selects among them.
+const SCAN_LEN: u32 = 1000;
+
+/// Returns the next changes. If there are none, waits for the requested time.
+pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
+    let mut input = ListChangesInput::parse(&context.route.query)?;
+    let (gateway, access) = (context.gateway, context.bucket_access()?);
+    let deadline = gateway.clock.monotonic() + input.wait;
+    let page_len = if input.prefix.is_empty() {
+        input.limit
+    } else {
+        SCAN_LEN
+    };
+    loop {
+        let (after, limit) = match input.start {
+            ChangesStart::Oldest => (0, page_len),
+            ChangesStart::Now => (0, 0),
+            ChangesStart::After(position) => (position.sequence, page_len),
+        };
+        let page = read(access, after, limit).await?;
+        let (bucket, has_skipped) = (access.entry(), !page.entries.is_empty());
+        let list = input.select(&bucket, &page)?;
+        drop(page);
+        let left = deadline.saturating_sub(gateway.clock.monotonic());
+        if !list.is_empty() || list.is_truncated || left.is_zero() || gateway.is_draining() {
+            return Ok(list.into_response().map(ResponseBody::full));
+        }
+        input.start = ChangesStart::After(list.next);
+        let pause = left.min(if has_skipped {
+            SKIP_INTERVAL
+        } else {
+            RECHECK_INTERVAL
+        });
+        if !has_skipped && let Ok(_permit) = gateway.feed_watches.try_acquire() {
+            let awaited = Awaited::Entry(feed_of(&bucket), list.next.sequence);
+            let feeds = gateway.engine.buckets().feeds();
+            feeds.wait(bucket.group_of(""), awaited, pause).await;
+        } else {
+            tokio::time::sleep(pause).await;
+        }
+    }
+}
+
+/// Returns the feed's limits and extent.
+pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
+    let access = context.bucket_access()?;
+    let page = read(access, 0, 0).await?;
+    let response = feed_status(&access.entry(), access.rules().settings.feed, &page);
+    Ok(response.map(ResponseBody::full))
+}
+
+/// Sets the limits, which keep the feed on even without consumers.
+pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
+    let declaration = context.body_declaration()?;
+    let document = context
+        .read_document(body, declaration, |document| Ok(document.to_vec()))
+        .await?;
+    context.bucket_access()?.fresh_rules().await?;
+    context.require_feeds().await?;
+    let index = bucket_settings::change(context, |rules| {
+        let limits = parse_feed_limits(&document, rules.settings.feed.unwrap_or_default())?;
+        Ok(SettingChange::Feed(Some(limits)))
+    });
+    Ok(with_index(index.await?, bucket_configured()))
+}
+
+/// Removes the limits. The feed stays on while it has consumers.
+pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
+    context.require_feeds().await?;
+    let index = bucket_settings::change(context, |_| Ok(SettingChange::Feed(None)));
+    Ok(with_index(index.await?, setting_removed()))
+}
+
+/// Reads entries under the settings guard. Fails with `NoSuchChangeFeed` unless changes are recorded, because
+/// an empty page would claim that nothing has changed.
+async fn read(access: &BucketAccess, after: u64, limit: u32) -> Result<FeedPage, ApiError> {
+    let read = |engine: Engine, bucket: Arc<BucketEntry>| async move {
+        let (buckets, feed, group) = (engine.buckets(), feed_of(&bucket), bucket.group_of(""));
+        // A feed can outlive its bucket, so only this query shows that the bucket exists.
+        let settings = buckets.settings(&bucket).await?.value.settings;
+        let feeds = buckets.feeds();
+        let mut is_on = settings.feed.is_some();
+        if !is_on && settings.has_change_feed() {
+            let page = feeds.consumers(group, Some(feed.bucket), false).await?;
+            is_on = page
+                .consumers
+                .iter()
+                .any(|consumer| consumer.id.feed() == feed && !consumer.is_draining);
+        }
+        if !is_on {
+            return Err(Code::NoSuchChangeFeed.into());
+        }
+        Ok(feeds.entries(group, feed, after, limit).await?)
+    };
+    access.retry_on_settings_change(read).await
+}
+
+const fn feed_of(bucket: &BucketEntry) -> FeedId {
+    FeedId {
+        bucket: bucket.bucket,
+        stream: Stream::Changes,
+    }
+}

@@ -1,0 +1,138 @@
+//! Facts of a request in the form that is cheapest to keep. They become text only if a log needs them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_iam::{Identity, Subject};
+use cairn_logging::{LoggedBucket, RequestRecord};
+use cairn_runtime::Clock;
+use cairn_s3::code::Code;
+use cairn_s3::route::RequestTarget;
+use http::{HeaderValue, Method, Request, Uri, Version, header};
+
+use crate::authorize::BucketAccess;
+use crate::origin::{Encryption, Origin};
+use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION};
+use crate::request_id::HttpRequestId;
+
+pub(super) struct RequestFacts {
+    /// Facts that need no conversion.
+    pub(super) record: RequestRecord,
+    pub(super) method: Method,
+    uri: Uri,
+    /// `Host`, `Referer` and `User-Agent`.
+    headers: [Option<HeaderValue>; 3],
+    /// Arrival of the head, on the monotonic clock.
+    started: Duration,
+    /// Arrival of the latest bytes, on the monotonic clock.
+    pub(super) last_received: Duration,
+    /// `None` for requests that belong to no API, such as health checks.
+    pub(super) call: Option<(HttpRequestId, Origin)>,
+    pub(super) operation: &'static str,
+    pub(super) target: RequestTarget,
+    pub(super) identity: Option<Arc<Identity>>,
+    pub(super) access: Option<Arc<BucketAccess>>,
+    pub(super) source_access: Option<Arc<BucketAccess>>,
+}
+
+impl RequestFacts {
+    pub(super) fn new<B>(request: &Request<B>, clock: &dyn Clock) -> Self {
+        let started = clock.monotonic();
+        let protocol = match request.version() {
+            Version::HTTP_10 => "HTTP/1.0",
+            Version::HTTP_2 => "HTTP/2.0",
+            _ => "HTTP/1.1",
+        };
+        Self {
+            record: RequestRecord {
+                time: clock.now(),
+                protocol,
+                ..RequestRecord::default()
+            },
+            method: request.method().clone(),
+            uri: request.uri().clone(),
+            headers: [header::HOST, header::REFERER, header::USER_AGENT]
+                .map(|name| request.headers().get(name).cloned()),
+            started,
+            last_received: started,
+            call: None,
+            operation: UNKNOWN_OPERATION,
+            target: RequestTarget::Service,
+            identity: None,
+            access: None,
+            source_access: None,
+        }
+    }
+
+    /// Returns the addressed bucket, unless it certainly has no log of requests.
+    pub(super) fn logged_bucket(&self) -> Option<LoggedBucket> {
+        // Cached rules are confirmed by a call of the metadata or by a denial, but not by these failures.
+        let is_unconfirmed = match self.record.status {
+            None | Some(400 | 411 | 500..) => true,
+            Some(status) => {
+                self.access.is_none() && (status >= 400 || self.method == Method::OPTIONS)
+            }
+        };
+        let may_be_logged = is_unconfirmed && self.record.error != Some(Code::NoSuchBucket.name());
+        let name = self.target.bucket().filter(|_| may_be_logged);
+        let known = self.access.as_deref().and_then(log_of_requests);
+        known.or_else(|| name.cloned().map(LoggedBucket::Named))
+    }
+
+    pub(super) fn logged_copy_source(&self) -> Option<LoggedBucket> {
+        log_of_requests(self.source_access.as_deref()?)
+    }
+
+    /// Takes the record of a request that has ended at the monotonic time `now`.
+    pub(super) fn finish(&mut self, now: Duration) -> Option<RequestRecord> {
+        let (request_id, origin) = self.call?;
+        let [host, referer, user_agent] = self
+            .headers
+            .each_ref()
+            .map(|value| value.as_ref().map(text));
+        let identity = self.identity.as_deref();
+        // The queries of the other APIs can contain passwords under any name.
+        let query = self.uri.query().filter(|_| self.record.api == "s3");
+        Some(RequestRecord {
+            operation: self.operation.to_owned(),
+            request_id: Some(request_id.to_string()),
+            host_id: HOST_ID,
+            method: self.method.to_string(),
+            path: self.uri.path().to_owned(),
+            query: query.map(str::to_owned),
+            host: host.or_else(|| self.uri.host().map(str::to_owned)),
+            referer,
+            user_agent,
+            client: origin.client,
+            proxy: Some(origin.peer.ip().to_canonical())
+                .filter(|peer| origin.client != Some(*peer)),
+            tls_version: match origin.encryption {
+                Encryption::Plain => None,
+                Encryption::Tls(version) => version,
+            },
+            principal: identity.map(|identity| identity.arn().to_owned()),
+            requester: identity.map(|identity| requester(identity).to_owned()),
+            bucket: self.target.bucket().map(|name| name.as_str().to_owned()),
+            key: self.target.key().map(|key| key.as_str().to_owned()),
+            duration: now.saturating_sub(self.started),
+            ..std::mem::take(&mut self.record)
+        })
+    }
+}
+
+pub(super) fn text(value: &HeaderValue) -> String {
+    String::from_utf8_lossy(value.as_bytes()).into_owned()
+}
+
+fn log_of_requests(access: &BucketAccess) -> Option<LoggedBucket> {
+    let log = access.rules().log.clone()?;
+    (!log.rules.logging.is_journal).then_some(LoggedBucket::Known(log))
+}
+
+fn requester(identity: &Identity) -> &str {
+    if identity.session().is_some() || matches!(identity.subject(), Subject::User(_)) {
+        identity.arn()
+    } else {
+        identity.id.as_str()
+    }
+}

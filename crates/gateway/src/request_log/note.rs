@@ -1,0 +1,202 @@
+//! Adds facts to the current request. Outside a request, these functions have no effect.
+
+use std::sync::Arc;
+
+use cairn_iam::Action;
+use cairn_iam::authorization::AllowReason;
+use cairn_identity_api::{ApiAction, Params};
+use cairn_logging::ObjectRecord;
+use cairn_s3::auth::Verified;
+use cairn_s3::input::CopySource;
+use cairn_s3::output::DeletedEntry;
+use cairn_s3::route::Route;
+use cairn_types::namespace::data::DeleteTarget;
+use cairn_types::outcome::Outcome;
+
+use super::CURRENT;
+use super::facts::RequestFacts;
+use crate::api_error::ApiError;
+use crate::authorize::BucketAccess;
+use crate::origin::Origin;
+use crate::request_id::HttpRequestId;
+
+/// Parameters of IAM, STS and SNS that are logged. Each names a resource or a state, and none can hold a secret.
+const LOGGED_PARAMETERS: [&str; 22] = [
+    "AccessKeyId",
+    "AttributeName",
+    "ClientID",
+    "DurationSeconds",
+    "GroupName",
+    "LDAPUsername",
+    "Name",
+    "NewGroupName",
+    "NewPath",
+    "NewUserName",
+    "OpenIDConnectProviderArn",
+    "Path",
+    "PermissionsBoundary",
+    "PolicyArn",
+    "PolicyName",
+    "RoleArn",
+    "RoleName",
+    "RoleSessionName",
+    "SourceIdentity",
+    "Status",
+    "TopicArn",
+    "UserName",
+];
+
+/// Maximum logged length of a value from a request's body, in bytes.
+const VALUE_LEN_MAX: usize = 1024;
+
+/// Notes the API that serves the request.
+pub(crate) fn call(api: &'static str, request_id: HttpRequestId, origin: Origin) {
+    update(|facts| (facts.record.api, facts.call) = (api, Some((request_id, origin))));
+}
+
+/// Notes the operation of the active storage API.
+pub(crate) fn operation(name: &'static str) {
+    update(|facts| facts.operation = name);
+}
+
+/// Notes the operation and the resource of an S3 request.
+pub(crate) fn route(route: &Route) {
+    update(|facts| {
+        facts.operation = route.operation.name();
+        facts.record.s3_operation = Some(route.operation);
+    });
+    resource(route);
+}
+
+/// Notes the bucket, the key and the version.
+pub(crate) fn resource(route: &Route) {
+    update(|facts| {
+        facts.target = route.target.clone();
+        facts.record.requested_version = route.query.get("versionId").map(shortened);
+    });
+}
+
+/// Notes an action of IAM, STS or SNS.
+pub(crate) fn action(action: ApiAction, params: &Params) {
+    update(|facts| {
+        (facts.record.api, facts.operation) = (action.service().name(), action.name());
+        let given = |name: &str| Some((name.to_owned(), shortened(params.get(name)?).into()));
+        facts.record.parameters = LOGGED_PARAMETERS.into_iter().filter_map(given).collect();
+    });
+}
+
+/// Notes an access key that was found to exist.
+pub(crate) fn access_key(key: &str) {
+    let _ = CURRENT.try_with(|current| {
+        if current.logs.audit.is_on() {
+            current.facts().record.access_key = Some(key.to_owned());
+        }
+    });
+}
+
+pub(crate) fn caller(verified: &Verified) {
+    update(|facts| {
+        facts.identity = verified.caller().identity().cloned();
+        facts.record.signature = verified.signature_method();
+    });
+}
+
+/// Notes the addressed bucket. Its rules at the end of the request decide about the access log.
+pub(crate) fn bucket(access: &Arc<BucketAccess>) {
+    update(|facts| facts.access = Some(Arc::clone(access)));
+}
+
+pub(crate) fn grant(action: Action, reason: &AllowReason) {
+    let sets_acl = matches!(
+        action.as_str(),
+        "s3:PutBucketAcl" | "s3:PutObjectAcl" | "s3:PutObjectVersionAcl"
+    );
+    if sets_acl || matches!(reason, AllowReason::Acl(_)) {
+        update(|facts| facts.record.needs_acl = true);
+    }
+}
+
+/// Notes the source of a copy, with its length once that is known.
+pub(crate) fn copy_source(access: &Arc<BucketAccess>, source: &CopySource, size: Option<u64>) {
+    update(|facts| {
+        facts.source_access = Some(Arc::clone(access));
+        facts.record.copy_source = Some(ObjectRecord {
+            bucket: Some(source.bucket.as_str().to_owned()),
+            size,
+            ..object(source.key.as_str(), source.version)
+        });
+    });
+}
+
+/// Notes the whole length of the object or part that is read or was written.
+pub(crate) fn object_len(len: u64) {
+    update(|facts| facts.record.object_len = Some(len));
+}
+
+/// Notes the objects that a commit is about to delete, in case its result never arrives.
+pub(crate) fn deleting(targets: &[DeleteTarget]) {
+    let objects = targets
+        .iter()
+        .map(|target| object(target.key.as_str(), target.version));
+    update(|facts| facts.record.deleted = objects.collect());
+}
+
+/// Notes the results of `DeleteObjects`.
+pub(crate) fn deleted(entries: &[DeletedEntry]) {
+    let objects = entries.iter().map(|entry| match entry {
+        DeletedEntry::Deleted { key, version, .. } => ObjectRecord {
+            status: Some(204),
+            ..object(key, *version)
+        },
+        DeletedEntry::Failed {
+            key,
+            version,
+            error,
+        } => ObjectRecord {
+            status: Some(error.code().status().as_u16()),
+            error: Some(error.code().name()),
+            ..object(key, version.as_ref())
+        },
+    });
+    update(|facts| facts.record.deleted = objects.collect());
+}
+
+/// Counts bytes of the request's body.
+pub(crate) fn received(len: u64) {
+    let _ = CURRENT.try_with(|current| {
+        let mut facts = current.facts();
+        facts.record.received_bytes += len;
+        facts.last_received = current.logs.clock.monotonic();
+    });
+}
+
+pub(crate) fn error(error: &ApiError) {
+    if !error.code().status().is_redirection() {
+        failure(error.code().name(), error.outcome == Outcome::Unknown);
+    }
+}
+
+pub(crate) fn failure(code: &'static str, is_outcome_unknown: bool) {
+    update(|facts| {
+        facts.record.error = Some(code);
+        facts.record.is_outcome_unknown = is_outcome_unknown;
+    });
+}
+
+fn object(key: &str, version: Option<impl ToString>) -> ObjectRecord {
+    ObjectRecord {
+        key: shortened(key),
+        version_id: version.map(|version| version.to_string().chars().take(128).collect()),
+        ..ObjectRecord::default()
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.split_at(text.floor_char_boundary(VALUE_LEN_MAX))
+        .0
+        .to_owned()
+}
+
+fn update(change: impl FnOnce(&mut RequestFacts)) {
+    let _ = CURRENT.try_with(|current| change(&mut current.facts()));
+}
