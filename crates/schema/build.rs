@@ -10,13 +10,23 @@ const ROOT: &str = "../../proto";
 /// All `.proto` files of this folder form one package, so that records can contain the other messages.
 const FOLDER: &str = "../../proto/cairn/schema/v1";
 
+/// Large fields of frequent messages that are usually unset.
+const BOXED_FIELDS: [&str; 4] = [
+    "MutationRequest.origin",
+    "ObjectSettings.replication",
+    "ListedVersion.replication",
+    "VersionSummary.replication",
+];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed={FOLDER}");
     let descriptors = protox::compile(proto_files(Path::new(FOLDER))?, [ROOT])?;
-    prost_build::Config::new()
-        .bytes(["."])
-        .compile_fds(descriptors)?;
+    let mut config = prost_build::Config::new();
+    for field in BOXED_FIELDS {
+        config.boxed(format!(".cairn.schema.v1.{field}"));
+    }
+    config.bytes(["."]).compile_fds(descriptors)?;
     Ok(())
 }
 

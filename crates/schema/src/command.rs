@@ -6,7 +6,7 @@ use cairn_types::namespace::{Command, MutationRequest};
 use cairn_types::time::Timestamp;
 use prost::Message;
 
-use crate::field::{DecodeError, Field, bits_128};
+use crate::field::{DecodeError, Field, bits_128, decode_boxed, encode_boxed};
 use crate::proto;
 
 /// Format version of new commands. This is the first version; every later release must still read it.
@@ -54,6 +54,7 @@ impl From<&MutationRequest> for proto::MutationRequest {
             minted_ms: request.id_created_at.as_millis(),
             mutation: Some((&request.mutation).into()),
             guard: request.guard.as_ref().map(Into::into),
+            origin: encode_boxed(request.origin.as_deref()),
         }
     }
 }
@@ -67,6 +68,7 @@ impl TryFrom<proto::MutationRequest> for MutationRequest {
             request: RequestId::new(at("request").bits_128(&message.request)?),
             id_created_at: Timestamp::from_millis(message.minted_ms),
             guard: message.guard.map(Into::into),
+            origin: decode_boxed(message.origin)?,
             mutation: at("mutation").decode(message.mutation)?,
         })
     }

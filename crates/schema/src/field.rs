@@ -246,3 +246,17 @@ where
 {
     messages.into_iter().map(T::try_from).collect()
 }
+
+/// Converts an optional value to a boxed message.
+pub(crate) fn encode_boxed<'a, T, P: From<&'a T>>(value: Option<&'a T>) -> Option<Box<P>> {
+    value.map(|value| Box::new(value.into()))
+}
+
+/// Converts an optional boxed message to a boxed value.
+pub(crate) fn decode_boxed<P, T>(message: Option<Box<P>>) -> Result<Option<Box<T>>, DecodeError>
+where
+    T: TryFrom<P, Error = DecodeError>,
+{
+    let value = message.map(|message| T::try_from(*message).map(Box::new));
+    value.transpose()
+}

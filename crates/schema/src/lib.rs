@@ -21,11 +21,13 @@ mod account;
 mod archive;
 mod cluster;
 mod encryption;
+mod feed;
 mod identity;
 mod maintenance;
 mod namespace;
 mod object;
 mod quota;
+mod replication;
 mod settings;
 
 pub use account::{access_key_id, canonical_id};

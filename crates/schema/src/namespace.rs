@@ -23,7 +23,8 @@ impl From<&Mutation> for proto::Mutation {
             (Mutation::Root(root), 6) => mutation::Kind::RootV6(root.into()),
             (Mutation::Data(data), 6) => mutation::Kind::DataV6(data.into()),
             (Mutation::Root(root), _) => mutation::Kind::RootV7(root.into()),
-            (Mutation::Data(data), _) => mutation::Kind::DataV7(data.into()),
+            (Mutation::Data(data), 7) => mutation::Kind::DataV7(data.into()),
+            (Mutation::Data(data), _) => mutation::Kind::DataV8(data.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -41,7 +42,8 @@ impl TryFrom<proto::Mutation> for Mutation {
             mutation::Kind::Data(data)
             | mutation::Kind::DataV2(data)
             | mutation::Kind::DataV6(data)
-            | mutation::Kind::DataV7(data) => Ok(Self::Data(data.try_into()?)),
+            | mutation::Kind::DataV7(data)
+            | mutation::Kind::DataV8(data) => Ok(Self::Data(data.try_into()?)),
         }
     }
 }

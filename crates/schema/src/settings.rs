@@ -18,7 +18,7 @@ use cairn_types::settings::{
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 
-use crate::field::{DecodeError, Field, decode_all, encode_all};
+use crate::field::{DecodeError, Field, decode_all, decode_boxed, encode_all, encode_boxed};
 use crate::object::{versioning, versioning_number};
 use crate::proto;
 use crate::proto::acl_grant::Grantee as GranteeKind;
@@ -164,6 +164,7 @@ pub fn object_settings_message(settings: &ObjectSettings) -> Option<proto::Objec
         tags: (!tags.is_empty()).then(|| tags.into()),
         retention: settings.lock.retention.as_ref().map(Into::into),
         legal_hold: legal_hold_number(settings.lock.legal_hold),
+        replication: encode_boxed(settings.replication.as_deref()),
     })
 }
 
@@ -187,6 +188,7 @@ pub fn object_settings(
             retention: message.retention.map(TryInto::try_into).transpose()?,
             legal_hold: legal_hold(at("legal_hold"), message.legal_hold)?,
         },
+        replication: decode_boxed(message.replication)?,
     })
 }
 
@@ -313,12 +315,20 @@ impl From<&SettingChange> for proto::SettingChange {
                 policy: policy.as_ref().map(Into::into),
             }),
             SettingChange::Document { kind, document } => {
-                Kind::Document(setting_change::Document {
-                    kind: document_kind_number(*kind),
-                    text: document.as_ref().map(|document| document.text().clone()),
-                })
+                Kind::Document(document_change_message(*kind, document.as_ref()))
             }
             SettingChange::Quota(quota) => Kind::Quota((*quota).into()),
+            SettingChange::Feed(limits) => Kind::Feed(setting_change::Feed {
+                limits: limits.as_ref().map(Into::into),
+            }),
+            SettingChange::Subscribed {
+                kind,
+                document,
+                subscriptions,
+            } => Kind::Subscribed(setting_change::Subscribed {
+                document: Some(document_change_message(*kind, document.as_ref())),
+                subscriptions: encode_all(subscriptions),
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -338,16 +348,40 @@ impl TryFrom<proto::SettingChange> for SettingChange {
             Kind::Lock(lock) => Self::Lock(lock.try_into()?),
             Kind::Acl(acl) => Self::Acl(acl.try_into()?),
             Kind::Policy(change) => Self::Policy(change.policy.map(TryInto::try_into).transpose()?),
-            Kind::Document(change) => Self::Document {
-                kind: document_kind(at("kind"), change.kind)?,
-                document: change
-                    .text
-                    .map(|text| document(at("text"), text))
-                    .transpose()?,
-            },
+            Kind::Document(change) => {
+                let (kind, document) = document_change(change)?;
+                Self::Document { kind, document }
+            }
             Kind::Quota(quota) => Self::Quota(quota.into()),
+            Kind::Feed(change) => Self::Feed(change.limits.map(Into::into)),
+            Kind::Subscribed(change) => {
+                let (kind, document) = document_change(at("document").required(change.document)?)?;
+                Self::Subscribed {
+                    kind,
+                    document,
+                    subscriptions: decode_all(change.subscriptions)?,
+                }
+            }
         })
     }
+}
+
+fn document_change_message(
+    kind: DocumentKind,
+    document: Option<&Document>,
+) -> setting_change::Document {
+    setting_change::Document {
+        kind: document_kind_number(kind),
+        text: document.map(|document| document.text().clone()),
+    }
+}
+
+fn document_change(
+    message: setting_change::Document,
+) -> Result<(DocumentKind, Option<Document>), DecodeError> {
+    let at = |name| Field::new("SettingChange", name);
+    let text = message.text.map(|text| document(at("text"), text));
+    Ok((document_kind(at("kind"), message.kind)?, text.transpose()?))
 }
 
 impl From<&BucketSettings> for proto::BucketSettings {
@@ -365,6 +399,7 @@ impl From<&BucketSettings> for proto::BucketSettings {
             policy: settings.policy.as_ref().map(Into::into),
             documents: documents.collect(),
             quota: quota_message(settings.quota),
+            feed: settings.feed.as_ref().map(Into::into),
         }
     }
 }
@@ -390,6 +425,7 @@ impl TryFrom<proto::BucketSettings> for BucketSettings {
             policy: message.policy.map(TryInto::try_into).transpose()?,
             documents,
             quota: message.quota.unwrap_or_default().into(),
+            feed: message.feed.map(Into::into),
         })
     }
 }

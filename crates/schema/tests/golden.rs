@@ -15,6 +15,8 @@ mod maintenance;
 mod quota;
 #[path = "golden/version_6.rs"]
 mod version_6;
+#[path = "golden/version_8.rs"]
+mod version_8;
 
 use std::num::NonZeroU32;
 
@@ -40,7 +42,8 @@ use cairn_types::namespace::data::{
     WriteCondition,
 };
 use cairn_types::namespace::{
-    AccountMutation, Command, DataMutation, Mutation, MutationRequest, ResealedKey, RootMutation,
+    AccountMutation, Command, DataMutation, FEED_VERSION, Mutation, MutationRequest, ResealedKey,
+    RootMutation,
 };
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
 use cairn_types::settings::{
@@ -60,6 +63,7 @@ const RECORDED: &str = concat!(
     include_str!("golden/commands-v5.txt"),
     include_str!("golden/commands-v6.txt"),
     include_str!("golden/commands-v7.txt"),
+    include_str!("golden/commands-v8.txt"),
 );
 
 const BUCKET: BucketId = BucketId::new(0x0102_0304_0506);
@@ -115,12 +119,14 @@ fn recorded(name: &str) -> Option<Bytes> {
 }
 
 fn command(mutation: Mutation) -> Command {
+    let has_origin = mutation.min_apply_version() >= FEED_VERSION;
     Command {
         apply_version: 1,
         request: MutationRequest {
             request: RequestId::new(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff),
             id_created_at: Timestamp::from_millis(1_700_000_000_000),
             guard: None,
+            origin: has_origin.then(|| Box::new(version_8::origin())),
             mutation,
         },
         proposed: Timestamp::from_millis(1_700_000_000_123),
@@ -147,6 +153,7 @@ fn fixtures() -> Vec<(&'static str, Mutation)> {
     root.chain(data.map(|(name, mutation)| (name, Mutation::Data(mutation))))
         .chain(version_6::fixtures())
         .chain(quota::fixtures())
+        .chain(version_8::fixtures())
         .collect()
 }
 
@@ -503,6 +510,7 @@ fn version_fixtures() -> Vec<(&'static str, DataMutation)> {
                 ..ObjectHeaders::default()
             },
             settings: ObjectSettings {
+                replication: None,
                 owner: Some(account()),
                 acl: Some(acl()),
                 tags: tags.clone(),

@@ -8,9 +8,11 @@ use cairn_types::etag::ETag;
 use cairn_types::namespace::data::{
     LifecycleMutation, LifecycleQuery, LifecycleView, UploadInfo, UploadKey, WriteCondition,
 };
+use cairn_types::namespace::feed::{FeedMutation, FeedQuery, FeedView};
 use cairn_types::namespace::root::{BucketEntry, ClusterInfo};
 use cairn_types::namespace::{Mutation, MutationRequest, Query, Refusal, Reply, View};
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectVersion};
+use cairn_types::replication::ReplicationMutation;
 use proptest::prelude::{ProptestConfig, prop_assert_eq, proptest};
 use prost::Message;
 
@@ -63,6 +65,10 @@ round_trip_tests! {
     lifecycle_mutations_round_trip: LifecycleMutation, proto::LifecycleMutation, lifecycle_mutation;
     lifecycle_queries_round_trip: LifecycleQuery, proto::LifecycleQuery, lifecycle_query;
     lifecycle_views_round_trip: LifecycleView, proto::LifecycleView, lifecycle_view;
+    feed_mutations_round_trip: FeedMutation, proto::FeedMutation, feed_mutation;
+    feed_queries_round_trip: FeedQuery, proto::FeedQuery, feed_query;
+    feed_views_round_trip: FeedView, proto::FeedView, feed_view;
+    replication_mutations_round_trip: ReplicationMutation, proto::ReplicationMutation, replication_mutation;
     mutations_round_trip: Mutation, proto::Mutation, mutation;
     mutation_requests_round_trip: MutationRequest, proto::MutationRequest, mutation_request;
     replies_round_trip: Reply, proto::Reply, reply;

@@ -9,11 +9,13 @@ mod account;
 mod cluster;
 mod data;
 mod encryption;
+mod feed;
 mod identity;
 mod lifecycle;
 mod maintenance;
 mod object;
 mod quota;
+mod replication;
 mod root;
 mod settings;
 
@@ -38,6 +40,7 @@ pub use data::{
     write_condition,
 };
 pub use encryption::{cluster_key, encryption};
+pub use feed::{PLAIN_CHANGE_KINDS, feed_mutation, feed_query, feed_view};
 pub use lifecycle::{
     archive, lifecycle_mutation, lifecycle_query, lifecycle_view, remote_copy, restore_state,
 };
@@ -47,6 +50,7 @@ pub use object::{
     new_upload, object_checksum, object_headers, object_version, storage_class, version_id,
     versioning,
 };
+pub use replication::replication_mutation;
 pub use root::{bucket_entry, cluster_info, root_mutation, root_query, root_reply, root_view};
 pub use settings::{
     acl, bucket_lock, bucket_settings, initial_settings, legal_hold, object_settings, retention,
@@ -68,11 +72,13 @@ pub fn command() -> impl Strategy<Value = Command> {
 /// Generates mutation requests, about a third of them with a settings guard.
 pub fn mutation_request() -> impl Strategy<Value = MutationRequest> {
     let guard = option::weighted(0.3, settings_guard());
-    (any::<u128>(), timestamp(), guard, mutation()).prop_map(
-        |(request, id_created_at, guard, mutation)| MutationRequest {
+    let origin = option::weighted(0.3, feed::origin().prop_map(Box::new)).boxed();
+    (any::<u128>(), timestamp(), guard, origin, mutation()).prop_map(
+        |(request, id_created_at, guard, origin, mutation)| MutationRequest {
             request: RequestId::new(request),
             id_created_at,
             guard,
+            origin,
             mutation,
         },
     )
@@ -155,6 +161,8 @@ pub fn refusal() -> impl Strategy<Value = Refusal> {
         Just(Refusal::QuotaExceeded),
         quota::usage().prop_map(|growth| Refusal::OwnerQuotaExceeded { growth }),
         Just(Refusal::InvalidObjectState),
+        Just(Refusal::ReplicaConflict),
+        Just(Refusal::ReplicaFromFuture),
         account_refusal().prop_map(Refusal::Account),
         text().prop_map(|reason| Refusal::Malformed { reason }),
     ]

@@ -7,8 +7,9 @@ use cairn_rpc::proto::meta::{
     IdentityBarrierRequest, IdentityBarrierResponse, IdentityLease, InviteRequest, InviteResponse,
     LeaseIdentitiesResponse, MutateRequest, MutateResponse, QueryRequest, QueryResponse,
     RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest,
-    TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, WatchIdentitiesRequest,
-    WatchIdentitiesResponse, mutate_response, query_response,
+    TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, WatchFeedsRequest,
+    WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse, mutate_response,
+    query_response,
 };
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
@@ -113,6 +114,13 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
         &self,
         _: Request<IdentityBarrierRequest>,
     ) -> Result<Response<IdentityBarrierResponse>, Status> {
+        Err(unimplemented())
+    }
+
+    async fn watch_feeds(
+        &self,
+        _: Request<WatchFeedsRequest>,
+    ) -> Result<Response<WatchFeedsResponse>, Status> {
         Err(unimplemented())
     }
 

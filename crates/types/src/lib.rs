@@ -16,6 +16,7 @@ pub mod name;
 pub mod namespace;
 pub mod object;
 pub mod outcome;
+pub mod replication;
 pub mod settings;
 pub mod storage_class;
 pub mod tag;

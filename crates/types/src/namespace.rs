@@ -7,6 +7,7 @@
 pub mod account;
 mod apply_version;
 pub mod data;
+pub mod feed;
 pub mod identity;
 pub mod maintenance;
 pub mod quota;
@@ -18,7 +19,8 @@ use crate::time::Timestamp;
 
 pub use account::{AccountMutation, AccountRefusal, ResealedKey};
 pub use apply_version::{
-    APPLY_VERSION, ENCRYPTION_VERSION, IDENTITY_VERSION, LIFECYCLE_VERSION, MAINTENANCE_VERSION,
+    APPLY_VERSION, ENCRYPTION_VERSION, FEED_VERSION, IDENTITY_VERSION, LIFECYCLE_VERSION,
+    MAINTENANCE_VERSION,
 };
 pub use data::{DataMutation, DataQuery, DataReply, DataView};
 pub use maintenance::{Control, MaintenanceMutation, WorkRecord};
@@ -75,6 +77,8 @@ pub struct MutationRequest {
     pub id_created_at: Timestamp,
     /// Epoch of the bucket settings that the request depends on, if any. Always `None` for the root group.
     pub guard: Option<SettingsGuard>,
+    /// S3 request behind the mutation, for the change feed; `None` while the bucket has no feed.
+    pub origin: Option<Box<feed::Origin>>,
     /// Change to apply.
     pub mutation: Mutation,
 }

@@ -9,6 +9,8 @@ use crate::account::CanonicalId;
 use crate::acl::Acl;
 use crate::id::Epoch;
 use crate::lock::{BucketLock, ObjectLock};
+use crate::namespace::feed::{FeedLimits, Subscription};
+use crate::replication::ReplicationState;
 use crate::tag::Tags;
 use crate::version::Versioning;
 
@@ -94,6 +96,8 @@ pub struct BucketSettings {
     pub documents: BTreeMap<DocumentKind, Document>,
     /// Limits on the number of bytes and objects in the bucket.
     pub quota: Quota,
+    /// Limits of the change feed, which keep it on without consumers; `None` if none were set.
+    pub feed: Option<FeedLimits>,
 }
 
 /// Settings sent with the request that creates a bucket.
@@ -134,6 +138,17 @@ pub enum SettingChange {
     },
     /// Replaces the quota. The new limits may be lower than the bucket's current usage.
     Quota(Quota),
+    /// Replaces the limits of the change feed; `None` removes them.
+    Feed(Option<FeedLimits>),
+    /// Replaces a document for notifications, replication or logging, together with its consumers.
+    Subscribed {
+        /// Type of the document to replace.
+        kind: DocumentKind,
+        /// New document; `None` removes it.
+        document: Option<Document>,
+        /// All consumers that the document calls for.
+        subscriptions: Vec<Subscription>,
+    },
 }
 
 /// Settings of an object version. An upload also has them, for the version that it will create. All settings
@@ -148,6 +163,8 @@ pub struct ObjectSettings {
     pub tags: Tags,
     /// Retention and legal hold.
     pub lock: ObjectLock,
+    /// Replication state; `None` if replication has never concerned the version.
+    pub replication: Option<Box<ReplicationState>>,
 }
 
 impl Document {
@@ -199,6 +216,14 @@ impl Quota {
 impl BucketSettings {
     /// Epoch of the settings of a new bucket.
     pub const FIRST_EPOCH: Epoch = Epoch::new(1);
+
+    /// Whether the bucket has limits for its change feed, or a document that may have consumers of it.
+    pub fn has_change_feed(&self) -> bool {
+        use DocumentKind::{Logging, Notification, Replication};
+        let mut kinds = self.documents.keys();
+        self.feed.is_some()
+            || kinds.any(|kind| matches!(kind, Logging | Notification | Replication))
+    }
 }
 
 impl From<InitialSettings> for BucketSettings {
@@ -220,6 +245,7 @@ impl From<InitialSettings> for BucketSettings {
                 .filter_map(|(kind, document)| Some((kind, document?)))
                 .collect(),
             quota: Quota::default(),
+            feed: None,
         }
     }
 }

@@ -69,6 +69,8 @@ impl From<&Refusal> for proto::Refusal {
             Refusal::QuotaExceeded => Kind::QuotaExceeded(Empty {}),
             Refusal::OwnerQuotaExceeded { growth } => Kind::OwnerQuotaExceeded((*growth).into()),
             Refusal::InvalidObjectState => Kind::InvalidObjectState(Empty {}),
+            Refusal::ReplicaConflict => Kind::ReplicaConflict(Empty {}),
+            Refusal::ReplicaFromFuture => Kind::ReplicaFromFuture(Empty {}),
             Refusal::Account(refusal) => Kind::Account(account_refusal_message(*refusal).into()),
             Refusal::Malformed { reason } => Kind::Malformed(Reason {
                 reason: reason.clone(),
@@ -138,6 +140,8 @@ impl TryFrom<proto::Refusal> for Refusal {
                     growth: growth.into(),
                 },
                 Kind::InvalidObjectState(Empty {}) => Self::InvalidObjectState,
+                Kind::ReplicaConflict(Empty {}) => Self::ReplicaConflict,
+                Kind::ReplicaFromFuture(Empty {}) => Self::ReplicaFromFuture,
                 Kind::Account(number) => {
                     Self::Account(account_refusal(Field::new("Refusal", "account"), number)?)
                 }

@@ -2,7 +2,7 @@
 
 use cairn_types::namespace::{AccountMutation, DataMutation, Mutation, RootMutation};
 
-pub(super) const KINDS: [&str; 51] = [
+pub(super) const KINDS: [&str; 53] = [
     "genesis",
     "register_storage",
     "retire_storage",
@@ -54,6 +54,8 @@ pub(super) const KINDS: [&str; 51] = [
     "identity",
     "put_ledger",
     "set_allowance",
+    "feed",
+    "replication",
 ];
 
 /// Returns the mutation's name as listed in `KINDS`. The match is exhaustive, so adding a kind of mutation
@@ -116,6 +118,8 @@ pub(super) fn kind(mutation: &Mutation) -> &'static str {
             DataMutation::ResealDataKeys(_) => "reseal_data_keys",
             DataMutation::Lifecycle(_) => "lifecycle",
             DataMutation::SetAllowance(_) => "set_allowance",
+            DataMutation::Feed(_) => "feed",
+            DataMutation::Replication(_) => "replication",
         },
     }
 }

@@ -16,13 +16,14 @@ use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
 use super::encryption::{listed_data_key, resealed_data_key};
 use super::object::{new_content, part_number};
 use super::quota::{allowance_change, share};
+use super::replication::replication_state;
 use super::{
     acl, blob_entry, blob_id, bucket_id, bucket_name, bucket_settings, canonical_id, checksum,
-    checksum_spec, epoch, etag, extent, initial_settings, legal_hold, lifecycle_mutation,
-    lifecycle_query, lifecycle_view, named_version, new_object, new_part, new_upload,
-    object_checksum, object_headers, object_key, object_settings, object_version, restore_state,
-    retention, setting_change, storage_class, tags, text, timestamp, upload_id, version_id,
-    versioning,
+    checksum_spec, epoch, etag, extent, feed_mutation, feed_query, feed_view, initial_settings,
+    legal_hold, lifecycle_mutation, lifecycle_query, lifecycle_view, named_version, new_object,
+    new_part, new_upload, object_checksum, object_headers, object_key, object_settings,
+    object_version, replication_mutation, restore_state, retention, setting_change, storage_class,
+    tags, text, timestamp, upload_id, version_id, versioning,
 };
 
 /// Generates write conditions of every variant.
@@ -55,6 +56,8 @@ pub fn data_mutation() -> impl Strategy<Value = DataMutation> {
         1 => vec(resealed_data_key(), 0..3).prop_map(DataMutation::ResealDataKeys),
         8 => lifecycle_mutation().prop_map(DataMutation::Lifecycle),
         1 => allowance_change().prop_map(DataMutation::SetAllowance),
+        2 => feed_mutation().prop_map(DataMutation::Feed),
+        2 => replication_mutation().prop_map(DataMutation::Replication),
     ]
 }
 
@@ -274,6 +277,7 @@ pub fn data_reply() -> impl Strategy<Value = DataReply> {
         vec(blob_id(), 0..4).prop_map(DataReply::Condemned),
         vec(any::<bool>(), 0..4).prop_map(DataReply::Decided),
         restore_state().prop_map(DataReply::RestoreRequested),
+        any::<u64>().prop_map(|revision| DataReply::Saved { revision }),
     ]
 }
 
@@ -322,6 +326,7 @@ pub fn data_query() -> impl Strategy<Value = DataQuery> {
             .prop_map(|(bucket, from)| DataQuery::DataKeys { bucket, from }),
         lifecycle_query().prop_map(DataQuery::Lifecycle),
         canonical_id().prop_map(DataQuery::Share),
+        feed_query().prop_map(DataQuery::Feed),
     ]
 }
 
@@ -443,6 +448,7 @@ pub fn data_view() -> impl Strategy<Value = DataView> {
             .prop_map(|(entries, next)| DataView::DataKeys { entries, next }),
         lifecycle_view().prop_map(DataView::Lifecycle),
         share().prop_map(DataView::Share),
+        feed_view().prop_map(DataView::Feed),
     ]
 }
 
@@ -496,16 +502,20 @@ fn listed_version() -> impl Strategy<Value = ListedVersion> {
         timestamp(),
         option::of(canonical_id()),
         option::of(content),
+        replication_state(),
     )
         .prop_map(
-            |(key, version, [is_null, is_latest], last_modified, owner, object)| ListedVersion {
-                key,
-                version,
-                is_null,
-                is_latest,
-                last_modified,
-                owner,
-                object,
+            |(key, version, [is_null, is_latest], last_modified, owner, object, replication)| {
+                ListedVersion {
+                    key,
+                    version,
+                    is_null,
+                    is_latest,
+                    last_modified,
+                    owner,
+                    object,
+                    replication,
+                }
             },
         )
 }

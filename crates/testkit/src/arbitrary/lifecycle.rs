@@ -10,6 +10,7 @@ use proptest::option;
 use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
 
 use super::object::new_content;
+use super::replication::replication_state;
 use super::{
     bucket_id, object_key, object_settings, storage_class, tags, timestamp, upload_id, version_id,
     version_target,
@@ -173,14 +174,22 @@ fn scheduled_key() -> BoxedStrategy<ScheduledKey> {
 
 fn key_history() -> BoxedStrategy<KeyHistory> {
     let object = option::of(object_summary());
-    let version = (version_id(), any::<bool>(), timestamp(), object).prop_map(
-        |(version, is_null, last_modified, object)| VersionSummary {
-            version,
-            is_null,
-            last_modified,
-            object,
-        },
-    );
+    let version = (
+        version_id(),
+        any::<bool>(),
+        timestamp(),
+        object,
+        replication_state(),
+    )
+        .prop_map(
+            |(version, is_null, last_modified, object, replication)| VersionSummary {
+                version,
+                is_null,
+                last_modified,
+                object,
+                replication,
+            },
+        );
     let uploads = vec((upload_id(), timestamp()), 0..3);
     (any::<u64>(), vec(version, 0..3), any::<bool>(), uploads)
         .prop_map(|(stamp, versions, has_more_versions, uploads)| KeyHistory {

@@ -17,6 +17,8 @@ use proptest::option;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use proptest::sample::select;
 
+use super::feed::{feed_limits, subscription};
+use super::replication::replication_state;
 use super::{canonical_id, epoch, text, timestamp, versioning};
 
 /// Generates ACLs with up to three grants.
@@ -73,16 +75,20 @@ pub fn object_settings() -> impl Strategy<Value = ObjectSettings> {
         tags(),
         option::of(retention()),
         option::of(legal_hold()),
+        replication_state(),
     )
-        .prop_map(|(owner, acl, tags, retention, legal_hold)| ObjectSettings {
-            owner,
-            acl,
-            tags,
-            lock: ObjectLock {
-                retention,
-                legal_hold,
+        .prop_map(
+            |(owner, acl, tags, retention, legal_hold, replication)| ObjectSettings {
+                owner,
+                acl,
+                tags,
+                lock: ObjectLock {
+                    retention,
+                    legal_hold,
+                },
+                replication,
             },
-        });
+        );
     prop_oneof![2 => Just(ObjectSettings::default()), 1 => some]
 }
 
@@ -104,6 +110,14 @@ pub fn initial_settings() -> impl Strategy<Value = InitialSettings> {
 
 /// Generates changes of one bucket setting.
 pub fn setting_change() -> impl Strategy<Value = SettingChange> {
+    let subscriptions = vec(subscription(), 0..3);
+    let subscribed = (document_kind(), option::of(document()), subscriptions).prop_map(
+        |(kind, document, subscriptions)| SettingChange::Subscribed {
+            kind,
+            document,
+            subscriptions,
+        },
+    );
     let document = (document_kind(), option::of(document()));
     prop_oneof![
         versioning().prop_map(SettingChange::Versioning),
@@ -112,6 +126,8 @@ pub fn setting_change() -> impl Strategy<Value = SettingChange> {
         option::of(bucket_policy()).prop_map(SettingChange::Policy),
         document.prop_map(|(kind, document)| SettingChange::Document { kind, document }),
         quota().prop_map(SettingChange::Quota),
+        option::of(feed_limits()).prop_map(SettingChange::Feed),
+        subscribed.boxed(),
     ]
 }
 
@@ -125,9 +141,10 @@ pub fn bucket_settings() -> impl Strategy<Value = BucketSettings> {
         option::of(bucket_policy()),
         btree_map(document_kind(), document(), 0..4),
         quota(),
+        option::of(feed_limits()),
     )
         .prop_map(
-            |(epoch, versioning, lock, acl, policy, documents, quota)| BucketSettings {
+            |(epoch, versioning, lock, acl, policy, documents, quota, feed)| BucketSettings {
                 epoch,
                 versioning,
                 lock,
@@ -135,6 +152,7 @@ pub fn bucket_settings() -> impl Strategy<Value = BucketSettings> {
                 policy,
                 documents,
                 quota,
+                feed,
             },
         )
 }

@@ -29,10 +29,12 @@ use crate::storage_class::StorageClass;
 /// Version 7 adds identity records, the roots of accounts, the list of recently changed accounts, the quotas of
 /// owners, and limits on requests per second.
 ///
+/// Version 8 adds feeds with their consumers, replicas, and version ids that are ordered by time.
+///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
 /// versions. For example, a stored quota also limits a command of version 2.
-pub const APPLY_VERSION: u32 = 7;
+pub const APPLY_VERSION: u32 = 8;
 
 /// Apply version that introduced the maintenance state. Once it is active, every process supports repair.
 pub const MAINTENANCE_VERSION: u32 = 5;
@@ -46,12 +48,18 @@ pub const LIFECYCLE_VERSION: u32 = 6;
 /// Apply version that introduced identity records.
 pub const IDENTITY_VERSION: u32 = 7;
 
+/// Apply version that introduced feeds and replication.
+pub const FEED_VERSION: u32 = 8;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///
     /// `OpenBucket` needs no check, because its settings come from a `ReserveBucket` that the cluster has
     /// already accepted.
     pub fn min_apply_version(&self) -> u32 {
+        if matches!(self, Self::Data(mutation) if needs_version_8(mutation)) {
+            return FEED_VERSION;
+        }
         if uses_new_quotas(self) {
             return IDENTITY_VERSION;
         }
@@ -89,6 +97,20 @@ impl Mutation {
             Self::Data(mutation) => needs_version_2(mutation),
         };
         if needs_version_2 { 2 } else { 1 }
+    }
+}
+
+fn needs_version_8(mutation: &DataMutation) -> bool {
+    match mutation {
+        DataMutation::Feed(_)
+        | DataMutation::Replication(_)
+        | DataMutation::ChangeSettings {
+            change: SettingChange::Feed(_) | SettingChange::Subscribed { .. },
+            ..
+        } => true,
+        DataMutation::PutObject { object, .. } => object.settings.replication.is_some(),
+        DataMutation::CreateUpload { upload, .. } => upload.settings.replication.is_some(),
+        _ => false,
     }
 }
 

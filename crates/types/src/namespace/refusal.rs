@@ -146,6 +146,12 @@ pub enum Refusal {
     /// The version is not archived, or its restore is in another state than the request needs.
     #[error("the state of the version in the cold tier does not allow the change")]
     InvalidObjectState,
+    /// Another version of the key has the order of the replica's id.
+    #[error("another version of the key has the same place in the order of versions")]
+    ReplicaConflict,
+    /// The id or a time of a replica is far ahead of the group's clock.
+    #[error("the version id or time of the replica is too far in the future")]
+    ReplicaFromFuture,
     /// A change of an account or an access key was refused.
     #[error(transparent)]
     Account(#[from] AccountRefusal),

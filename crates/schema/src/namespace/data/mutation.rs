@@ -113,6 +113,8 @@ impl From<&DataMutation> for proto::DataMutation {
             }),
             DataMutation::SetAllowance(change) => Kind::SetAllowance(change.into()),
             DataMutation::Lifecycle(change) => Kind::Lifecycle(change.into()),
+            DataMutation::Feed(change) => Kind::Feed(change.into()),
+            DataMutation::Replication(change) => Kind::Replication(change.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -316,6 +318,8 @@ impl TryFrom<proto::DataMutation> for DataMutation {
             Kind::ResealDataKeys(reseal) => Ok(Self::ResealDataKeys(decode_all(reseal.keys)?)),
             Kind::SetAllowance(change) => Ok(Self::SetAllowance(change.try_into()?)),
             Kind::Lifecycle(change) => Ok(Self::Lifecycle(change.try_into()?)),
+            Kind::Feed(change) => Ok(Self::Feed(change.try_into()?)),
+            Kind::Replication(change) => Ok(Self::Replication(change.try_into()?)),
         }
     }
 }

@@ -167,6 +167,7 @@ impl From<&DataQuery> for proto::DataQuery {
             }),
             DataQuery::Share(owner) => Kind::ShareOwner(owner.as_str().to_owned()),
             DataQuery::Lifecycle(query) => Kind::Lifecycle(query.into()),
+            DataQuery::Feed(query) => Kind::Feed(query.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -257,6 +258,7 @@ impl TryFrom<proto::DataQuery> for DataQuery {
                     Self::Share(Field::new("DataQuery", "share_owner").canonical_id(&owner)?)
                 }
                 Kind::Lifecycle(query) => Self::Lifecycle(query.try_into()?),
+                Kind::Feed(query) => Self::Feed(query.try_into()?),
             },
         )
     }

@@ -148,6 +148,7 @@ impl From<&DataReply> for proto::DataReply {
                 applied: applied.clone(),
             }),
             DataReply::RestoreRequested(before) => Kind::RestoreRequested(before.into()),
+            DataReply::Saved { revision } => Kind::SavedRevision(*revision),
         };
         Self { kind: Some(kind) }
     }
@@ -191,6 +192,7 @@ impl TryFrom<proto::DataReply> for DataReply {
                 Kind::Condemned(blobs) => Self::Condemned(blobs.try_into()?),
                 Kind::Decided(Decided { applied }) => Self::Decided(applied),
                 Kind::RestoreRequested(before) => Self::RestoreRequested(before.try_into()?),
+                Kind::SavedRevision(revision) => Self::Saved { revision },
             },
         )
     }

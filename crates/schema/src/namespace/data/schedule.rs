@@ -8,7 +8,9 @@ use cairn_types::namespace::data::{
 };
 use cairn_types::time::Timestamp;
 
-use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
+use crate::field::{
+    DecodeError, Field, bits_128, decode_all, decode_boxed, encode_all, encode_boxed,
+};
 use crate::object::{storage_class, storage_class_number, version_id, version_id_bytes};
 use crate::proto;
 use crate::proto::Empty;
@@ -189,6 +191,7 @@ impl From<&VersionSummary> for proto::VersionSummary {
             is_null: summary.is_null,
             last_modified_ms: summary.last_modified.as_millis(),
             object: summary.object.as_ref().map(Into::into),
+            replication: encode_boxed(summary.replication.as_deref()),
         }
     }
 }
@@ -202,6 +205,7 @@ impl TryFrom<proto::VersionSummary> for VersionSummary {
             is_null: message.is_null,
             last_modified: Timestamp::from_millis(message.last_modified_ms),
             object: message.object.map(TryInto::try_into).transpose()?,
+            replication: decode_boxed(message.replication)?,
         })
     }
 }

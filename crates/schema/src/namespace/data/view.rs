@@ -93,6 +93,7 @@ impl From<&DataView> for proto::DataView {
             }),
             DataView::Share(share) => Kind::Share(share.into()),
             DataView::Lifecycle(view) => Kind::Lifecycle(view.into()),
+            DataView::Feed(view) => Kind::Feed(view.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -141,6 +142,7 @@ impl TryFrom<proto::DataView> for DataView {
             }),
             Kind::Share(share) => Ok(Self::Share(share.try_into()?)),
             Kind::Lifecycle(view) => Ok(Self::Lifecycle(view.try_into()?)),
+            Kind::Feed(view) => Ok(Self::Feed(view.try_into()?)),
         }
     }
 }

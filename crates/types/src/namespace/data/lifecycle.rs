@@ -17,6 +17,7 @@ use crate::id::{BucketId, UploadId, VersionId};
 use crate::lock::ObjectLock;
 use crate::name::ObjectKey;
 use crate::object::Content;
+use crate::replication::ReplicationState;
 use crate::storage_class::StorageClass;
 use crate::tag::Tags;
 use crate::time::Timestamp;
@@ -230,6 +231,8 @@ pub struct VersionSummary {
     pub last_modified: Timestamp,
     /// Attributes of the object; `None` for a delete marker.
     pub object: Option<ObjectSummary>,
+    /// Replication state; `None` if replication has never concerned the version.
+    pub replication: Option<Box<ReplicationState>>,
 }
 
 /// Attributes of an object that lifecycle rules depend on.

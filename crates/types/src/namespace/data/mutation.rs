@@ -9,8 +9,10 @@ use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Epoch, UploadId, VersionId};
 use crate::lock::{LegalHold, Retention};
 use crate::name::{BucketName, ObjectKey};
+use crate::namespace::feed::FeedMutation;
 use crate::namespace::quota::AllowanceChange;
 use crate::object::{Extent, NewObject, NewPart, NewUpload};
+use crate::replication::ReplicationMutation;
 use crate::settings::{InitialSettings, SettingChange};
 use crate::tag::Tags;
 use crate::time::Timestamp;
@@ -353,6 +355,10 @@ pub enum DataMutation {
     Lifecycle(LifecycleMutation),
     /// Changes the share of an owner. Refused with `PreconditionFailed` if the share has a newer revision.
     SetAllowance(AllowanceChange),
+    /// Extends a feed, or changes its consumers.
+    Feed(FeedMutation),
+    /// Applies a change from another bucket, or records copies.
+    Replication(ReplicationMutation),
 }
 
 /// Committed version, as reported to the client that wrote it.
@@ -448,4 +454,9 @@ pub enum DataReply {
     Decided(Vec<bool>),
     /// State of the temporary copy before the request for a restore.
     RestoreRequested(RestoreState),
+    /// The progress of a consumer was saved.
+    Saved {
+        /// New revision of the consumer.
+        revision: u64,
+    },
 }

@@ -6,6 +6,7 @@ use super::{FreedBlob, LifecycleQuery, UploadKey};
 use crate::account::CanonicalId;
 use crate::id::{BlobId, BucketId, UploadId};
 use crate::name::ObjectKey;
+use crate::namespace::feed::FeedQuery;
 use crate::version::NamedVersion;
 
 /// Request that reads a data group's state.
@@ -133,6 +134,8 @@ pub enum DataQuery {
     Lifecycle(LifecycleQuery),
     /// Returns the usage and allowance of an owner in this group.
     Share(CanonicalId),
+    /// Reads feeds or their consumers.
+    Feed(FeedQuery),
 }
 
 /// Query for a page of objects.

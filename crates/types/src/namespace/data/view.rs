@@ -8,8 +8,10 @@ use crate::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Order, UploadId, VersionId};
 use crate::name::ObjectKey;
+use crate::namespace::feed::FeedView;
 use crate::namespace::quota::Share;
 use crate::object::{Content, Extent, ObjectHeaders, ObjectVersion};
+use crate::replication::ReplicationState;
 use crate::settings::{BucketSettings, ObjectSettings};
 use crate::storage_class::StorageClass;
 use crate::time::Timestamp;
@@ -51,6 +53,8 @@ pub struct ListedVersion {
     pub owner: Option<CanonicalId>,
     /// Size, ETag and checksum; `None` for a delete marker.
     pub object: Option<ListedContent>,
+    /// Replication state; `None` if replication has never concerned the version.
+    pub replication: Option<Box<ReplicationState>>,
 }
 
 /// Size, ETag and checksum of a listed version.
@@ -309,4 +313,6 @@ pub enum DataView {
     Lifecycle(LifecycleView),
     /// Usage and allowance of an owner.
     Share(Share),
+    /// Entries or consumers of feeds.
+    Feed(FeedView),
 }

@@ -7,7 +7,7 @@ use cairn_types::namespace::data::{
 };
 use cairn_types::time::Timestamp;
 
-use crate::field::{DecodeError, Field, bits_128};
+use crate::field::{DecodeError, Field, bits_128, decode_boxed, encode_boxed};
 use crate::object::{
     storage_class, storage_class_number, upload_condition, upload_condition_message, version_id,
     version_id_bytes,
@@ -57,6 +57,7 @@ impl From<&ListedVersion> for proto::ListedVersion {
             is_latest: row.is_latest,
             last_modified_ms: row.last_modified.as_millis(),
             object: row.object.as_ref().map(Into::into),
+            replication: encode_boxed(row.replication.as_deref()),
             owner: canonical_id_text(row.owner.as_ref()),
         }
     }
@@ -75,6 +76,7 @@ impl TryFrom<proto::ListedVersion> for ListedVersion {
             last_modified: Timestamp::from_millis(message.last_modified_ms),
             owner: optional_canonical_id(at("owner"), message.owner.as_deref())?,
             object: message.object.map(TryInto::try_into).transpose()?,
+            replication: decode_boxed(message.replication)?,
         })
     }
 }

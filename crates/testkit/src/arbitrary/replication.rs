@@ -1,0 +1,93 @@
+//! Strategies for replication states and mutations.
+
+use cairn_types::lock::ObjectLock;
+use cairn_types::replication::{
+    CopyState, RecordedCopy, Replica, ReplicatedChange, ReplicationMutation, ReplicationState,
+};
+use proptest::collection::vec;
+use proptest::option;
+use proptest::prelude::{BoxedStrategy, Strategy, any, prop_compose, prop_oneof};
+
+use super::{
+    bucket_id, canonical_id, etag, legal_hold, object_key, retention, tags, text, timestamp,
+    version_id,
+};
+
+/// Generates mutations for replication.
+pub fn replication_mutation() -> BoxedStrategy<ReplicationMutation> {
+    let apply = (bucket_id(), object_key(), version_id(), replicated_change()).prop_map(
+        |(bucket, key, version, change)| ReplicationMutation::Apply {
+            bucket,
+            key,
+            version,
+            change,
+        },
+    );
+    let copy =
+        (object_key(), version_id(), copy_state()).prop_map(|(key, version, state)| RecordedCopy {
+            key,
+            version,
+            state,
+        });
+    let record = (bucket_id(), vec(copy, 0..3))
+        .prop_map(|(bucket, copies)| ReplicationMutation::RecordCopies { bucket, copies });
+    prop_oneof![3 => apply, 1 => record].boxed()
+}
+
+pub(super) fn replication_state() -> BoxedStrategy<Option<Box<ReplicationState>>> {
+    let replica = (version_id(), timestamp(), option::of(etag())).prop_map(
+        |(version, last_modified, etag)| Replica {
+            version,
+            last_modified,
+            etag,
+        },
+    );
+    let copies = vec(copy_state(), 0..3);
+    let state = (option::of(replica), any::<u64>(), timestamp(), copies).prop_map(
+        |(replica, change, settings_changed, copies)| ReplicationState {
+            replica,
+            change,
+            settings_changed,
+            copies,
+        },
+    );
+    option::weighted(0.2, state.prop_map(Box::new)).boxed()
+}
+
+prop_compose! {
+    pub(super) fn copy_state()(
+        destination in text(),
+        change in any::<u64>(),
+        foreign_version in option::of(text()),
+        failure in option::of(text()),
+    ) -> CopyState {
+        CopyState { destination, change, foreign_version, failure }
+    }
+}
+
+fn replicated_change() -> BoxedStrategy<ReplicatedChange> {
+    let marker = (timestamp(), option::of(canonical_id())).prop_map(|(last_modified, owner)| {
+        ReplicatedChange::Marker {
+            last_modified,
+            owner,
+        }
+    });
+    let delete =
+        any::<bool>().prop_map(|bypass_governance| ReplicatedChange::Delete { bypass_governance });
+    let lock =
+        (option::of(retention()), option::of(legal_hold())).prop_map(|(retention, legal_hold)| {
+            ObjectLock {
+                retention,
+                legal_hold,
+            }
+        });
+    let settings = (timestamp(), tags(), option::of(lock), any::<bool>()).prop_map(
+        |(changed, tags, lock, bypass_governance)| ReplicatedChange::Settings {
+            changed,
+            tags,
+            lock,
+            bypass_governance,
+        },
+    );
+    prop_oneof![marker, delete, settings].boxed()
+}
