@@ -41,6 +41,7 @@ use std::time::Duration;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
+use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::root::{BucketEntry, BucketState, ClusterInfo};
 use cairn_types::namespace::{
     DataQuery, DataView, Refusal, RootMutation, RootQuery, RootReply, RootView, SettingsGuard,
@@ -65,6 +66,8 @@ pub struct Buckets {
     /// Settings guard that is sent with requests on a bucket's content and settings. Steps that create or
     /// delete a bucket are sent without a guard.
     guard: Option<SettingsGuard>,
+    /// Origin that is sent with the same requests as the guard.
+    origin: Option<Arc<Origin>>,
     /// Cached directory entries of active buckets. The absence of a bucket is never cached.
     cache: Arc<Mutex<HashMap<BucketName, Arc<BucketEntry>>>>,
 }
@@ -84,6 +87,7 @@ impl Buckets {
         Self {
             meta,
             guard: None,
+            origin: None,
             cache: Arc::default(),
         }
     }
@@ -98,6 +102,15 @@ impl Buckets {
     pub fn guarded(&self, guard: SettingsGuard) -> Self {
         Self {
             guard: Some(guard),
+            ..self.clone()
+        }
+    }
+
+    /// Returns this client with the S3 request that the change feed records as the cause of its mutations.
+    #[must_use]
+    pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
+        Self {
+            origin: Some(origin),
             ..self.clone()
         }
     }
@@ -127,7 +140,9 @@ impl Buckets {
     /// Returns the metadata client with this client's settings guard. Use it to access a bucket's content and
     /// settings.
     pub(crate) fn guarded_meta(&self) -> MetaClient {
-        self.meta.guarded(self.guard)
+        self.meta
+            .guarded(self.guard)
+            .with_origin(self.origin.clone())
     }
 
     /// Returns the bucket of this name, from the cache if possible.

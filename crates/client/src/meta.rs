@@ -7,6 +7,7 @@ mod leases;
 mod nodes;
 mod tokens;
 mod typed;
+mod watch;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,6 +25,7 @@ use cairn_rpc::tls::NodeName;
 use cairn_runtime::{SharedClock, random};
 use cairn_types::cluster::Topology;
 use cairn_types::id::{GroupId, NodeId, RequestId};
+use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::{
     Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, View,
 };
@@ -77,6 +79,7 @@ impl<T> Indexed<T> {
 pub struct MetaClient {
     shared: Arc<SharedMetaClient>,
     guard: Option<SettingsGuard>,
+    origin: Option<Arc<Origin>>,
     /// Deadline on the monotonic clock. `None`: only the request timeout applies.
     deadline: Option<Duration>,
 }
@@ -155,6 +158,7 @@ impl MetaClient {
         );
         Self {
             guard: None,
+            origin: None,
             deadline: None,
             shared: Arc::new(SharedMetaClient {
                 caller,
@@ -177,6 +181,11 @@ impl MetaClient {
             guard,
             ..self.clone()
         }
+    }
+
+    /// Returns this client with the origin that it sends with each mutation.
+    pub(crate) fn with_origin(self, origin: Option<Arc<Origin>>) -> Self {
+        Self { origin, ..self }
     }
 
     /// Returns this client with a deadline for its mutations and queries, on the monotonic clock of
@@ -303,6 +312,7 @@ impl MetaClient {
             request: RequestId::new(random::u128()),
             id_created_at: self.shared.clock.now(),
             guard: self.guard.filter(|_| group != GroupId::ROOT),
+            origin: self.origin.as_deref().cloned().map(Box::new),
             mutation,
         };
         let message = |request: &MutationRequest, is_unapplied| MutateRequest {

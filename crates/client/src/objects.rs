@@ -9,6 +9,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
     Committed, DeleteTarget, Deleted, ListObjects, ListedObject, WriteCondition, extents,
 };
+use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, SettingsGuard};
 use cairn_types::object::{Content, NewObject, ObjectVersion};
@@ -48,6 +49,12 @@ impl Objects {
     #[must_use]
     pub fn guarded(&self, guard: SettingsGuard) -> Self {
         Self::new(self.buckets.guarded(guard))
+    }
+
+    /// Returns this client with an origin for its mutations: see `Buckets::with_origin`.
+    #[must_use]
+    pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
+        Self::new(self.buckets.with_origin(origin))
     }
 
     /// Returns this client with a deadline for its requests: see `MetaClient::with_deadline`.

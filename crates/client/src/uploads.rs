@@ -10,6 +10,7 @@ use cairn_types::namespace::data::{
     Committed, CompletedPart, ListUploads, ListedPart, ListedUpload, PartContent, UploadInfo,
     UploadKey, WriteCondition,
 };
+use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataReply, DataView, Refusal, SettingsGuard,
@@ -90,6 +91,12 @@ impl Uploads {
     #[must_use]
     pub fn unguarded(&self) -> Self {
         Self::new(self.buckets.unguarded())
+    }
+
+    /// Returns this client with an origin for its mutations: see `Buckets::with_origin`.
+    #[must_use]
+    pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
+        Self::new(self.buckets.with_origin(origin))
     }
 
     /// Returns this client with a deadline for its requests: see `MetaClient::with_deadline`.

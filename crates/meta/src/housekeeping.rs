@@ -130,6 +130,7 @@ pub(crate) async fn expire_records(node: &Node, group: &Group) -> Result<(), Str
             request: RequestId::new(cairn_runtime::random::u128()),
             id_created_at: now,
             guard: None,
+            origin: None,
             mutation: Mutation::Data(DataMutation::RunCleanup),
         };
         match node.propose(group, request).await {

@@ -241,6 +241,7 @@ impl Meta {
             request: RequestId::new(cairn_runtime::random::u128()),
             id_created_at: self.node.clock().now(),
             guard: None,
+            origin: None,
             mutation: Mutation::Root(genesis),
         };
         loop {

@@ -280,6 +280,7 @@ fn edit_rows(
         let mut overlay = Overlay::new(&view);
         cairn_catalog::restore_shares(&mut overlay, group, &root.latest())
             .map_err(io::Error::other)?;
+        cairn_catalog::restore_feeds(&mut overlay, now).map_err(io::Error::other)?;
         tables.write(overlay.into_writes(), tables.applied())?;
     }
     let record = |name: &str, value: String| MaintenanceMutation::PutWorkRecord {
@@ -305,6 +306,7 @@ fn execute(tables: &Tables, mutation: Mutation, now: Timestamp) -> io::Result<Re
             request: RequestId::new(random::u128()),
             id_created_at: now,
             guard: None,
+            origin: None,
             mutation,
         },
         proposed: now,

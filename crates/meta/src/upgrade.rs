@@ -185,6 +185,7 @@ async fn propose(node: &Node, root: &Group, version: u32) -> bool {
         request: RequestId::new(cairn_runtime::random::u128()),
         id_created_at: node.clock().now(),
         guard: None,
+        origin: None,
         mutation: Mutation::Root(RootMutation::ActivateApplyVersion { version }),
     };
     matches!(node.propose(root, request).await, Ok((_, Ok(_))))

@@ -65,7 +65,8 @@ impl MetaClient {
             let version = version.ok_or_else(|| Status::internal("the reply has no version"))?;
             Ok(Response::new(RegisteredLease { id, node, version }))
         };
-        self.call_root_leader(message(id, published), renew).await
+        self.call_leader(GroupId::ROOT, message(id, published), renew)
+            .await
     }
 
     /// See `Accounts::barrier`.
@@ -74,7 +75,10 @@ impl MetaClient {
             |mut node: NodeStub, request| async move { node.identity_barrier(request).await };
         let reached = async {
             loop {
-                match self.call_root_leader(IdentityBarrierRequest {}, call).await {
+                match self
+                    .call_leader(GroupId::ROOT, IdentityBarrierRequest {}, call)
+                    .await
+                {
                     Ok(Some(reply)) if !reply.is_reached => {}
                     Ok(_) => return,
                     Err(_) => std::future::pending().await,
@@ -86,16 +90,17 @@ impl MetaClient {
     }
 
     /// Retries a call like a query. Returns `None` if a node does not implement the call.
-    pub(super) async fn call_root_leader<
+    pub(super) async fn call_leader<
         M: Clone,
         T,
         F: Future<Output = Result<Response<T>, Status>>,
     >(
         &self,
+        group: GroupId,
         message: M,
         call: impl Fn(NodeStub, Request<M>) -> F,
     ) -> Result<Option<T>, QueryError> {
-        let mut attempts = Attempts::new(&self.shared, GroupId::ROOT, self.deadline);
+        let mut attempts = Attempts::new(&self.shared, group, self.deadline);
         while let Some(attempt) = attempts.next().await {
             match attempt.call(message.clone(), &call).await {
                 Ok(response) => {

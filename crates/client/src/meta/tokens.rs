@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use cairn_rpc::proto::meta::TakeTokensRequest;
+use cairn_types::id::GroupId;
 
 use super::{MetaClient, NodeStub, QueryError};
 
@@ -25,7 +26,7 @@ impl MetaClient {
             count,
         };
         let call = |mut node: NodeStub, request| async move { node.take_tokens(request).await };
-        let reply = self.call_root_leader(message, call).await?;
+        let reply = self.call_leader(GroupId::ROOT, message, call).await?;
         let reply = reply.ok_or_else(|| QueryError::malformed(&"the node has no rate limits"))?;
         Ok((reply.granted, Duration::from_millis(reply.wait_ms)))
     }

@@ -75,6 +75,7 @@ async fn node_stops_if_the_cluster_has_a_newer_format() {
         request: RequestId::new(1),
         id_created_at: meta.node.clock().now(),
         guard: None,
+        origin: None,
         mutation: Mutation::Root(RootMutation::ActivateApplyVersion { version }),
     };
     let root = meta.node.root().unwrap();
@@ -148,6 +149,7 @@ fn expire_requests(node: &crate::node::Node) -> MutationRequest {
         request: RequestId::new(cairn_runtime::random::u128()),
         id_created_at: node.clock().now(),
         guard: None,
+        origin: None,
         mutation: Mutation::Data(DataMutation::RunCleanup),
     }
 }
@@ -159,6 +161,7 @@ async fn change(meta: &Meta, mutation: DataMutation) -> DataReply {
         request: RequestId::new(cairn_runtime::random::u128()),
         id_created_at: meta.node.clock().now(),
         guard: None,
+        origin: None,
         mutation: Mutation::Data(mutation),
     };
     match meta.node.propose(&group, request).await.unwrap().1 {

@@ -89,6 +89,7 @@ async fn write_while_lagging(lagging: &TestNode, nodes: &[TestNode]) -> mutate_r
         request: RequestId::new(random::u128()),
         id_created_at: node.clock().now(),
         guard: None,
+        origin: None,
         mutation: Mutation::Data(DataMutation::Lifecycle(forget)),
     };
     loop {

@@ -1,5 +1,6 @@
 //! gRPC service for mutations and queries from gateways, workers and operators.
 
+mod feeds;
 mod identities;
 mod permissions;
 
@@ -34,6 +35,9 @@ use cairn_runtime::error_chain;
 /// Timeout for committing a mutation, and for confirming that a read is current. If a request has an earlier
 /// deadline, tonic enforces it.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Longest time for which a call waits for an event. It is below the timeout of a client's first attempt.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Metadata service of a node. May run on any runtime.
 #[derive(Clone)]
@@ -206,6 +210,15 @@ impl Meta for MetadataService {
         self.admit_serving_role(request)?;
         let is_reached = self.wait_for_holders().await?;
         Ok(Response::new(meta::IdentityBarrierResponse { is_reached }))
+    }
+
+    async fn watch_feeds(
+        &self,
+        request: Request<meta::WatchFeedsRequest>,
+    ) -> Result<Response<meta::WatchFeedsResponse>, Status> {
+        let message = self.admit_serving_role(request)?;
+        let is_exceeded = self.wait_for_feeds(message).await?;
+        Ok(Response::new(meta::WatchFeedsResponse { is_exceeded }))
     }
 
     async fn take_tokens(
@@ -393,6 +406,7 @@ fn is_long(query: &Query) -> bool {
             | DataQuery::DegradedBlobs { .. }
             | DataQuery::Settings { .. }
             | DataQuery::DataKeys { .. }
+            | DataQuery::Feed(_)
             | DataQuery::Lifecycle(_)
             | DataQuery::UnreferencedBlobs { .. } => true,
             DataQuery::Object { .. }

@@ -6,9 +6,12 @@
 
 use cairn_types::id::BucketId;
 use cairn_types::namespace::data::{KeyAction, LifecycleMutation};
+use cairn_types::namespace::feed::FeedMutation;
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataView, Mutation, Query, RootMutation, View,
 };
+use cairn_types::replication::{ReplicatedChange, ReplicationMutation};
+use cairn_types::settings::SettingChange;
 
 use super::{Room, Space};
 use crate::group::Group;
@@ -91,13 +94,19 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::CreateUpload { .. }
         | DataMutation::PutPart { .. }
         | DataMutation::ReplaceBlob { .. }
+        | DataMutation::Feed(FeedMutation::Append { .. })
         | DataMutation::ResealDataKeys(_) => Growth::Data,
+        DataMutation::ChangeSettings { change, .. } => settings_growth(change),
+        DataMutation::Replication(ReplicationMutation::Apply {
+            change: ReplicatedChange::Delete { .. },
+            ..
+        }) => Growth::Essential,
         DataMutation::CompleteUpload { .. }
         | DataMutation::SetObjectTags { .. }
         | DataMutation::SetObjectAcl { .. }
         | DataMutation::SetRetention { .. }
         | DataMutation::SetLegalHold { .. }
-        | DataMutation::ChangeSettings { .. } => Growth::Little,
+        | DataMutation::Replication(_) => Growth::Little,
         DataMutation::DeleteObjects { bucket, targets }
             if targets.iter().all(|target| target.version.is_none()) =>
         {
@@ -115,8 +124,19 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::ForgetBlobs { .. }
         | DataMutation::MarkRepaired { .. }
         | DataMutation::SetAllowance(_)
+        | DataMutation::Feed(_)
         | DataMutation::RunCleanup => Growth::Essential,
         DataMutation::Lifecycle(mutation) => lifecycle_growth(mutation),
+    }
+}
+
+/// Classifies a change of a setting. A feed shrinks only after its limits are lowered or its consumers removed.
+const fn settings_growth(change: &SettingChange) -> Growth {
+    match change {
+        SettingChange::Feed(_) | SettingChange::Subscribed { document: None, .. } => {
+            Growth::Essential
+        }
+        _ => Growth::Little,
     }
 }
 
@@ -146,4 +166,52 @@ fn has_versioning(group: &Group, bucket: BucketId) -> bool {
     let query = Query::Data(DataQuery::Versioning { bucket });
     let view = cairn_catalog::query(&group.tables().freeze(), group.id(), &query);
     matches!(view, Ok(Ok(View::Data(DataView::Versioning(Some(_))))))
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::id::Epoch;
+    use cairn_types::namespace::feed::{ConsumerId, ConsumerKind, FeedLimits, Progress};
+    use cairn_types::settings::DocumentKind;
+
+    use super::*;
+
+    #[test]
+    fn feed_can_be_consumed_and_removed_on_a_full_disk_but_not_extended() {
+        let (bucket, epoch) = (BucketId::new(1), Epoch::new(1));
+        let id = ConsumerId {
+            bucket,
+            kind: ConsumerKind::AccessLog,
+            name: String::new(),
+        };
+        let (feed, payloads) = (id.feed(), Vec::new());
+        let append = DataMutation::Feed(FeedMutation::Append { feed, payloads });
+        assert!(matches!(growth(&Mutation::Data(append)), Growth::Data));
+
+        let set = |change| DataMutation::ChangeSettings {
+            bucket,
+            epoch,
+            change,
+        };
+        for mutation in [
+            DataMutation::Feed(FeedMutation::Lease { holder: 1 }),
+            DataMutation::Feed(FeedMutation::Save {
+                id,
+                revision: 1,
+                progress: Progress::default(),
+            }),
+            set(SettingChange::Feed(Some(FeedLimits::default()))),
+            set(SettingChange::Subscribed {
+                kind: DocumentKind::Logging,
+                document: None,
+                subscriptions: Vec::new(),
+            }),
+        ] {
+            let mutation = Mutation::Data(mutation);
+            assert!(
+                matches!(growth(&mutation), Growth::Essential),
+                "{mutation:?}"
+            );
+        }
+    }
 }

@@ -51,6 +51,7 @@ fn command(index: u64) -> Command {
             request: RequestId::new(u128::from(index)),
             id_created_at: Timestamp::from_millis(1_000_000 + index),
             guard: None,
+            origin: None,
             mutation: Mutation::Data(mutation),
         },
         proposed: Timestamp::from_millis(1_000_000 + index),

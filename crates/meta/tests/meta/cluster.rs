@@ -110,7 +110,7 @@ impl Cluster {
     }
 
     /// Returns the leader of the data group.
-    async fn leader(&self) -> u64 {
+    pub(crate) async fn leader(&self) -> u64 {
         let leader = || {
             self.nodes
                 .iter()

@@ -222,6 +222,7 @@ pub(crate) fn data(mutation: DataMutation) -> MutationRequest {
         request: RequestId::new(cairn_runtime::random::u128()),
         id_created_at: now(),
         guard: None,
+        origin: None,
         mutation: Mutation::Data(mutation),
     }
 }

@@ -24,7 +24,7 @@ use tonic::Code;
 use crate::cluster::Cluster;
 use crate::harness::{CLUSTER, Running, Stopwatch, eventually, now};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Snapshot of a cluster in which each account has one record.
 #[derive(Clone, Default)]
@@ -67,11 +67,11 @@ async fn start(frontiers: Option<Frontiers>) -> (Cluster, Accounts) {
     (cluster, Accounts::new(meta))
 }
 
-fn caller(role: Role) -> CallerIdentity {
+pub(crate) fn caller(role: Role) -> CallerIdentity {
     CallerIdentity::new(CLUSTER, NodeId::new(1_000), role)
 }
 
-fn client(cluster: &Cluster) -> MetaClient {
+pub(crate) fn client(cluster: &Cluster) -> MetaClient {
     let nodes = (1..=3).map(|id| (NodeId::new(id), cluster.net.channel(id)));
     MetaClient::new(
         caller(Role::Gateway),

@@ -7,6 +7,7 @@
 
 mod cluster;
 mod damage;
+mod feeds;
 mod harness;
 mod identities;
 mod single;

@@ -359,6 +359,7 @@ async fn members_follow_their_registration_and_leaders_are_spread() {
         request: RequestId::new(cairn_runtime::random::u128()),
         id_created_at: now(),
         guard: None,
+        origin: None,
         mutation: Mutation::Root(RootMutation::RegisterMeta { node }),
     };
     let registered = async || {

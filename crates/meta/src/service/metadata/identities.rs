@@ -9,11 +9,8 @@ use tokio::time::timeout;
 use tonic::{Request, Status};
 
 use super::permissions::SERVING_ROLES;
-use super::{MetadataService, confirmed};
+use super::{MetadataService, WAIT_TIMEOUT, confirmed};
 use crate::service::check_caller;
-
-/// Longest time for which a call waits for an event. It is below the timeout of a client's first attempt.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl MetadataService {
     /// Checks that the caller's role may read identities. Unlike `admit`, it does not record the caller as a
