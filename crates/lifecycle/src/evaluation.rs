@@ -15,6 +15,7 @@ use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 
 use crate::day::Day;
+use crate::destination::Destination;
 use crate::rule::{Configuration, NoncurrentAge, Rule, Trigger};
 use crate::transition::{Direction, Transition, coldness};
 
@@ -33,6 +34,10 @@ pub struct Conditions<'a> {
     pub now: Timestamp,
     /// Time before which nothing is deleted or aborted, whatever the rules call for.
     pub deletes_from: Timestamp,
+    /// Destinations to which the bucket replicates.
+    pub destinations: &'a [Destination],
+    /// Time of the next evaluation of a version whose actions wait for a destination; later than `now`.
+    pub review_at: Timestamp,
 }
 
 /// Work that is due for one page of a key's history.
@@ -151,7 +156,7 @@ impl<'a> Evaluation<'a> {
         // Buckets with locks always have versioning enabled, so a permanent removal cannot meet a lock.
         let is_permanent = version.is_null && versioning != Some(Versioning::Enabled);
         if !(is_expired && is_permanent) {
-            let class = self.due_class(object, |rule| &rule.transitions, due);
+            let class = self.due_class(version, object, |rule| &rule.transitions, due);
             self.keep(version, object, class);
             if !is_expired || class != object.storage_class {
                 return;
@@ -178,7 +183,7 @@ impl<'a> Evaluation<'a> {
         }
         self.kept_noncurrent = newer.saturating_add(1);
         if let Some(object) = &version.object {
-            let class = self.due_class(object, |rule| &rule.noncurrent_transitions, due);
+            let class = self.due_class(version, object, |rule| &rule.noncurrent_transitions, due);
             self.keep(version, object, class);
         }
     }
@@ -200,6 +205,7 @@ impl<'a> Evaluation<'a> {
     /// Returns the class that an object must have now, and schedules its next transition.
     fn due_class<T: Copy>(
         &mut self,
+        version: &VersionSummary,
         object: &ObjectSummary,
         transitions_of: impl Fn(&Rule) -> &Vec<Transition<T>>,
         due: impl Fn(T) -> Option<Timestamp>,
@@ -210,6 +216,7 @@ impl<'a> Evaluation<'a> {
             Some(_) => Direction::Colder,
             None => configuration.direction,
         };
+        let earliest = self.held_until(version).unwrap_or_default();
         let mut candidates = Vec::new();
         for rule in self.matching(object.len, &object.tags) {
             for &Transition { when, class } in transitions_of(rule) {
@@ -223,7 +230,8 @@ impl<'a> Evaluation<'a> {
         // A version that already has the class of a later transition does not move back. It can get there
         // because the removal of its successor has made it younger. `STANDARD` is where versions start.
         let is_reached = |class| class == object.storage_class && class != StorageClass::Standard;
-        candidates.retain(|&(at, class)| self.is_due_or_schedule(at) || is_reached(class));
+        candidates
+            .retain(|&(at, class)| self.is_due_or_schedule(at.max(earliest)) || is_reached(class));
         let winner = candidates.into_iter().max_by_key(|&(at, class)| {
             let time = (direction == Direction::Any).then_some(at);
             (time, coldness(class))
@@ -246,7 +254,11 @@ impl<'a> Evaluation<'a> {
             || target != targets.get(&object.storage_class);
         match object.restore {
             None if is_misplaced => {
-                self.work.transfers.push(transfer(TransferKind::Transition));
+                // Replication cannot read the bytes in a cold tier.
+                match self.held_until(summary) {
+                    Some(review_at) => self.evaluate_again(review_at),
+                    None => self.work.transfers.push(transfer(TransferKind::Transition)),
+                }
                 return;
             }
             Some(RestoreState::Ongoing { days }) => {
@@ -278,12 +290,17 @@ impl<'a> Evaluation<'a> {
         let marker = ObjectSummary::default();
         let object = version.object.as_ref().unwrap_or(&marker);
         let rules = self.matching(object.len, &object.tags);
-        Some(
-            rules
-                .filter_map(time_of)
-                .min()?
-                .max(self.conditions.deletes_from),
-        )
+        let due = rules.filter_map(time_of).min()?;
+        let earliest = self.held_until(version).unwrap_or_default();
+        Some(due.max(earliest).max(self.conditions.deletes_from))
+    }
+
+    /// Returns the time before which a version neither expires nor moves, if a destination awaits it.
+    fn held_until(&self, version: &VersionSummary) -> Option<Timestamp> {
+        let state = version.replication.as_deref();
+        let mut destinations = self.conditions.destinations.iter();
+        let is_awaited = destinations.any(|destination| destination.awaits(state));
+        is_awaited.then_some(self.conditions.review_at)
     }
 
     fn matching(&self, len: u64, tags: &Tags) -> impl Iterator<Item = &'a Rule> {

@@ -6,6 +6,7 @@
 //! Source: AWS, "Managing the lifecycle of objects".
 
 mod day;
+mod destination;
 mod document;
 mod evaluation;
 mod rule;
@@ -14,6 +15,7 @@ mod tests;
 mod transition;
 
 pub use day::Day;
+pub use destination::Destination;
 pub use document::UnreadableDocument;
 pub use evaluation::{Conditions, Evaluation, Transfer, TransferKind, Work};
 pub use rule::{Configuration, Deadline, Filter, FilterForm, NoncurrentAge, Rule, Trigger};

@@ -11,7 +11,7 @@ use cairn_types::storage_class::{ClassTarget, StorageClass};
 use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 
-use crate::{Conditions, Configuration, Day, Evaluation, Rule, Work};
+use crate::{Conditions, Configuration, Day, Destination, Evaluation, Rule, Work};
 
 const KEY: &str = "logs/a";
 
@@ -23,6 +23,7 @@ struct Case {
     targets: BTreeMap<StorageClass, ClassTarget>,
     history: KeyHistory,
     deletes_from: Timestamp,
+    destinations: Vec<Destination>,
 }
 
 impl Case {
@@ -42,6 +43,8 @@ impl Case {
             day: Day::REAL,
             now,
             deletes_from: self.deletes_from,
+            destinations: &self.destinations,
+            review_at: now.plus_millis(86_400_000),
         };
         Evaluation::new(conditions, KEY)
     }
@@ -71,5 +74,6 @@ fn version(day: u64, object: Option<ObjectSummary>) -> VersionSummary {
         is_null: false,
         last_modified: noon(day),
         object,
+        replication: None,
     }
 }

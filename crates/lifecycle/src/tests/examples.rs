@@ -9,6 +9,7 @@ use cairn_types::namespace::data::KeyAction::{
     self, AbortUpload, EndRestore, ExpireCurrent, RemoveExpiredMarker, RemoveNoncurrent,
 };
 use cairn_types::namespace::data::{KeyHistory, ObjectSummary, VersionSummary};
+use cairn_types::replication::{CopyState, ReplicationState};
 use cairn_types::storage_class::ClassTarget;
 use cairn_types::storage_class::StorageClass::{self, Glacier, GlacierIr, OnezoneIa, Standard};
 use cairn_types::tag::Tags;
@@ -16,8 +17,8 @@ use cairn_types::version::Versioning;
 
 use super::{Case, KEY, id, midnight, noon, version};
 use crate::{
-    Day, Direction, Filter, FilterForm, MinimumSize, NoncurrentAge, Rule, TransferKind, Transition,
-    Trigger,
+    Day, Destination, Direction, Filter, FilterForm, MinimumSize, NoncurrentAge, Rule,
+    TransferKind, Transition, Trigger,
 };
 
 impl Case {
@@ -298,4 +299,65 @@ fn stored_form_never_changes() {
     let expected = b"\x01\x01\x01r\x01\x02\x01\x01p\x01\x01k\x01v\x01\x08\x01\x09\
         \x01\x01\x80\xb8\x99\x29\x01\x00\x01\x00\xac\x02\x06\x00\x01\x04\x01\x05\x03\x01\x07\x02\x00";
     assert_eq!(configuration.to_document().unwrap().text(), &expected[..]);
+}
+
+fn destination(cursor: u64, is_walking: bool) -> Destination {
+    Destination {
+        name: "far".to_owned(),
+        cursor,
+        is_walking,
+    }
+}
+
+#[test]
+fn expiration_waits_while_a_copy_is_pending_or_has_failed() {
+    let copy = |destination: &str, change, failure: Option<&str>| {
+        vec![CopyState {
+            destination: destination.to_owned(),
+            change,
+            foreign_version: None,
+            failure: failure.map(str::to_owned),
+        }]
+    };
+    for (cursor, is_walking, copies, waits) in [
+        (6, false, Vec::new(), true),
+        (7, false, Vec::new(), false),
+        (7, true, Vec::new(), true),
+        (6, true, copy("far", 7, None), false),
+        (6, false, copy("far", 5, None), true),
+        (6, false, copy("other", 7, None), true),
+        (7, false, copy("far", 7, Some("refused")), true),
+        (7, false, copy("removed", 7, Some("refused")), false),
+    ] {
+        let mut old = object(1);
+        old.replication = Some(Box::new(ReplicationState {
+            change: 7,
+            copies,
+            ..ReplicationState::default()
+        }));
+        let mut case = Case::new(vec![expire_noncurrent(1, None)], vec![object(2), old]);
+        case.destinations = vec![destination(cursor, is_walking)];
+        if waits {
+            case.expect(9, &[], Some(10));
+        } else {
+            case.expect(9, &[RemoveNoncurrent(id(1))], None);
+        }
+    }
+}
+
+#[test]
+fn awaited_version_does_not_move_and_is_scheduled_only_if_it_has_work() {
+    let mut case = Case::new(vec![transition(3, Glacier)], vec![object(1)]);
+    case.destinations = vec![destination(0, true)];
+    case.expect(2, &[], Some(5));
+    case.expect(9, &[], Some(10));
+    case.object(0).storage_class = Glacier;
+    case.configuration.rules.clear();
+    case.expect(9, &[], None);
+
+    case.targets = [(Glacier, ClassTarget::Tier("cold".to_owned()))].into();
+    let (work, next) = case.evaluate(midnight(9));
+    assert_eq!((work.transfers.len(), next), (0, Some(midnight(10))));
+    case.destinations = vec![destination(0, false)];
+    assert_eq!(case.evaluate(midnight(9)).0.transfers.len(), 1);
 }

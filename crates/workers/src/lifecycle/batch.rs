@@ -112,10 +112,19 @@ async fn decide_bucket(
     keys: Vec<(ObjectKey, KeyHistory)>,
 ) -> Result<Vec<(Lane, BucketKey)>, StepError> {
     let rules = worker.rules(bucket).await?;
+    let destinations = worker.destinations(&rules).await?;
     let (mut left, mut decisions, mut action_count) = (Vec::new(), Vec::new(), 0);
-    for (key, history) in keys {
-        let mut evaluation = worker.evaluate(&rules, layout, &key);
+    for (key, mut history) in keys {
+        let stamp = history.stamp;
+        let mut evaluation = worker.evaluate(&rules, &destinations, layout, &key);
         let mut work = evaluation.page(&history);
+        if !destinations.is_empty() && !work.actions.is_empty() {
+            // The page is older than the cursors, so it may lack the failure of a copy.
+            let request = worker.schedule.history(worker.group, bucket, &key, None);
+            history = Box::pin(request).await?;
+            evaluation = worker.evaluate(&rules, &destinations, layout, &key);
+            work = evaluation.page(&history);
+        }
         let is_long = history.has_more_versions || work.actions.len() > BATCH_LEN as usize;
         let next = match work.transfers.iter().map(Lane::of).min() {
             None if !is_long => evaluation.next_due(),
@@ -138,7 +147,7 @@ async fn decide_bucket(
         }
         decisions.push(KeyDecision {
             key,
-            stamp: history.stamp,
+            stamp,
             actions: work.actions,
             next,
         });

@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_client::topology::Layout;
-use cairn_client::{MutateError, QueryError, Schedule};
-use cairn_lifecycle::{Conditions, Configuration, Evaluation};
+use cairn_client::{Feeds, MutateError, QueryError, Schedule};
+use cairn_lifecycle::{Conditions, Configuration, Destination, Evaluation};
 use cairn_runtime::millis;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{KeyAction, KeyDecision};
+use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{Refusal, SettingsGuard};
 use cairn_types::settings::DocumentKind;
 use cairn_types::time::Timestamp;
@@ -48,6 +49,7 @@ pub(super) struct BucketRules {
     /// Empty if the bucket has no lifecycle document, or an unreadable one.
     configuration: Configuration,
     is_unreadable: bool,
+    is_replicated: bool,
 }
 
 /// Failure of a request to a data group.
@@ -115,6 +117,7 @@ impl<'a> GroupWorker<'a> {
             },
             versioning: settings.versioning,
             is_unreadable: configuration.is_err(),
+            is_replicated: settings.documents.contains_key(&DocumentKind::Replication),
             configuration: configuration.ok().flatten().unwrap_or_default(),
         });
         let mut cache = lock(&self.rules);
@@ -123,6 +126,29 @@ impl<'a> GroupWorker<'a> {
         }
         cache.insert(bucket, Arc::clone(&rules));
         Ok(rules)
+    }
+
+    /// Returns the progress of a bucket's replication. Call this before reading the histories of the keys: a
+    /// cursor moves only after the copies before it are recorded.
+    pub(super) async fn destinations(
+        &self,
+        rules: &BucketRules,
+    ) -> Result<Vec<Destination>, QueryError> {
+        if !rules.is_replicated {
+            return Ok(Vec::new());
+        }
+        let (feeds, bucket) = (Feeds::new(self.process.meta.clone()), rules.guard.bucket);
+        let page = feeds.consumers(self.group, Some(bucket), false).await?;
+        let destinations = page
+            .consumers
+            .into_iter()
+            .filter(|consumer| consumer.id.kind == ConsumerKind::Replication)
+            .map(|consumer| Destination {
+                name: consumer.id.name,
+                cursor: consumer.progress.cursor.sequence,
+                is_walking: consumer.progress.is_busy,
+            });
+        Ok(destinations.collect())
     }
 
     /// Removes all rules from the cache.
@@ -135,6 +161,7 @@ impl<'a> GroupWorker<'a> {
     pub(super) fn evaluate<'r>(
         &self,
         rules: &'r BucketRules,
+        destinations: &'r [Destination],
         layout: &'r Layout,
         key: &ObjectKey,
     ) -> Evaluation<'r> {
@@ -150,6 +177,8 @@ impl<'a> GroupWorker<'a> {
             day: self.process.day,
             now,
             deletes_from: if keeps_data { review_at } else { now },
+            destinations,
+            review_at,
         };
         self.count("cairn_lifecycle_evaluated_keys_total", &[]);
         let mut evaluation = Evaluation::new(conditions, key.as_str());

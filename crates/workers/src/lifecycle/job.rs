@@ -94,10 +94,13 @@ impl Job<'_> {
 
     /// Evaluates the whole history and does the due work. Returns the time of the next evaluation.
     async fn work(&mut self, rules: &BucketRules) -> Result<Option<Timestamp>, Interruption> {
+        let destinations = self.worker.destinations(rules).await?;
         let mut page = self.history(rules, None).await?;
         self.stamp = page.stamp;
         let layout = self.worker.process.topology.refresh().await?;
-        let mut evaluation = self.worker.evaluate(rules, &layout, &self.key.1);
+        let mut evaluation = self
+            .worker
+            .evaluate(rules, &destinations, &layout, &self.key.1);
         loop {
             let Work {
                 actions,
