@@ -9,6 +9,7 @@ mod complete;
 mod context;
 mod data_keys;
 mod directory;
+mod feed;
 mod identity;
 mod key_versions;
 mod lifecycle;
@@ -18,9 +19,11 @@ mod meta_node;
 mod object;
 mod object_checksum;
 mod object_settings;
+mod order;
 mod owner_quota;
 mod quota;
 mod repair;
+mod replication;
 mod request;
 mod topology;
 mod upload;
@@ -36,6 +39,7 @@ use cairn_types::namespace::{
 use cairn_types::time::Timestamp;
 
 use self::context::CommandContext;
+use self::feed::changes::Cause;
 use crate::error::Error;
 use crate::record;
 use crate::record::group::{GroupRow, StateHashRow};
@@ -50,6 +54,7 @@ const REGULAR_CLEANUP: CleanupLimits = CleanupLimits {
     requests: 8,
     parts: 128,
     blobs: 128,
+    entries: 128,
 };
 
 /// Higher limits for the cleanup that runs after a `RunCleanup` command, whose only purpose is that cleanup.
@@ -57,6 +62,7 @@ const REQUESTED_CLEANUP: CleanupLimits = CleanupLimits {
     requests: 1_000,
     parts: 1_000,
     blobs: 1_000,
+    entries: 4_000,
 };
 
 /// Maximum number of items of each kind that the cleanup after one command removes.
@@ -68,6 +74,8 @@ struct CleanupLimits {
     parts: usize,
     /// Rows of condemned blobs older than the collection horizon.
     blobs: usize,
+    /// Entries of feeds.
+    entries: usize,
 }
 
 /// Result of a command that was processed, whether its mutation succeeded or was refused.
@@ -110,6 +118,7 @@ pub enum ApplyError {
 /// - completing or aborting a multipart upload
 /// - removing a multipart object, or the newest version of a key
 /// - removing the last version of a scheduled key, if the bucket has open uploads
+/// - saving the cursor of a consumer, and trimming a feed that is due
 /// - deleting expired requests, which about every eighth command does under load
 ///
 /// Never waits, except for reads of the store.
@@ -138,6 +147,7 @@ pub fn apply<T: Txn>(
     };
     upload::run_cleanups(&mut context, limits.parts)?;
     blob::forget_condemned_before_horizon(&mut context, limits.blobs)?;
+    feed::cleanup::run(&mut context, limits.entries)?;
     request::expire(&mut context, limits.requests)?;
 
     let writes = context.into_writes();
@@ -162,6 +172,7 @@ pub fn has_pending_cleanup<S: Store>(store: &S, now: Timestamp) -> Result<bool, 
     let row: GroupRow = record::get(store, &key::group())?.unwrap_or_default();
     Ok(row.pending_upload_cleanups > 0
         || row.has_condemned_to_forget
+        || row.first_due_feed.is_some_and(|due| due <= now)
         || request::has_expired(store, &row, now)?)
 }
 
@@ -217,6 +228,7 @@ fn mutate<S: Store>(
             mutate_root(context, mutation).map(Reply::Root)
         }
         Mutation::Data(mutation) if context.group() != GroupId::ROOT => {
+            limits::check_origin(context.origin())?;
             let reply = mutate_data(context, mutation)?;
             owner_quota::charge(context)?;
             Ok(Reply::Data(reply))
@@ -354,7 +366,7 @@ fn mutate_data<S: Store>(
         | DataMutation::SetRetention { .. }
         | DataMutation::SetLegalHold { .. } => object_settings::change(context, mutation),
         DataMutation::DeleteObjects { bucket, targets } => {
-            object::delete(context, *bucket, targets)
+            object::delete(context, *bucket, targets, Cause::Request).map(DataReply::Deleted)
         }
         DataMutation::CreateUpload {
             bucket,
@@ -391,6 +403,8 @@ fn mutate_data<S: Store>(
         DataMutation::ReplaceBlob { old, new } => repair::replace(context, *old, new),
         DataMutation::ResealDataKeys(keys) => data_keys::reseal(context, keys),
         DataMutation::SetAllowance(change) => owner_quota::set_allowance(context, change),
+        DataMutation::Replication(mutation) => replication::change(context, mutation),
+        DataMutation::Feed(mutation) => feed::change(context, mutation),
         DataMutation::Lifecycle(mutation) => lifecycle::change(context, mutation),
     }
 }

@@ -4,6 +4,7 @@
 //! rows once and looks up the rows that each row refers to, so it needs little memory.
 
 mod data;
+mod feed;
 mod identity;
 mod lifecycle;
 mod maintenance;
@@ -78,6 +79,7 @@ pub fn audit<S: Store>(store: &S) -> Result<Vec<Inconsistency>, StoreError> {
             }
             ParsedKey::Data(key) => data::check(&mut row, &mut tally, &key)?,
             ParsedKey::Lifecycle(key) => lifecycle::check(&mut row, &tally.copies, &key)?,
+            ParsedKey::Feed(table) => feed::check(&mut row, table)?,
             ParsedKey::Root(key) => root::check(&mut row, &key)?,
             ParsedKey::Share(owner) => quota::check_share(&mut row, &owner)?,
             ParsedKey::Quotas => {

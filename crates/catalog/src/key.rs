@@ -41,6 +41,13 @@
 //! | 2c | unreferenced copies | copy u128 | `CopyRow` | reserved and freed copies in cold tiers |
 //! | 2d | referenced copies | copy u128 | – | a copy in use cannot be reserved again; separate from 2c, which is listed |
 //! | 30 | shares | owner | `Share` | outlives its buckets, so that a delayed allowance is refused |
+//! | 34 | feed group | – | `FeedGroupRow` | lease on the consumers |
+//! | 35 | feeds | bucket u64, stream u8 | `FeedRow` | the only row that appending an entry reads |
+//! | 36 | feed entries | bucket u64, stream u8, index u64 | `Entry` | indexes are consecutive, so trimming needs no seek |
+//! | 37 | due feeds | due u64, bucket u64, stream u8 | – | next cleanup of each feed, earliest first |
+//! | 38 | pending feeds | bucket u64, stream u8 | – | finds the consumers with work among many idle ones |
+//! | 39 | consumers | bucket u64, stream u8, kind u8, name text | `ConsumerRow` | |
+//! | 3a | periods | like 39 | `PeriodsRow` | separate from 39, which each step of a consumer rewrites |
 //! | 40 | cluster | – | `ClusterRow` | constants, id counters, topology epoch, targets of storage classes |
 //! | 41 | nodes | node u64 | `NodeRow` | |
 //! | 42 | disks | disk u128 | `DiskRow` | |
@@ -73,6 +80,7 @@
 //! The catalog never uses tags from [`FIRST_FREE_TAG`] on: the owner of the store may store its own rows
 //! there.
 pub(crate) mod data;
+pub(crate) mod feed;
 pub(crate) mod identity;
 pub(crate) mod lifecycle;
 pub(crate) mod quota;
@@ -184,6 +192,8 @@ pub(crate) enum ParsedKey {
     RequestExpiry(Timestamp, RequestId),
     Data(data::DataKey),
     Lifecycle(lifecycle::LifecycleKey),
+    /// Key in the table of `feed` that has this tag.
+    Feed(u8),
     Root(root::RootKey),
     Identity(identity::IdentityKey),
     Share(String),
@@ -223,6 +233,7 @@ impl ParsedKey {
                 let id = reader.read().map(u128::from_be_bytes)?;
                 Self::RequestExpiry(Timestamp::from_millis(until), RequestId::new(id))
             }
+            feed::FEED_GROUP..=feed::PERIODS => return Ok(Self::Feed(table)),
             quota::SHARES => return reader.read_rest().map(Self::Share),
             quota::QUOTAS => Self::Quotas,
             quota::LEDGERS => return reader.read_rest().map(Self::Ledger),

@@ -28,8 +28,10 @@ pub use apply::{APPLY_VERSION, Applied, ApplyError, adapt_to_version, apply, has
 pub use audit::{Inconsistency, audit};
 pub use hash::{controls, group_clock, state_hash};
 pub use key::FIRST_FREE_TAG;
+pub use query::feed::{feed_head, feed_stamp};
 pub use query::identity::identity_version;
 pub use query::{query, query_guarded};
+pub use restore::feed::restore_feeds;
 pub use restore::quota::restore_shares;
 pub use restore::{RestoredRoot, StoredBucket, restore_root, stored_buckets};
 pub use store::{Cursor, Overlay, OverlayCursor, Store, StoreError, Txn, Writes};

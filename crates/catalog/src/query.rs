@@ -7,6 +7,7 @@ mod bucket;
 mod cluster_keys;
 mod data_keys;
 pub(crate) mod directory;
+pub(crate) mod feed;
 pub(crate) mod identity;
 pub(crate) mod lifecycle;
 mod listing;
@@ -144,6 +145,7 @@ fn query_data<S: Store>(store: &S, query: &DataQuery) -> Result<DataView, Error>
         DataQuery::BlobsById { blobs } => blob_entries::by_id(store, blobs),
         DataQuery::DegradedBlobs { after, limit } => blob_entries::degraded(store, *after, *limit),
         DataQuery::DataKeys { bucket, from } => data_keys::page(store, *bucket, from),
+        DataQuery::Feed(query) => feed::view(store, query).map(DataView::Feed),
         DataQuery::Share(owner) => Ok(DataView::Share(quota::share(store, owner)?)),
         DataQuery::Lifecycle(query) => lifecycle::view(store, query).map(DataView::Lifecycle),
     }

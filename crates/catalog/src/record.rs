@@ -9,6 +9,7 @@ pub(crate) mod blob;
 pub(crate) mod bucket;
 pub(crate) mod cluster;
 pub(crate) mod directory;
+pub(crate) mod feed;
 pub(crate) mod group;
 pub(crate) mod identity;
 pub(crate) mod lifecycle;

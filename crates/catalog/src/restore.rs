@@ -4,6 +4,7 @@
 //! the bucket directory agree with the data groups, and move every counter beyond that history. They use the
 //! current time for this, because the lost values are unknown but have grown more slowly than time.
 
+pub(crate) mod feed;
 pub(crate) mod quota;
 
 use std::collections::BTreeMap;
@@ -123,11 +124,15 @@ pub fn restore_root<T: Txn>(
     Ok(restored)
 }
 
-/// Makes every copy of the identities start over. The counters advance to the time in microseconds, because
-/// one command can take a thousand revisions.
-fn raise_identity_version<T: Txn>(txn: &mut T, now: Timestamp) -> Result<(), StoreError> {
+/// Advances a counter to the time in microseconds, because one command can raise it by a thousand.
+fn raised_to_micros(value: u64, now: Timestamp) -> u64 {
     let micros = now.as_millis().saturating_mul(1_000);
-    let raised = |value: u64| value.saturating_add(1).max(micros);
+    value.saturating_add(1).max(micros)
+}
+
+/// Makes every copy of the identities start over.
+fn raise_identity_version<T: Txn>(txn: &mut T, now: Timestamp) -> Result<(), StoreError> {
+    let raised = |value| raised_to_micros(value, now);
     let mut accounts = record::get(txn, &key::root::identities())?.unwrap_or_default();
     accounts.epoch = Epoch::new(raised(accounts.epoch.get()));
     put(txn, key::root::identities(), &accounts);

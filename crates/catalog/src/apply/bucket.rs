@@ -4,7 +4,8 @@
 //! - *fence* blocks writes of objects before a deletion.
 //! - *purge* takes the place of *fence* if the bucket is to be deleted together with its versions.
 //! - *unfence* allows writes again if the deletion is reverted.
-//! - *drain* removes the versions of a purged bucket and the remaining uploads, and then the bucket.
+//! - *drain* removes the versions of a purged bucket and the remaining uploads, and then the bucket. The
+//!   consumers of its feeds may still finish their entries, except after a purge.
 
 use std::cmp::Ordering;
 
@@ -15,6 +16,7 @@ use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::settings::{BucketSettings, InitialSettings};
 
 use super::context::CommandContext;
+use super::feed::consumers;
 use super::lifecycle::scan;
 use super::lifecycle::schedule::{self, KeyChange};
 use super::{bucket_settings, key_versions, limits, upload};
@@ -59,9 +61,12 @@ pub(super) fn open<S: Store>(
         lock: settings.lock,
         quota: settings.quota,
         scheduling: Scheduling::Unused,
+        feed_limits: None,
+        has_feed: false,
     };
     let range = RangeRow {
         order: Order::new(0),
+        order_tag: None,
         counters: Counters::default(),
         quota_owner: initial.quota_owner.clone(),
     };
@@ -159,6 +164,7 @@ pub(super) fn drain<S: Store>(
     let row = BucketRow { epoch, ..row };
     context.put(row_key, &row);
     if row.is_purging {
+        consumers::remove_all(context, bucket)?;
         left -= key_versions::purge(context, bucket, &row, left)?;
         if context.range(bucket)?.counters.versions > 0 {
             return Ok(DataReply::Drained { more: true });
@@ -178,6 +184,7 @@ pub(super) fn drain<S: Store>(
     context.delete(key::data::bucket(bucket));
     bucket_settings::remove(context, bucket)?;
     scan::cancel(context, bucket)?;
+    consumers::drain_all(context, bucket)?;
     record_drained(context, bucket, opened_below)?;
     Ok(DataReply::Drained { more: false })
 }

@@ -7,12 +7,14 @@
 
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::lock::BucketLock;
+use cairn_types::namespace::feed::{FeedId, Stream};
 use cairn_types::namespace::{DataReply, LIFECYCLE_VERSION, Refusal};
 use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 use cairn_types::version::Versioning;
 
 use super::bucket::stale_step;
 use super::context::CommandContext;
+use super::feed::consumers;
 use super::lifecycle::scan;
 use crate::error::Error;
 use crate::key::RowKey;
@@ -48,19 +50,22 @@ pub(super) fn change<S: Store>(
             let policy = policy.clone().map(BucketPolicyRow);
             set_row(context, key::data::bucket_policy(bucket), policy.as_ref())?
         }
-        SettingChange::Document { kind, document } => {
+        SettingChange::Document { kind, document }
+        | SettingChange::Subscribed { kind, document, .. } => {
             let document = document.clone().map(BucketDocumentRow);
             let row_key = key::data::bucket_document(bucket, *kind);
             let is_rescheduled = *kind == DocumentKind::Lifecycle
                 && set_scheduling(context, bucket, &mut row, document.is_some())?;
             set_row(context, row_key, document.as_ref())? || is_rescheduled
         }
+        SettingChange::Feed(limits) => std::mem::replace(&mut row.feed_limits, *limits) != *limits,
         SettingChange::Quota(quota) => std::mem::replace(&mut row.quota, *quota) != *quota,
     };
     if is_changed {
         row.settings_epoch = Epoch::new(row.settings_epoch.get().saturating_add(1));
         context.put(key::data::bucket(bucket), &row);
     }
+    update_feeds(context, bucket, change)?;
     Ok(DataReply::Settings {
         epoch: row.settings_epoch,
     })
@@ -96,6 +101,27 @@ pub(super) fn remove<S: Store>(
         context.delete(key::data::bucket_document(bucket, kind));
     }
     Ok(())
+}
+
+/// Gives the bucket the consumers and feeds that a stored change calls for. May rewrite the bucket's row.
+fn update_feeds<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    bucket: BucketId,
+    change: &SettingChange,
+) -> Result<(), Error> {
+    match change {
+        SettingChange::Subscribed {
+            kind,
+            subscriptions,
+            ..
+        } => consumers::subscribe(context, bucket, *kind, subscriptions),
+        SettingChange::Document { kind, .. } => consumers::subscribe(context, bucket, *kind, &[]),
+        SettingChange::Feed(_) => {
+            let stream = Stream::Changes;
+            Ok(consumers::settle(context, FeedId { bucket, stream })?)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Writes a row, or deletes the row if `new` is `None`. Returns whether the row changed.

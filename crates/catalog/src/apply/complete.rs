@@ -10,9 +10,11 @@ use cairn_types::settings::ObjectSettings;
 use md5::{Digest, Md5};
 
 use super::context::CommandContext;
+use super::feed::changes::Recorder;
 use super::key_versions::KeyVersions;
 use super::lifecycle::schedule;
 use super::quota::QuotaCheck;
+use super::replication::replica;
 use super::upload::{self, StoredPart};
 use super::{key_versions, limits, object_checksum, object_settings};
 use crate::error::Error;
@@ -44,7 +46,8 @@ pub(super) fn complete<S: Store>(
         None => return Err(Refusal::NoSuchUpload.into()),
     };
     check_part_list(completion.parts)?;
-    let versions = KeyVersions::read(context, upload.bucket, bucket.versioning, &upload.key)?;
+    let recorder = Recorder::new(upload.bucket, &bucket, replica::cause_of(&info.settings));
+    let versions = KeyVersions::read(context, recorder, bucket.versioning, &upload.key)?;
     check_conditions(&versions, &info, completion.condition)?;
     let stored = upload::stored_parts(context, upload, usize::from(limits::MAX_PARTS))?;
     let (listed, unused) = split_parts(completion.parts, stored)?;
@@ -57,7 +60,7 @@ pub(super) fn complete<S: Store>(
     let checksum = object_checksum::compute(spec, &listed)?;
     check_checksum(completion.checksum, checksum.as_ref())?;
 
-    let object = ObjectRow {
+    let mut object = ObjectRow {
         random: key_versions::version_random(context, 0),
         is_null: versions.creates_null_version(),
         last_modified: context.clock(),
@@ -76,6 +79,12 @@ pub(super) fn complete<S: Store>(
         archive: None,
         restore_attempt: 0,
     };
+    let existing =
+        replica::adopt_identity(context, upload.bucket, &bucket, &upload.key, &mut object)?;
+    if let Some(existing) = existing {
+        upload::abort(context, upload)?;
+        return Ok(DataReply::Committed(existing));
+    }
     let quota = QuotaCheck::begin(context, upload.bucket, bucket.quota)?;
     let change = versions.change_by_new_version();
     let committed = versions.add_object(context, object)?;
@@ -111,9 +120,11 @@ fn repeated_reply<S: Store>(
         .into());
     };
     let numbers = parts.iter().map(|part| part.number);
+    let state = completed.settings.replication.as_ref();
+    let source_etag = state.and_then(|state| state.replica.as_ref()?.etag.as_ref());
     let is_same = !completion.parts.is_empty()
         && numbers.eq(completion.parts.iter().map(|part| part.number))
-        && completed.etag == multipart_etag(completion.parts);
+        && (source_etag.is_some() || completed.etag == multipart_etag(completion.parts));
     if !is_same {
         return Err(Refusal::NoSuchUpload.into());
     }

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, GroupId, VersionId};
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::quota::Usage;
-use cairn_types::namespace::{Command, Refusal};
+use cairn_types::namespace::{Command, FEED_VERSION, Refusal};
 use cairn_types::time::Timestamp;
 
 use crate::error::Error;
@@ -31,6 +32,7 @@ pub(super) struct CommandContext<'a, S> {
     group: GroupId,
     random: u128,
     apply_version: u32,
+    origin: Option<&'a Origin>,
     /// Values to restore when the command is refused.
     initial: CachedRows,
     cached: CachedRows,
@@ -51,7 +53,7 @@ struct CachedRows {
 impl<'a, S: Store> CommandContext<'a, S> {
     /// Creates a context with no pending writes. The caller must already have advanced `row.clock` to the
     /// time of the command.
-    pub(super) fn new(store: &'a S, group: GroupId, row: GroupRow, command: &Command) -> Self {
+    pub(super) fn new(store: &'a S, group: GroupId, row: GroupRow, command: &'a Command) -> Self {
         let cached = CachedRows {
             group: row,
             collection: None,
@@ -64,6 +66,9 @@ impl<'a, S: Store> CommandContext<'a, S> {
             group,
             random: command.random,
             apply_version: command.apply_version,
+            // Replicas of an older release do not see the field.
+            origin: (command.request.origin.as_deref())
+                .filter(|_| command.apply_version >= FEED_VERSION),
             initial: cached.clone(),
             cached,
         }
@@ -86,6 +91,11 @@ impl<'a, S: Store> CommandContext<'a, S> {
     /// Returns the version of the rules by which the command is applied.
     pub(super) fn apply_version(&self) -> u32 {
         self.apply_version
+    }
+
+    /// Returns the client's request that caused the command, if the gateway has attached it.
+    pub(super) fn origin(&self) -> Option<&'a Origin> {
+        self.origin
     }
 
     pub(super) fn group_row(&mut self) -> &mut GroupRow {
@@ -135,6 +145,14 @@ impl<'a, S: Store> CommandContext<'a, S> {
 
     pub(super) fn put<R: Record>(&mut self, key: RowKey<R>, row: &R) {
         self.rows.put(key.into_bytes(), record::encode(row));
+    }
+
+    /// Like `put`, and returns the length of the row's key and value in bytes.
+    pub(super) fn put_and_measure<R: Record>(&mut self, key: RowKey<R>, row: &R) -> usize {
+        let (key, value) = (key.into_bytes(), record::encode(row));
+        let len = key.len() + value.len();
+        self.rows.put(key, value);
+        len
     }
 
     /// Deletes the row at `key`, if one exists.

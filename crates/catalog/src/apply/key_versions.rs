@@ -1,6 +1,7 @@
 //! Adds and removes versions of an object key, and checks conditions and object locks.
 //!
-//! The *order* of a version is its position in the commit order of the bucket's key range.
+//! The *order* of a version is its place among the versions of its key: see `order`. Every addition and removal
+//! is recorded in the change feed, except for a purge and for the null version that a new one replaces.
 
 use bytes::Bytes;
 use cairn_types::account::CanonicalId;
@@ -11,15 +12,17 @@ use cairn_types::namespace::data::{
     Committed, Counters, DeleteCondition, DeleteRefusal, DeleteTarget, Deleted, ETagCondition,
     UploadKey, WriteCondition,
 };
+use cairn_types::namespace::feed::ChangeKind;
 use cairn_types::object::Content;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
 use sha2::{Digest, Sha256};
 
 use super::context::{CommandContext, subtract};
+use super::feed::changes::{Cause, Recorder};
 use super::lifecycle::copies;
 use super::lifecycle::schedule::{self, KeyChange};
-use super::{blob, upload};
+use super::{blob, order, upload};
 use crate::key;
 use crate::record;
 use crate::record::bucket::BucketRow;
@@ -33,6 +36,7 @@ use crate::store::{Cursor, Store, StoreError};
 /// Methods that write take `self` by value, because a write makes the rows held here outdated.
 pub(super) struct KeyVersions<'a> {
     bucket: BucketId,
+    recorder: Recorder,
     versioning: Option<Versioning>,
     key: &'a ObjectKey,
     row: Option<ObjectKeyRow>,
@@ -44,12 +48,14 @@ impl<'a> KeyVersions<'a> {
     /// Reads the key's rows. `versioning` is the setting of the bucket.
     pub(super) fn read<S: Store>(
         context: &CommandContext<'_, S>,
-        bucket: BucketId,
+        recorder: Recorder,
         versioning: Option<Versioning>,
         key: &'a ObjectKey,
     ) -> Result<Self, StoreError> {
+        let bucket = recorder.bucket;
         Ok(Self {
             bucket,
+            recorder,
             versioning,
             key,
             row: context.get(&key::data::object_key(bucket, key))?,
@@ -57,7 +63,7 @@ impl<'a> KeyVersions<'a> {
         })
     }
 
-    /// Returns the commit sequence number of the newest version, or 0 if the key has no version.
+    /// Returns the order of the newest version, or 0 if the key has no version.
     pub(super) fn newest_order(&self) -> Order {
         self.row.as_ref().map_or(Order::new(0), |row| row.newest)
     }
@@ -134,24 +140,25 @@ impl<'a> KeyVersions<'a> {
         self.versioning != Some(Versioning::Enabled)
     }
 
-    /// Returns the kind of change that adding a version is now. A new null version removes the previous one.
+    /// Returns the kind of change that adding a version is now. A new null version removes the previous one,
+    /// and a replica may land between two versions.
     pub(super) fn change_by_new_version(&self) -> KeyChange {
         let has_null = self.row.as_ref().is_some_and(|row| row.null.is_some());
-        if has_null && self.creates_null_version() {
+        if has_null && self.creates_null_version() || self.recorder.cause == Cause::Replication {
             KeyChange::Invalidating
         } else {
             KeyChange::Compatible
         }
     }
 
-    /// Adds an object as the newest version of the key. The caller records the references to blobs or parts.
+    /// Adds an object, as [`Self::add`] does. The caller records the references to blobs or parts.
     pub(super) fn add_object<S: Store>(
         self,
         context: &mut CommandContext<'_, S>,
         object: ObjectRow,
     ) -> Result<Committed, StoreError> {
-        let version = VersionRow::Object(object);
-        let order = self.add_newest(context, &version)?;
+        let mut version = VersionRow::Object(object);
+        let order = self.add(context, &mut version)?;
         let object = version
             .object()
             .expect("the row was constructed above as an object version");
@@ -173,9 +180,10 @@ impl<'a> KeyVersions<'a> {
             is_null: self.creates_null_version(),
             last_modified: context.clock(),
             owner,
+            replication: None,
         };
         let (random, is_null) = (marker.random, marker.is_null);
-        let order = self.add_newest(context, &VersionRow::DeleteMarker(marker))?;
+        let order = self.add(context, &mut VersionRow::DeleteMarker(marker))?;
         let version = VersionId::new(order, random);
         Ok(Deleted::Marked { version, is_null })
     }
@@ -196,7 +204,7 @@ impl<'a> KeyVersions<'a> {
         };
         let mut range = context.range(self.bucket)?;
         let counters = &mut range.counters;
-        delete_version(context, counters, self.bucket, self.key, row.newest)?;
+        self.delete_and_record(context, counters, row.newest)?;
         subtract_current(counters, self.current.as_ref())?;
         context.put_range(self.bucket, &range);
         context.delete(key::data::object_key(self.bucket, self.key));
@@ -219,7 +227,7 @@ impl<'a> KeyVersions<'a> {
         };
         let mut range = context.range(self.bucket)?;
         let counters = &mut range.counters;
-        let removed = delete_version(context, counters, self.bucket, self.key, order)?;
+        let removed = self.delete_and_record(context, counters, order)?;
         let null = row.null.filter(|null| *null != order);
         if row.newest == order {
             subtract_current(counters, self.current.as_ref())?;
@@ -239,17 +247,23 @@ impl<'a> KeyVersions<'a> {
         Ok(Deleted::Removed { is_marker })
     }
 
-    /// Adds a version as the newest one, updates the counters and returns the version's commit sequence
-    /// number. A null version replaces the previous null version.
-    fn add_newest<S: Store>(
-        &self,
+    /// Adds a version, updates the counters and returns the version's order. A replica takes the order of its id,
+    /// which must be free. Any other version becomes the newest one, and a null version replaces the previous one.
+    pub(super) fn add<S: Store>(
+        self,
         context: &mut CommandContext<'_, S>,
-        version: &VersionRow,
+        version: &mut VersionRow,
     ) -> Result<Order, StoreError> {
         let (bucket, key) = (self.bucket, self.key);
         let mut range = context.range(bucket)?;
-        let order = Order::new(range.order.get() + 1);
-        range.order = order;
+        let order = match version
+            .replication()
+            .and_then(|state| state.replica.as_ref())
+        {
+            Some(replica) => replica.version.order(),
+            None => order::next(context, &mut range),
+        };
+        range.order = range.order.max(order);
         let counters = &mut range.counters;
         let mut null = self.row.as_ref().and_then(|row| row.null);
         if version.is_null() {
@@ -258,17 +272,38 @@ impl<'a> KeyVersions<'a> {
             }
             null = Some(order);
         }
-        subtract_current(counters, self.current.as_ref())?;
         counters.versions += 1;
         counters.version_bytes += version.len();
-        context.put(key::data::version(bucket, key, order), version);
-        let row = ObjectKeyRow {
-            newest: order,
-            null,
+        let kind = match version.object().map(|object| &object.content) {
+            None => ChangeKind::DeleteMarker,
+            Some(Content::Parts { .. }) => ChangeKind::CompleteUpload,
+            Some(_) => ChangeKind::Put,
         };
-        self.set_newest(context, counters, &row, version);
+        self.recorder.record(context, kind, key, order, version)?;
+        context.put(key::data::version(bucket, key, order), version);
+        if order > self.newest_order() {
+            subtract_current(counters, self.current.as_ref())?;
+            let row = ObjectKeyRow {
+                newest: order,
+                null,
+            };
+            self.set_newest(context, counters, &row, version);
+        }
         context.put_range(bucket, &range);
         Ok(order)
+    }
+
+    /// Like [`delete_version`], with an entry in the change feed.
+    fn delete_and_record<S: Store>(
+        &self,
+        context: &mut CommandContext<'_, S>,
+        counters: &mut Counters,
+        order: Order,
+    ) -> Result<VersionRow, StoreError> {
+        let mut removed = delete_version(context, counters, self.bucket, self.key, order)?;
+        self.recorder
+            .record(context, ChangeKind::Delete, self.key, order, &mut removed)?;
+        Ok(removed)
     }
 
     /// Writes `row` and makes `version` the newest one. An object becomes the key's current object and is
@@ -293,7 +328,7 @@ impl<'a> KeyVersions<'a> {
         }
     }
 
-    /// Returns the commit sequence number of a version, or `None` if the key has no such version.
+    /// Returns the order of a version, or `None` if the key has no such version.
     fn find_order<S: Store>(
         &self,
         context: &CommandContext<'_, S>,

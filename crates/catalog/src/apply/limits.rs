@@ -5,6 +5,7 @@ use cairn_types::cluster::is_node_name;
 use cairn_types::encryption::{
     AES_256_GCM, Encryption, EncryptionMode, KmsParameters, PACKAGE_PLAIN_LEN, encrypted_len,
 };
+use cairn_types::namespace::feed::{ChangeKind, Origin};
 use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
 use cairn_types::tag::Tags;
@@ -33,6 +34,9 @@ pub(super) const MAX_PARTS: u16 = 10_000;
 const MAX_HEADERS_LEN: usize = 16 * 1024;
 
 const MAX_USER_HEADERS: usize = 1_000;
+
+/// Maximum total length of the texts of an origin, in bytes. Each entry of a request repeats them.
+const MAX_ORIGIN_LEN: usize = 4 * 1024;
 
 /// Maximum number of keys, blobs or other items in one mutation.
 pub(super) const MAX_ITEMS: usize = 1_000;
@@ -126,6 +130,21 @@ pub(super) fn check_upload(upload: &NewUpload) -> Result<(), Refusal> {
 pub(super) fn check_item_count(count: usize) -> Result<(), Refusal> {
     let is_valid = (1..=MAX_ITEMS).contains(&count);
     require(is_valid, "a request must name 1 to 1000 items")
+}
+
+pub(super) fn check_origin(origin: Option<&Origin>) -> Result<(), Refusal> {
+    let Some(origin) = origin else {
+        return Ok(());
+    };
+    let len = origin.principal.len() + origin.request_id.len() + origin.host_id.len();
+    require(len <= MAX_ORIGIN_LEN, "an origin can have at most 4 KiB")?;
+    require(
+        matches!(
+            origin.created_by,
+            None | Some(ChangeKind::Put | ChangeKind::Post | ChangeKind::Copy)
+        ),
+        "an origin can only name a way to create an object",
+    )
 }
 
 pub(super) fn check_tags(tags: &Tags) -> Result<(), Refusal> {

@@ -8,16 +8,18 @@ use cairn_types::object::NewObject;
 use cairn_types::settings::ObjectSettings;
 
 use super::context::CommandContext;
+use super::feed::changes::{Cause, Recorder};
 use super::key_versions::{self, KeyVersions};
 use super::lifecycle::schedule::{self, KeyChange};
 use super::quota::QuotaCheck;
+use super::replication::replica;
 use super::{blob, limits, object_settings};
 use crate::error::Error;
 use crate::record::blob::BlobReferrer;
 use crate::record::object::ObjectRow;
 use crate::store::Store;
 
-/// Commits an object as the newest version of its key.
+/// Commits an object as the newest version of its key, or a replica at the place of its id.
 pub(super) fn put<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
@@ -28,11 +30,12 @@ pub(super) fn put<S: Store>(
     let row = context.writable_bucket(bucket)?;
     limits::check_object(object, context.apply_version())?;
     object_settings::check_initial_lock(&row, &object.settings.lock)?;
-    let versions = KeyVersions::read(context, bucket, row.versioning, key)?;
+    let recorder = Recorder::new(bucket, &row, replica::cause_of(&object.settings));
+    let versions = KeyVersions::read(context, recorder, row.versioning, key)?;
     versions.check_condition(condition)?;
     blob::check_new(context, extents(&object.content))?;
     let quota = QuotaCheck::begin(context, bucket, row.quota)?;
-    let object_row = ObjectRow {
+    let mut object_row = ObjectRow {
         random: key_versions::version_random(context, 0),
         is_null: versions.creates_null_version(),
         last_modified: context.clock(),
@@ -48,6 +51,10 @@ pub(super) fn put<S: Store>(
         archive: None,
         restore_attempt: 0,
     };
+    if let Some(existing) = replica::adopt_identity(context, bucket, &row, key, &mut object_row)? {
+        blob::free(context, extents(&object.content))?;
+        return Ok(DataReply::Committed(existing));
+    }
     let change = versions.change_by_new_version();
     let committed = versions.add_object(context, object_row)?;
     let class = object.headers.storage_class;
@@ -70,7 +77,8 @@ pub(super) fn delete<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
     targets: &[DeleteTarget],
-) -> Result<DataReply, Error> {
+    cause: Cause,
+) -> Result<Vec<Deleted>, Error> {
     let row = context.bucket(bucket)?;
     limits::check_item_count(targets.len())?;
     let adds_markers = row.versioning.is_some();
@@ -78,9 +86,10 @@ pub(super) fn delete<S: Store>(
         return Err(Refusal::NoSuchBucket.into());
     }
     let quota = QuotaCheck::begin(context, bucket, row.quota)?;
+    let recorder = Recorder::new(bucket, &row, cause);
     let mut deleted = Vec::with_capacity(targets.len());
     for (index, target) in (0..).zip(targets) {
-        let versions = KeyVersions::read(context, bucket, row.versioning, &target.key)?;
+        let versions = KeyVersions::read(context, recorder, row.versioning, &target.key)?;
         let result = versions.check_deletion(context, target, row.lock.is_some())?;
         let by_marker = versions.change_by_new_version();
         let result = match (result, target.version) {
@@ -102,5 +111,5 @@ pub(super) fn delete<S: Store>(
         deleted.push(result);
     }
     quota.finish(context)?;
-    Ok(DataReply::Deleted(deleted))
+    Ok(deleted)
 }

@@ -7,11 +7,13 @@ use cairn_types::acl::Acl;
 use cairn_types::id::VersionId;
 use cairn_types::lock::{BucketLock, LegalHold, ObjectLock, Retention};
 use cairn_types::namespace::data::VersionTarget;
+use cairn_types::namespace::feed::ChangeKind;
 use cairn_types::namespace::{DataMutation, DataReply, Refusal};
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 
 use super::context::CommandContext;
+use super::feed::changes::{Cause, Recorder};
 use super::lifecycle::schedule::{self, KeyChange};
 use super::limits;
 use crate::error::Error;
@@ -50,7 +52,7 @@ fn set_tags<S: Store>(
     tags: &Tags,
 ) -> Result<DataReply, Error> {
     limits::check_tags(tags)?;
-    edit(context, target, |object| {
+    edit(context, target, change_of_tags(tags), |object| {
         object.settings.tags = tags.clone();
         Ok(())
     })
@@ -61,7 +63,7 @@ fn set_acl<S: Store>(
     target: &VersionTarget,
     acl: Option<&Acl>,
 ) -> Result<DataReply, Error> {
-    edit(context, target, |object| {
+    edit(context, target, ChangeKind::PutAcl, |object| {
         object.settings.acl = acl.cloned();
         Ok(())
     })
@@ -75,15 +77,8 @@ fn set_retention<S: Store>(
 ) -> Result<DataReply, Error> {
     let now = context.clock();
     require_object_lock(context, target)?;
-    edit(context, target, |object| {
-        let lock = &mut object.settings.lock;
-        let may_change =
-            |current: Retention| current.allows_change_to(retention, now, bypass_governance);
-        if !lock.retention.is_none_or(may_change) {
-            return Err(Refusal::ObjectLocked);
-        }
-        lock.retention = retention;
-        Ok(())
+    edit(context, target, ChangeKind::PutRetention, |object| {
+        replace_retention(&mut object.settings.lock, retention, now, bypass_governance)
     })
 }
 
@@ -93,10 +88,35 @@ fn set_legal_hold<S: Store>(
     legal_hold: LegalHold,
 ) -> Result<DataReply, Error> {
     require_object_lock(context, target)?;
-    edit(context, target, |object| {
+    edit(context, target, ChangeKind::PutLegalHold, |object| {
         object.settings.lock.legal_hold = Some(legal_hold);
         Ok(())
     })
+}
+
+/// Returns the kind of the change that gives a version these tags.
+pub(super) fn change_of_tags(tags: &Tags) -> ChangeKind {
+    if tags.is_empty() {
+        ChangeKind::DeleteTags
+    } else {
+        ChangeKind::PutTags
+    }
+}
+
+/// Replaces the retention of a lock, unless the current one forbids that.
+pub(super) fn replace_retention(
+    lock: &mut ObjectLock,
+    retention: Option<Retention>,
+    now: Timestamp,
+    bypass_governance: bool,
+) -> Result<(), Refusal> {
+    let may_change =
+        |current: Retention| current.allows_change_to(retention, now, bypass_governance);
+    if !lock.retention.is_none_or(may_change) {
+        return Err(Refusal::ObjectLocked);
+    }
+    lock.retention = retention;
+    Ok(())
 }
 
 /// Returns the lock of a new version: the requested lock, with the bucket's default retention if the request
@@ -140,10 +160,11 @@ fn require_object_lock<S: Store>(
     }
 }
 
-/// Applies `edit` to a version and writes the version's row. Delete markers are refused.
+/// Applies `edit` to a version, records the change and writes the version's row. Delete markers are refused.
 fn edit<S: Store>(
     context: &mut CommandContext<'_, S>,
     target: &VersionTarget,
+    kind: ChangeKind,
     edit: impl FnOnce(&mut ObjectRow) -> Result<(), Refusal>,
 ) -> Result<DataReply, Error> {
     let bucket = context.writable_bucket(target.bucket)?;
@@ -156,7 +177,15 @@ fn edit<S: Store>(
         schedule::record_change(context, target.bucket, &bucket, &target.key, change)?;
     }
     let (version, is_null) = (VersionId::new(order, row.random), row.is_null);
+    let mut row = VersionRow::Object(row);
+    let recorder = Recorder::new(target.bucket, &bucket, Cause::Request);
+    recorder.record(context, kind, &target.key, order, &mut row)?;
+    if kind != ChangeKind::PutAcl && row.replication().is_some() {
+        // The change must also win against a replicated one from a clock that is ahead.
+        let changed = &mut row.replication_mut().settings_changed;
+        *changed = context.clock().max(changed.plus_millis(1));
+    }
     let row_key = key::data::version(target.bucket, &target.key, order);
-    context.put(row_key, &VersionRow::Object(row));
+    context.put(row_key, &row);
     Ok(DataReply::VersionChanged { version, is_null })
 }

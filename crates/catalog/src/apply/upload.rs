@@ -8,10 +8,12 @@ use cairn_types::namespace::{DataReply, ENCRYPTION_VERSION, Refusal};
 use cairn_types::object::{Content, NewPart, NewUpload};
 
 use super::context::{CommandContext, subtract};
+use super::feed::changes::Recorder;
 use super::key_versions::KeyVersions;
 use super::lifecycle::schedule::{self, KeyChange};
 use super::limits::BodyForm;
 use super::quota::QuotaCheck;
+use super::replication::replica;
 use super::{blob, limits, object_settings};
 use crate::error::Error;
 use crate::key;
@@ -30,7 +32,11 @@ pub(super) fn create<S: Store>(
     let row = context.writable_bucket(bucket)?;
     limits::check_upload(upload)?;
     object_settings::check_initial_lock(&row, &upload.settings.lock)?;
-    let versions = KeyVersions::read(context, bucket, row.versioning, key)?;
+    if let Some(state) = &upload.settings.replication {
+        replica::check(&row, state, context.clock())?;
+    }
+    let recorder = Recorder::new(bucket, &row, replica::cause_of(&upload.settings));
+    let versions = KeyVersions::read(context, recorder, row.versioning, key)?;
     versions.check_condition(&upload.condition)?;
     let initiated = context.clock();
     let target = UploadKey {

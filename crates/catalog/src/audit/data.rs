@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_types::archive::RestoreState;
 use cairn_types::encryption::{AES_256_GCM, encrypted_len};
-use cairn_types::id::{BlobId, BucketId, Order};
+use cairn_types::id::{BlobId, BucketId, Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{Counters, UploadKey, extents};
 use cairn_types::object::{Content, Extent, ObjectHeaders};
 use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 
-use super::{Audit, Row, lifecycle};
+use super::{Audit, Row, feed, lifecycle};
 use crate::key;
 use crate::key::data::DataKey;
 use crate::record;
@@ -151,6 +151,7 @@ fn check_bucket<S: Store>(
             let stored: BucketRow = row.decode()?;
             tally.of(*bucket);
             lifecycle::check_scheduling(row, *bucket, &stored)?;
+            feed::check_bucket(row, *bucket, &stored)?;
             let has_versioning = stored.versioning == Some(Versioning::Enabled);
             let problem = "a bucket with object lock does not have versioning enabled";
             row.require(stored.lock.is_none() || has_versioning, problem);
@@ -264,6 +265,15 @@ fn check_version<S: Store>(
     let is_known_as_null = key_row.is_some_and(|key_row| key_row.null == Some(order));
     let problem = "a version and its key disagree on whether it is the null version";
     row.require(is_known_as_null == version.is_null(), problem);
+    if let Some(replica) = version
+        .replication()
+        .and_then(|state| state.replica.as_ref())
+    {
+        let is_same = replica.version == VersionId::new(order, version.random())
+            && replica.last_modified == version.last_modified()
+            && !version.is_null();
+        row.require(is_same, "a replica differs from its source in id or time");
+    }
     let (has_versioning, can_be_locked) = match row.get(&key::data::bucket(bucket))? {
         Some(bucket) => (bucket.versioning.is_some(), bucket.lock.is_some()),
         None => (false, false),

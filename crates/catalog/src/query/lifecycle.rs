@@ -222,6 +222,7 @@ impl HistoryPage {
             version: VersionId::new(order, row.random()),
             is_null: row.is_null(),
             last_modified: row.last_modified(),
+            replication: row.replication().cloned().map(Box::new),
             object: row.into_object().map(|object| ObjectSummary {
                 len: object.len,
                 restore: object.restore_state(),

@@ -42,7 +42,7 @@ pub(super) fn head<S: Store>(
     Ok(DataView::Object(Box::new(version)))
 }
 
-/// Finds an object version (not a delete marker) and returns it with its commit sequence number. If no
+/// Finds an object version (not a delete marker) and returns it with its order. If no
 /// version is specified, finds the newest one.
 pub(crate) fn find<S: Store>(
     store: &S,

@@ -31,6 +31,7 @@ pub(super) fn settings<S: Store>(store: &S, bucket: BucketId) -> Result<DataView
         policy: policy.map(|row| row.0),
         documents,
         quota: row.quota,
+        feed: row.feed_limits,
     })))
 }
 

@@ -3,11 +3,13 @@
 //! A listing needs one seek to find its first row, and one more to skip past each common prefix.
 
 use bytes::Bytes;
+use cairn_schema::proto;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::DataView;
 use cairn_types::namespace::data::{ListVersions, ListedContent, ListedVersion};
 use cairn_types::version::NamedVersion;
+use prost::Message;
 
 use super::listing::{KeyFilter, MAX_PAGE_LEN, PageBuilder};
 use super::{bucket, check_limit};
@@ -15,6 +17,10 @@ use crate::error::Error;
 use crate::record::object::{ObjectKeyRow, VersionRow};
 use crate::store::{Cursor, Store, StoreError};
 use crate::{key, record};
+
+/// Length of the states of copies after which a page ends early, in bytes. The reply then stays below
+/// the 4 MiB of a message.
+const MAX_COPIES_LEN: usize = 1 << 20;
 
 /// Returns a page of versions and delete markers.
 pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<DataView, Error> {
@@ -25,7 +31,7 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
         delimiter: &query.delimiter,
     };
     let mut page = PageBuilder::new(limit);
-    let mut next_version = None;
+    let (mut next_version, mut copies_len) = (None, 0);
     let table = key::data::version_prefix(query.bucket, &query.prefix);
     let mut newest = NewestVersion::default();
     let mut cursor = store.cursor_before(&key::after_prefix(table.clone()));
@@ -38,7 +44,7 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
         cursor.seek(start.as_slice().max(&table))?;
     }
     while let Some((row_key, value)) = cursor.current().filter(|(key, _)| key.starts_with(&table)) {
-        if page.is_full() {
+        if page.is_full() || copies_len >= MAX_COPIES_LEN {
             page.is_truncated = true;
             break;
         }
@@ -50,6 +56,13 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
             next_version = None;
         } else {
             let row: VersionRow = record::decode(Bytes::copy_from_slice(value))?;
+            let copies = row
+                .replication()
+                .into_iter()
+                .flat_map(|state| &state.copies);
+            copies_len += copies
+                .map(|copy| proto::CopyState::from(copy).encoded_len())
+                .sum::<usize>();
             let listed = listed(key.clone(), order, &row, newest.matches(&key, order));
             next_version = Some(NamedVersion::of(listed.version, listed.is_null));
             page.add(key.as_str(), listed);
@@ -84,7 +97,7 @@ impl NewestVersion {
 
 /// Returns the position of the first version after `after_key` and `after_version`.
 ///
-/// A version id contains the version's commit sequence number, so the position can be computed even if the
+/// A version id contains the version's order, so the position can be computed even if the
 /// version no longer exists. The null version is the exception: its position is stored only in the key's
 /// `ObjectKeyRow`.
 fn start_after_version<S: Store>(
@@ -138,5 +151,6 @@ fn listed(key: ObjectKey, order: Order, row: &VersionRow, is_latest: bool) -> Li
         last_modified: row.last_modified(),
         owner: row.owner().cloned(),
         object,
+        replication: row.replication().cloned().map(Box::new),
     }
 }

@@ -9,6 +9,7 @@ use cairn_types::id::{BucketId, Epoch, Order};
 use cairn_types::lock::BucketLock;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
+use cairn_types::namespace::feed::FeedLimits;
 use cairn_types::settings::Quota;
 use cairn_types::version::Versioning;
 
@@ -17,7 +18,7 @@ use super::Record;
 /// Bucket that stores keys in this data group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BucketRow {
-    /// Bucket name, stored only to help people who inspect the tables. The catalog does not use it.
+    /// Name with which the bucket was created.
     pub(crate) name: BucketName,
     /// Whether writes of objects are refused because the bucket is being deleted.
     pub(crate) is_fenced: bool,
@@ -36,6 +37,10 @@ pub(crate) struct BucketRow {
     pub(crate) lock: Option<BucketLock>,
     pub(crate) quota: Quota,
     pub(crate) scheduling: Scheduling,
+    /// Explicit limits of the change feed, which keep it on without consumers.
+    pub(crate) feed_limits: Option<FeedLimits>,
+    /// Whether the change feed is on. Otherwise, writes need not read its row.
+    pub(crate) has_feed: bool,
 }
 
 /// Keys of a bucket that become due when they change.
@@ -63,6 +68,8 @@ impl Record for BucketRow {
             lock: self.lock.as_ref().map(Into::into),
             quota: cairn_schema::quota_message(self.quota),
             is_purging: self.is_purging,
+            feed_limits: self.feed_limits.as_ref().map(Into::into),
+            has_feed: self.has_feed,
             scheduling: i32::from(match self.scheduling {
                 Scheduling::Unused => bucket_record::Scheduling::Unused,
                 Scheduling::ScheduledKeys => bucket_record::Scheduling::ScheduledKeys,
@@ -76,6 +83,8 @@ impl Record for BucketRow {
             name: Field::new(Self::KIND, "name").bucket_name(&message.name)?,
             is_fenced: message.is_fenced,
             is_purging: message.is_purging,
+            feed_limits: message.feed_limits.map(Into::into),
+            has_feed: message.has_feed,
             epoch: Epoch::new(message.epoch),
             versioning: cairn_schema::versioning(
                 Field::new(Self::KIND, "versioning"),
@@ -121,9 +130,10 @@ impl Record for BucketHorizonRow {
 /// Counters for one key range of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RangeRow {
-    /// Sequence number of the last committed version, even if that version has been removed. Each new version
-    /// increments it.
+    /// Highest order of any version so far, even if that version has been removed.
     pub(crate) order: Order,
+    /// Lowest bits of the orders of new versions; `None` while the orders count commits.
+    pub(crate) order_tag: Option<u16>,
     /// Exact counts of the range's objects, versions, uploads and parts.
     pub(crate) counters: Counters,
     /// Owner whose share includes the counters; `None` until that owner has a quota.
@@ -137,6 +147,7 @@ impl Record for RangeRow {
     fn to_message(&self) -> proto::RangeRecord {
         proto::RangeRecord {
             order: self.order.get(),
+            order_tag: self.order_tag.map(Into::into),
             counters: Some((&self.counters).into()),
             quota_owner: cairn_schema::canonical_id_text(self.quota_owner.as_ref()),
         }
@@ -144,8 +155,10 @@ impl Record for RangeRow {
 
     fn from_message(message: proto::RangeRecord) -> Result<Self, DecodeError> {
         let at = Field::new(Self::KIND, "counters");
+        let narrow = |tag| Field::new(Self::KIND, "order_tag").narrow(tag);
         Ok(Self {
             order: Order::new(message.order),
+            order_tag: message.order_tag.map(narrow).transpose()?,
             counters: at.required(message.counters)?.into(),
             quota_owner: cairn_schema::optional_canonical_id(
                 Field::new(Self::KIND, "quota_owner"),

@@ -26,6 +26,10 @@ pub(crate) struct GroupRow {
     pub(crate) has_condemned_to_forget: bool,
     /// Stamp of the latest change of any scheduled key.
     pub(crate) last_stamp: u64,
+    /// Raised by every entry of a feed and every change of a consumer. Consumers take their revisions from it.
+    pub(crate) feed_stamp: u64,
+    /// Time before which no feed is due for a cleanup; `None` if none will be.
+    pub(crate) first_due_feed: Option<Timestamp>,
 }
 
 impl Record for GroupRow {
@@ -40,6 +44,8 @@ impl Record for GroupRow {
             doomed_uploads: self.pending_upload_cleanups,
             has_passed_blobs: self.has_condemned_to_forget,
             last_stamp: self.last_stamp,
+            feed_stamp: self.feed_stamp,
+            first_due_feed_ms: self.first_due_feed.map(Timestamp::as_millis),
         }
     }
 
@@ -51,6 +57,8 @@ impl Record for GroupRow {
             pending_upload_cleanups: message.doomed_uploads,
             has_condemned_to_forget: message.has_passed_blobs,
             last_stamp: message.last_stamp,
+            feed_stamp: message.feed_stamp,
+            first_due_feed: message.first_due_feed_ms.map(Timestamp::from_millis),
         })
     }
 }

@@ -14,6 +14,7 @@ use cairn_types::etag::ETag;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
+use cairn_types::replication::ReplicationState;
 use cairn_types::settings::ObjectSettings;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
@@ -75,7 +76,7 @@ impl Record for CurrentObjectRow {
     }
 }
 
-/// Commit sequence numbers of a key's newest version and of its null version. Every key that has a version
+/// Orders of a key's newest version and of its null version. Every key that has a version
 /// has this row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ObjectKeyRow {
@@ -103,7 +104,7 @@ impl Record for ObjectKeyRow {
     }
 }
 
-/// All data of a version, except for the object key and the commit sequence number, which are part of the
+/// All data of a version, except for the object key and the order, which are part of the
 /// row's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(
@@ -143,6 +144,7 @@ pub(crate) struct DeleteMarkerRow {
     /// Time at which the delete marker was created.
     pub(crate) last_modified: Timestamp,
     pub(crate) owner: Option<CanonicalId>,
+    pub(crate) replication: Option<Box<ReplicationState>>,
 }
 
 impl VersionRow {
@@ -171,6 +173,21 @@ impl VersionRow {
         match self {
             Self::Object(object) => object.settings.owner.as_ref(),
             Self::DeleteMarker(marker) => marker.owner.as_ref(),
+        }
+    }
+
+    pub(crate) fn replication(&self) -> Option<&ReplicationState> {
+        match self {
+            Self::Object(object) => object.settings.replication.as_deref(),
+            Self::DeleteMarker(marker) => marker.replication.as_deref(),
+        }
+    }
+
+    /// Returns the replication state, and first creates it if the version has none.
+    pub(crate) fn replication_mut(&mut self) -> &mut ReplicationState {
+        match self {
+            Self::Object(object) => object.settings.replication.get_or_insert_default(),
+            Self::DeleteMarker(marker) => marker.replication.get_or_insert_default(),
         }
     }
 
@@ -246,6 +263,7 @@ impl Record for VersionRow {
                 is_delete_marker: true,
                 settings: object_settings_message(&ObjectSettings {
                     owner: marker.owner.clone(),
+                    replication: marker.replication.clone(),
                     ..ObjectSettings::default()
                 }),
                 ..common
@@ -256,11 +274,13 @@ impl Record for VersionRow {
     fn from_message(message: proto::VersionRecord) -> Result<Self, DecodeError> {
         let at = |name| Field::new(Self::KIND, name);
         if message.is_delete_marker {
+            let settings = object_settings(message.settings.clone())?;
             let marker = Self::DeleteMarker(DeleteMarkerRow {
                 random: message.random,
                 is_null: message.is_null,
                 last_modified: Timestamp::from_millis(message.last_modified_ms),
-                owner: object_settings(message.settings.clone())?.owner,
+                owner: settings.owner,
+                replication: settings.replication,
             });
             if marker.to_message() != message {
                 return Err(at("is_delete_marker")

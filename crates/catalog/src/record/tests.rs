@@ -4,6 +4,7 @@
 //! in hexadecimal. A new apply version adds a file; released files never change. A row without a line fails
 //! the test, which prints the line to add.
 
+mod feed;
 mod identity;
 mod quota;
 mod version_6;
@@ -62,6 +63,7 @@ const GOLDEN_FILE: &str = concat!(
     include_str!("../../tests/golden/rows-v5.txt"),
     include_str!("../../tests/golden/rows-v6.txt"),
     include_str!("../../tests/golden/rows-v7.txt"),
+    include_str!("../../tests/golden/rows-v8.txt"),
 );
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);
@@ -113,6 +115,7 @@ fn golden_rows_are_encoded_and_decoded_unchanged() {
     };
     group_rows(&mut golden);
     bucket_rows(&mut golden);
+    range_row(&mut golden);
     object_rows(&mut golden);
     upload_rows(&mut golden);
     blob_rows(&mut golden);
@@ -123,6 +126,7 @@ fn golden_rows_are_encoded_and_decoded_unchanged() {
     version_6::rows(&mut golden);
     identity::rows(&mut golden);
     quota::rows(&mut golden);
+    feed::rows(&mut golden);
     assert!(
         golden.to_add.is_empty(),
         "missing from the golden file:\n{}",
@@ -144,6 +148,8 @@ fn group_rows(golden: &mut Golden) {
         pending_upload_cleanups: 7,
         has_condemned_to_forget: true,
         last_stamp: 0,
+        feed_stamp: 0,
+        first_due_feed: None,
     };
     golden.row("group", &key::group(), &group);
     let hash = StateHashRow {
@@ -187,6 +193,8 @@ fn bucket_rows(golden: &mut Golden) {
         lock: None,
         quota: Quota::default(),
         scheduling: Scheduling::Unused,
+        feed_limits: None,
+        has_feed: false,
     };
     golden.row("bucket", &key::data::bucket(BUCKET), &bucket);
     let purging = BucketRow {
@@ -232,6 +240,9 @@ fn bucket_rows(golden: &mut Golden) {
     let opened = BucketHorizonRow { horizon: BUCKET };
     golden.row("opened", &key::data::bucket_horizon(), &opened);
     golden.index_row("gone-bucket", &key::data::drained_bucket(BUCKET));
+}
+
+fn range_row(golden: &mut Golden) {
     let range = RangeRow {
         order: ORDER,
         counters: Counters {
@@ -244,6 +255,7 @@ fn bucket_rows(golden: &mut Golden) {
             part_bytes: 7,
         },
         quota_owner: None,
+        order_tag: None,
     };
     golden.row("range", &key::data::range(BUCKET, "m\0n"), &range);
 }
@@ -307,6 +319,7 @@ fn object_rows(golden: &mut Golden) {
         is_null: false,
         last_modified: TIME,
         owner: Some(account()),
+        replication: None,
     });
     golden.row("version-marker", &at, &marker);
 }
@@ -588,6 +601,7 @@ fn settings() -> ObjectSettings {
             }),
             legal_hold: Some(LegalHold::Off),
         },
+        replication: None,
     }
 }
 
@@ -645,6 +659,7 @@ fn delete_marker_with_content_is_rejected() {
         is_null: true,
         last_modified: TIME,
         owner: Some(account()),
+        replication: None,
     });
     let mut message = marker.to_message();
     assert_eq!(VersionRow::from_message(message.clone()), Ok(marker));
@@ -674,6 +689,7 @@ proptest! {
             is_null: version.is_null,
             last_modified: version.last_modified,
             owner: version.settings.owner.clone(),
+replication: None,
         }));
         assert_round_trip(&VersionRow::Object(ObjectRow {
             random,

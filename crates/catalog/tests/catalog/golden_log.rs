@@ -64,3 +64,8 @@ fn logs_of_apply_version_7_give_recorded_state_hashes() {
     replay(GroupId::ROOT, include_str!("../golden/log-v7-root.txt"));
     replay(GROUP, include_str!("../golden/log-v7-data.txt"));
 }
+
+#[test]
+fn log_of_apply_version_8_gives_recorded_state_hashes() {
+    replay(GROUP, include_str!("../golden/log-v8-data.txt"));
+}

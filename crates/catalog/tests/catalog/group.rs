@@ -15,6 +15,7 @@ use cairn_types::namespace::{
 use cairn_types::object::{Content, Extent, NewObject, ObjectHeaders};
 use cairn_types::settings::{InitialSettings, ObjectSettings};
 use cairn_types::time::Timestamp;
+use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) const GROUP: GroupId = GroupId::new(3);
 
@@ -65,13 +66,25 @@ fn without_reason(refusal: Refusal) -> Refusal {
     }
 }
 
+/// Random numbers from a seed.
+pub(crate) struct Dice(pub(crate) u64);
+
+impl Dice {
+    /// Returns a number below `end`, or 0.
+    pub(crate) fn below(&mut self, end: usize) -> usize {
+        self.0 = xxh3_64(&self.0.to_be_bytes());
+        usize::try_from(self.0 % end.max(1) as u64).unwrap()
+    }
+}
+
 /// Data and clock of a test group, which applies commands one at a time.
 pub(crate) struct Group {
     pub(crate) store: BTreeStore,
     pub(crate) now: Timestamp,
     /// Apply version of the next commands.
     pub(crate) apply_version: u32,
-    serial: u128,
+    /// Source of request ids, blob ids and random bits.
+    pub(crate) serial: u128,
 }
 
 impl Group {
@@ -108,6 +121,7 @@ impl Group {
                 request: RequestId::new(self.serial),
                 id_created_at: self.now,
                 guard: None,
+                origin: None,
                 mutation,
             },
             proposed: self.now,

@@ -55,13 +55,17 @@ impl Group {
     }
 
     pub(crate) fn set(&mut self, change: SettingChange) {
+        self.try_set(change).unwrap();
+    }
+
+    pub(crate) fn try_set(&mut self, change: SettingChange) -> MutationResult {
         let (bucket, epoch) = (BUCKET, Epoch::new(1));
         let mutation = DataMutation::ChangeSettings {
             bucket,
             epoch,
             change,
         };
-        self.mutate(mutation).unwrap();
+        self.mutate(mutation)
     }
 
     /// Returns content of `len` bytes in one new blob.

@@ -16,13 +16,15 @@ use cairn_types::namespace::{
     Refusal, SettingsGuard, View,
 };
 use cairn_types::object::Content;
+use cairn_types::settings::SettingChange;
 use cairn_types::version::NamedVersion;
 use proptest::prelude::{ProptestConfig, any, proptest};
 use proptest::sample::Index;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 
-use crate::group::{GROUP, MutationResult, apply_data, query_data};
+use crate::feed_steps::{Mirror, limits};
+use crate::group::{GROUP, Group, MutationResult, apply_data, query_data};
 use crate::reference::{self, Model, Version};
 use crate::script::{self, KEYS, Script, Step};
 
@@ -267,6 +269,7 @@ fn compare_blobs(store: &BTreeStore, model: &Model, script: &Script) {
                 mutation: Mutation::Data(DataMutation::CondemnBlobs {
                     blobs: blobs.to_vec(),
                 }),
+                origin: None,
             },
             proposed: model.clock,
             random: 0,
@@ -676,4 +679,35 @@ proptest! {
         compare_counters(&repeated, &model);
         assert_eq!(group_clock(&repeated).unwrap(), group_clock(&store).unwrap());
     }
+}
+
+#[test]
+fn replaying_the_change_feed_gives_the_versions_after_every_command() {
+    let (mut runner, mut entry_count) = (TestRunner::deterministic(), 0);
+    for _ in 0..100 {
+        let steps = script::steps(80).new_tree(&mut runner).unwrap().current();
+        let (_, _, _, log) = run_history(&steps);
+        let (mut group, mut mirror) = (Group::new(), Mirror::default());
+        apply_data(&mut group.store, &log[0].0).unwrap();
+        (group.now, group.serial) = (log[0].0.proposed, 1 << 40);
+        group.set(limits(600, 1 << 20));
+        for (command, _) in &log[1..] {
+            if matches!(
+                command.request.mutation,
+                Mutation::Data(
+                    DataMutation::DrainBucket { .. }
+                        | DataMutation::ChangeSettings {
+                            change: SettingChange::Feed(_),
+                            ..
+                        }
+                )
+            ) {
+                continue;
+            }
+            _ = apply_data(&mut group.store, command);
+            entry_count += mirror.follow(&group).len();
+        }
+        group.audit();
+    }
+    assert!(entry_count > 300, "{entry_count}");
 }

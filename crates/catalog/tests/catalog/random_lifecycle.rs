@@ -14,10 +14,10 @@ use cairn_types::namespace::{DataMutation, DataReply};
 use cairn_types::settings::SettingChange;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::version::{NamedVersion, Versioning};
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::archive::{begin, finish};
-use crate::group::{BUCKET, Group};
+use crate::feed_steps::{Mirror, limits};
+use crate::group::{BUCKET, Dice, Group};
 use crate::lifecycle_steps::{FAR_FUTURE, archive, rules, target};
 use crate::purge::purge;
 use crate::upload::{complete_object, create, put_part};
@@ -36,7 +36,8 @@ struct PendingDecision {
 
 struct Simulation {
     group: Group,
-    random: u64,
+    dice: Dice,
+    mirror: Mirror,
     has_rules: bool,
     pending: Vec<PendingDecision>,
     /// Latest attempt of each restore, by the order of its version. An attempt stores all bodies at once.
@@ -48,6 +49,7 @@ struct Simulation {
 impl Simulation {
     fn new(seed: u64) -> Self {
         let mut group = Group::with_rules();
+        group.set(limits(600, 1 << 20));
         group.put_blob("a");
         let enabled = SettingChange::Versioning(Versioning::Enabled);
         match seed % 4 {
@@ -61,7 +63,8 @@ impl Simulation {
         }
         Self {
             group,
-            random: seed,
+            dice: Dice(seed),
+            mirror: Mirror::default(),
             has_rules: true,
             pending: Vec::new(),
             attempts: HashMap::new(),
@@ -69,21 +72,32 @@ impl Simulation {
         }
     }
 
-    fn below(&mut self, end: usize) -> usize {
-        self.random = xxh3_64(&self.random.to_be_bytes());
-        usize::try_from(self.random % end.max(1) as u64).unwrap()
+    /// Checks that replaying the feed gives the bucket's versions, and that each changed version has an entry.
+    fn check_feed(&mut self, before: &[KeyHistory]) {
+        let changes = self.mirror.follow(&self.group);
+        for (key, before) in KEYS.iter().zip(before) {
+            for version in self.group.history(key).versions {
+                let has_entry = changes.iter().any(|one| one.version == version.version);
+                assert!(
+                    has_entry || before.versions.contains(&version),
+                    "{version:?}"
+                );
+            }
+        }
     }
 
     fn step(&mut self) {
         self.group.now = self.group.now.plus_millis(STEP_MS);
-        let key = KEYS[self.below(KEYS.len())];
+        let key = KEYS[self.dice.below(KEYS.len())];
         let history = self.group.history(key);
-        let chosen = history.versions.get(self.below(history.versions.len()));
+        let chosen = history
+            .versions
+            .get(self.dice.below(history.versions.len()));
         let version = chosen.map_or(VersionId::new(Order::new(0), 0), |one| one.version);
         let restore = chosen.and_then(|one| one.object.as_ref()?.restore);
-        match self.below(20) {
+        match self.dice.below(20) {
             0 => {
-                self.has_rules = self.below(3) > 0;
+                self.has_rules = self.dice.below(3) > 0;
                 self.group.set(rules(self.has_rules));
             }
             1 => self.group.continue_scan(1),
@@ -91,15 +105,15 @@ impl Simulation {
                 self.change(key, version);
                 self.check_change(key, &history);
             }
-            _ if self.pending.len() > self.below(2) => {
-                let index = self.below(self.pending.len());
+            _ if self.pending.len() > self.dice.below(2) => {
+                let index = self.dice.below(self.pending.len());
                 let pending = self.pending.remove(index);
                 self.send(&pending);
             }
             _ => {
                 let action = self.choose_action(&history, version, restore);
                 let mut decision = self.group.decision(key, &[action]);
-                decision.next = (self.below(10) > 0).then_some(FAR_FUTURE);
+                decision.next = (self.dice.below(10) > 0).then_some(FAR_FUTURE);
                 let is_valid = true;
                 self.pending.push(PendingDecision { decision, is_valid });
             }
@@ -112,14 +126,14 @@ impl Simulation {
 
     /// Sends a client's request, which may be refused.
     fn change(&mut self, key: &str, version: VersionId) {
-        let choice = self.below(12);
+        let choice = self.dice.below(12);
         let group = &mut self.group;
         match choice {
             0 => _ = group.put_blob(key),
             1 => _ = complete_object(group, key, 2),
             2 => _ = delete(group, key, None),
             3 => _ = delete(group, key, Some(NamedVersion::Id(version))),
-            4 => _ = group.tag(key, version, &self.random.to_string()),
+            4 => _ = group.tag(key, version, &self.dice.0.to_string()),
             5 => {
                 let upload = create(group, key);
                 put_part(group, &upload, 1, 3).unwrap();
@@ -155,7 +169,7 @@ impl Simulation {
         restore: Option<RestoreState>,
     ) -> KeyAction {
         let attempt = self.attempts.get(&version.order()).copied().unwrap_or(1);
-        match (self.below(12), restore) {
+        match (self.dice.below(12), restore) {
             (0, _) => KeyAction::ExpireCurrent(version),
             (1, _) => KeyAction::RemoveNoncurrent(version),
             (2, _) => KeyAction::RemoveExpiredMarker(version),
@@ -170,11 +184,11 @@ impl Simulation {
                 class: StorageClass::StandardIa,
             },
             (5, _) | (_, None) => {
-                self.group.reserve_copy(self.random.into()).unwrap();
-                archive(version, self.random.into())
+                self.group.reserve_copy(self.dice.0.into()).unwrap();
+                archive(version, self.dice.0.into())
             }
             (6, _) | (_, Some(RestoreState::Restored { .. })) => KeyAction::EndRestore(version),
-            (7 | 8, _) => begin(version, self.random),
+            (7 | 8, _) => begin(version, self.dice.0),
             _ => finish(version, attempt, self.group.now.plus_millis(5 * STEP_MS)),
         }
     }
@@ -267,7 +281,9 @@ fn actions_are_applied_exactly_if_stamp_and_precondition_allow_it() {
         println!("seed {seed}");
         let mut simulation = Simulation::new(seed);
         for _ in 0..300 {
+            let before = KEYS.map(|key| simulation.group.history(key));
             simulation.step();
+            simulation.check_feed(&before);
         }
         simulation.delete_bucket();
         seen.extend(simulation.seen);

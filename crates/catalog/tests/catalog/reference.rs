@@ -63,6 +63,8 @@ pub(crate) struct Bucket {
     is_purging: bool,
     pub(crate) epoch: u64,
     order: u64,
+    /// Lowest 14 bits of the orders, once they follow the time.
+    order_tag: Option<u64>,
     pub(crate) settings: BucketSettings,
     /// Versions of each key, newest last. Keys without versions have no entry.
     pub(crate) versions: BTreeMap<ObjectKey, Vec<Version>>,
@@ -320,6 +322,7 @@ impl Model {
             is_purging: false,
             epoch,
             order: 0,
+            order_tag: None,
             settings: settings::from_initial(initial),
             versions: BTreeMap::new(),
             uploads: BTreeMap::new(),
@@ -449,6 +452,10 @@ impl Model {
         self.commit(random, (bucket, key), new.clone(), BTreeMap::new())
     }
 
+    fn order_tag(&self, random: u128) -> Option<u64> {
+        (self.apply_version >= 8).then(|| u64::try_from(random & 0x3fff).unwrap())
+    }
+
     fn commit(
         &mut self,
         random: u128,
@@ -456,14 +463,14 @@ impl Model {
         new: NewObject,
         parts: BTreeMap<u16, NewPart>,
     ) -> MutationResult {
-        let at = self.clock;
+        let (at, tag) = (self.clock, self.order_tag(random));
         let bucket = self.bucket(bucket)?;
         let mut new = new;
         new.settings.lock = bucket.initial_lock(new.settings.lock, at);
         let owner = new.settings.owner.clone();
         let object = Object { new, parts };
         let random = u64::try_from(random >> 64).expect("64 bits");
-        let version = bucket.push(key, (random, at), owner, Some(object));
+        let version = bucket.push(key, (random, at, tag), owner, Some(object));
         Ok(committed(&version).expect("the version is an object"))
     }
 
@@ -473,7 +480,7 @@ impl Model {
         targets: &[DeleteTarget],
         random: u128,
     ) -> MutationResult {
-        let at = self.clock;
+        let (at, tag) = (self.clock, self.order_tag(random));
         let bucket = self.bucket(bucket)?;
         let names_no_version = targets.iter().any(|target| target.version.is_none());
         if bucket.is_fenced && bucket.settings.versioning.is_some() && names_no_version {
@@ -503,7 +510,7 @@ impl Model {
                 None => {
                     let owner = target.marker_owner.clone();
                     let bits = version_random(random, index);
-                    let marker = bucket.push(key, (bits, at), owner, None);
+                    let marker = bucket.push(key, (bits, at, tag), owner, None);
                     Deleted::Marked {
                         version: marker.version,
                         is_null: marker.is_null,
@@ -695,11 +702,15 @@ impl Bucket {
     fn push(
         &mut self,
         key: &ObjectKey,
-        (random, at): (u64, Timestamp),
+        (random, at, tag): (u64, Timestamp, Option<u64>),
         owner: Option<CanonicalId>,
         object: Option<Object>,
     ) -> Version {
-        self.order += 1;
+        self.order_tag = self.order_tag.or(tag);
+        self.order = match self.order_tag {
+            None => self.order + 1,
+            Some(tag) => (self.order + (1 << 14)).max((at.as_millis() << 21) + tag),
+        };
         let is_null = self.settings.versioning != Some(Versioning::Enabled);
         let version = Version {
             version: VersionId::new(Order::new(self.order), random),

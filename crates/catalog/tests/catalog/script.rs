@@ -247,6 +247,7 @@ impl Script {
                         .guard
                         .map(|(bucket, offset)| guard(bucket, offset, model)),
                     mutation,
+                    origin: None,
                 },
                 proposed,
                 random,

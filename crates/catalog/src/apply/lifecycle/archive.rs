@@ -9,6 +9,7 @@ use cairn_types::id::{BucketId, Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{UploadKey, VersionTarget, extents};
+use cairn_types::namespace::feed::ChangeKind;
 use cairn_types::object::Content;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
@@ -16,6 +17,7 @@ use cairn_types::time::Timestamp;
 use super::copies;
 use super::schedule::{KeyChange, ScheduleEntry};
 use crate::apply::context::CommandContext;
+use crate::apply::feed::changes::{Cause, Recorder};
 use crate::apply::limits::{self, BodyForm};
 use crate::apply::{blob, upload};
 use crate::error::Error;
@@ -47,7 +49,7 @@ pub(super) fn request_restore<S: Store>(
         order,
         row,
     };
-    object.set_restore_state(context, state);
+    object.set_restore_state(context, state, ChangeKind::RestoreRequested)?;
     // The bucket has the schedule enabled, because only a scheduled key can be archived.
     ScheduleEntry::read(context, bucket, key)?.make_due(context, KeyChange::Invalidating);
     Ok(before)
@@ -91,11 +93,14 @@ impl<'a> StoredObject<'a> {
         context: &mut CommandContext<'_, S>,
         class: StorageClass,
     ) -> Result<(), StoreError> {
-        self.row.headers.storage_class = class;
+        let before = mem::replace(&mut self.row.headers.storage_class, class);
         let key_row = context.get(&key::data::object_key(self.bucket, self.key))?;
         if key_row.is_some_and(|row| row.newest == self.order) {
             let current = key::data::current_object(self.bucket, self.key.as_str());
             context.put(current, &CurrentObjectRow::of(&self.row));
+        }
+        if before != class {
+            return self.record_and_write(context, ChangeKind::Transition(class));
         }
         self.write(context);
         Ok(())
@@ -191,7 +196,11 @@ impl<'a> StoredObject<'a> {
     ) -> Result<bool, StoreError> {
         let is_finished = self.is_latest_attempt(attempt) && self.has_all_bodies(context)?;
         if is_finished {
-            self.set_restore_state(context, RestoreState::Restored { until });
+            let kind = ChangeKind::RestoreCompleted {
+                class: self.row.headers.storage_class,
+                expires: until,
+            };
+            self.set_restore_state(context, RestoreState::Restored { until }, kind)?;
         }
         Ok(is_finished)
     }
@@ -204,7 +213,11 @@ impl<'a> StoredObject<'a> {
         match self.row.restore_state() {
             Some(RestoreState::Restored { until }) if until <= context.clock() => {
                 self.free_bodies(context)?;
-                self.set_restore_state(context, RestoreState::NotRequested);
+                self.set_restore_state(
+                    context,
+                    RestoreState::NotRequested,
+                    ChangeKind::RestoreExpired,
+                )?;
                 Ok(true)
             }
             Some(_) | None => Ok(false),
@@ -262,12 +275,28 @@ impl<'a> StoredObject<'a> {
         mut self,
         context: &mut CommandContext<'_, S>,
         state: RestoreState,
-    ) {
+        kind: ChangeKind,
+    ) -> Result<(), StoreError> {
         if let Some(archive) = &mut self.row.archive {
             archive.restore = state;
         }
         self.row.restore_attempt = 0;
-        self.write(context);
+        self.record_and_write(context, kind)
+    }
+
+    fn record_and_write<S: Store>(
+        self,
+        context: &mut CommandContext<'_, S>,
+        kind: ChangeKind,
+    ) -> Result<(), StoreError> {
+        let (bucket, key, order) = (self.bucket, self.key, self.order);
+        let mut version = VersionRow::Object(self.row);
+        if let Some(row) = context.get(&key::data::bucket(bucket))? {
+            let recorder = Recorder::new(bucket, &row, Cause::Lifecycle);
+            recorder.record(context, kind, key, order, &mut version)?;
+        }
+        context.put(key::data::version(bucket, key, order), &version);
+        Ok(())
     }
 
     fn write<S: Store>(self, context: &mut CommandContext<'_, S>) {

@@ -9,6 +9,7 @@ use super::archive::StoredObject;
 use super::expire::ExpiringKey;
 use super::schedule::{self, ScheduleEntry};
 use crate::apply::context::CommandContext;
+use crate::apply::feed::changes::{Cause, Recorder};
 use crate::apply::{limits, upload};
 use crate::error::Error;
 use crate::store::{Store, StoreError};
@@ -23,14 +24,15 @@ pub(super) fn apply_all<S: Store>(
     bucket: BucketId,
     decisions: &[KeyDecision],
 ) -> Result<Vec<bool>, Error> {
-    let versioning = context.bucket(bucket)?.versioning;
+    let row = context.bucket(bucket)?;
     limits::check_item_count(decisions.len())?;
     let action_count: usize = decisions.iter().map(|one| one.actions.len()).sum();
     let reason = "a request can have at most 1000 actions";
     limits::require(action_count <= limits::MAX_ITEMS, reason)?;
     let mut batch = DecisionBatch {
         bucket,
-        versioning,
+        recorder: Recorder::new(bucket, &row, Cause::Lifecycle),
+        versioning: row.versioning,
         visited_parts: 0,
         applied: Vec::with_capacity(action_count),
     };
@@ -44,6 +46,7 @@ pub(super) fn apply_all<S: Store>(
 /// Progress through the decisions of one command.
 struct DecisionBatch {
     bucket: BucketId,
+    recorder: Recorder,
     versioning: Option<Versioning>,
     visited_parts: usize,
     /// Whether each action so far was applied.
@@ -88,7 +91,7 @@ impl DecisionBatch {
     ) -> Result<bool, StoreError> {
         let bucket = self.bucket;
         let expiring = ExpiringKey {
-            bucket,
+            recorder: self.recorder,
             versioning: self.versioning,
             key,
         };

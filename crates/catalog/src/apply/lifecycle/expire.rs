@@ -1,10 +1,11 @@
 //! Expires versions and delete markers.
 
-use cairn_types::id::{BucketId, VersionId};
+use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::version::{NamedVersion, Versioning};
 
 use crate::apply::context::CommandContext;
+use crate::apply::feed::changes::Recorder;
 use crate::apply::key_versions::KeyVersions;
 use crate::record::object::VersionRow;
 use crate::store::{Store, StoreError};
@@ -12,7 +13,7 @@ use crate::store::{Store, StoreError};
 /// Key with versions to expire. Each method returns whether its precondition held; otherwise it has no effect.
 #[derive(Clone, Copy)]
 pub(super) struct ExpiringKey<'a> {
-    pub(super) bucket: BucketId,
+    pub(super) recorder: Recorder,
     /// Setting of the bucket.
     pub(super) versioning: Option<Versioning>,
     pub(super) key: &'a ObjectKey,
@@ -28,8 +29,8 @@ impl ExpiringKey<'_> {
         id: VersionId,
         index: u32,
     ) -> Result<bool, StoreError> {
-        let versions = KeyVersions::read(context, self.bucket, self.versioning, self.key)?;
-        let row = context.version(self.bucket, self.key, id)?;
+        let versions = KeyVersions::read(context, self.recorder, self.versioning, self.key)?;
+        let row = context.version(self.recorder.bucket, self.key, id)?;
         if versions.newest_order() != id.order() || !matches!(row, Some(VersionRow::Object(_))) {
             return Ok(false);
         }
@@ -46,8 +47,8 @@ impl ExpiringKey<'_> {
         context: &mut CommandContext<'_, S>,
         id: VersionId,
     ) -> Result<bool, StoreError> {
-        let versions = KeyVersions::read(context, self.bucket, self.versioning, self.key)?;
-        let Some(row) = context.version(self.bucket, self.key, id)? else {
+        let versions = KeyVersions::read(context, self.recorder, self.versioning, self.key)?;
+        let Some(row) = context.version(self.recorder.bucket, self.key, id)? else {
             return Ok(false);
         };
         let lock = row.object().map(|object| object.settings.lock);
@@ -65,8 +66,8 @@ impl ExpiringKey<'_> {
         context: &mut CommandContext<'_, S>,
         id: VersionId,
     ) -> Result<bool, StoreError> {
-        let versions = KeyVersions::read(context, self.bucket, self.versioning, self.key)?;
-        let row = context.version(self.bucket, self.key, id)?;
+        let versions = KeyVersions::read(context, self.recorder, self.versioning, self.key)?;
+        let row = context.version(self.recorder.bucket, self.key, id)?;
         let is_expired = matches!(row, Some(VersionRow::DeleteMarker(_)))
             && versions.newest_order() == id.order()
             && versions.next_older(context, id.order())?.is_none();

@@ -47,6 +47,8 @@ fn schedule_rows(golden: &mut Golden) {
             lock: None,
             quota: Quota::default(),
             scheduling,
+            feed_limits: None,
+            has_feed: false,
         };
         golden.row(name, &key::data::bucket(BUCKET), &bucket);
     }

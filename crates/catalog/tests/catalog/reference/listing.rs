@@ -173,6 +173,7 @@ fn listed_version(key: &ObjectKey, version: &Version, is_latest: bool) -> Listed
             checksum: listed.checksum,
             storage_class: listed.storage_class,
         }),
+        replication: None,
     }
 }
 

@@ -39,6 +39,7 @@ pub(crate) fn from_initial(initial: &InitialSettings) -> BucketSettings {
         policy: None,
         documents,
         quota: Quota::default(),
+        feed: None,
     }
 }
 
@@ -90,17 +91,13 @@ impl Model {
             SettingChange::Acl(acl) => settings.acl = Some(acl),
             SettingChange::Quota(quota) => settings.quota = quota,
             SettingChange::Policy(policy) => settings.policy = policy,
-            SettingChange::Document {
-                kind,
-                document: Some(document),
-            } => {
-                settings.documents.insert(kind, document);
-            }
-            SettingChange::Document {
-                kind,
-                document: None,
-            } => {
-                settings.documents.remove(&kind);
+            SettingChange::Feed(limits) => settings.feed = limits,
+            SettingChange::Document { kind, document }
+            | SettingChange::Subscribed { kind, document, .. } => {
+                match document {
+                    Some(document) => settings.documents.insert(kind, document),
+                    None => settings.documents.remove(&kind),
+                };
             }
         }
         if *settings != before {

@@ -15,6 +15,7 @@ use cairn_types::version::{NamedVersion, Versioning};
 use proptest::option;
 use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
 
+use crate::feed_steps::hooks;
 use crate::reference::{Model, Version};
 
 /// Settings of a new version.
@@ -150,9 +151,17 @@ pub(crate) fn change() -> BoxedStrategy<SettingChange> {
     prop_oneof![
         24 => versioning.prop_map(SettingChange::Versioning),
         2 => arbitrary::bucket_lock().prop_map(SettingChange::Lock),
-        6 => arbitrary::setting_change(),
+        6 => arbitrary::setting_change().prop_map(with_valid_consumers),
     ]
     .boxed()
+}
+
+fn with_valid_consumers(change: SettingChange) -> SettingChange {
+    match change {
+        SettingChange::Subscribed { document: None, .. } => hooks(&[]),
+        SettingChange::Subscribed { .. } => hooks(&[("x", "")]),
+        other => other,
+    }
 }
 
 /// Generates changes of the quota, with limits that a history can reach.
@@ -170,6 +179,7 @@ pub(crate) fn quota() -> impl Strategy<Value = SettingChange> {
 pub(crate) fn object_settings() -> BoxedStrategy<SettingsPlan> {
     let settings = arbitrary::object_settings().prop_map(|settings| ObjectSettings {
         lock: ObjectLock::default(),
+        replication: None,
         ..settings
     });
     let lock = (option::of(retention()), option::of(arbitrary::legal_hold())).prop_map(

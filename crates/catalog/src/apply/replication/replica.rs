@@ -1,0 +1,129 @@
+//! Rules for versions that keep the id from their source.
+
+use cairn_types::account::CanonicalId;
+use cairn_types::id::BucketId;
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::Refusal;
+use cairn_types::namespace::data::Committed;
+use cairn_types::replication::{Replica, ReplicationState};
+use cairn_types::settings::ObjectSettings;
+use cairn_types::time::Timestamp;
+use cairn_types::version::Versioning;
+
+use crate::apply::context::CommandContext;
+use crate::apply::feed::changes::{Cause, Recorder};
+use crate::apply::key_versions::{KeyVersions, committed_object};
+use crate::apply::lifecycle::schedule::{self, KeyChange};
+use crate::apply::{limits, order};
+use crate::error::Error;
+use crate::key;
+use crate::record::bucket::BucketRow;
+use crate::record::object::{DeleteMarkerRow, ObjectRow, VersionRow};
+use crate::store::Store;
+
+/// Maximum time by which a replica may be ahead of the group's clock, in milliseconds. Later versions of the
+/// bucket get higher orders, so without a limit one replica could use up all of them.
+const MAX_LEAD_MS: u64 = 2 * 3600 * 1000;
+
+/// Returns the cause of a new object or upload with these settings.
+pub(in crate::apply) fn cause_of(settings: &ObjectSettings) -> Cause {
+    match settings.replication {
+        Some(_) => Cause::Replication,
+        None => Cause::Request,
+    }
+}
+
+/// Checks the replication state of a new version or upload, and returns the identity from the source.
+pub(in crate::apply) fn check<'a>(
+    bucket: &BucketRow,
+    state: &'a ReplicationState,
+    now: Timestamp,
+) -> Result<&'a Replica, Refusal> {
+    let is_new = state.change == 0 && state.copies.is_empty();
+    let Some(replica) = state.replica.as_ref().filter(|_| is_new) else {
+        return Err(limits::malformed(
+            "a new version cannot have the replication state of another one",
+        ));
+    };
+    if bucket.versioning != Some(Versioning::Enabled) {
+        return Err(Refusal::InvalidBucketState);
+    }
+    let order = replica.version.order();
+    limits::require(
+        order.get() > 0,
+        "the id of a replica must not start with 16 zeros",
+    )?;
+    check_time(replica.last_modified.max(state.settings_changed), now)?;
+    if order > order::first_at(now.plus_millis(MAX_LEAD_MS)) {
+        return Err(Refusal::ReplicaFromFuture);
+    }
+    Ok(replica)
+}
+
+pub(super) fn check_time(time: Timestamp, now: Timestamp) -> Result<(), Refusal> {
+    if time.millis_since(now) > MAX_LEAD_MS {
+        return Err(Refusal::ReplicaFromFuture);
+    }
+    Ok(())
+}
+
+/// Gives a new object the attributes from its source, if it is a replica. Returns the existing version if the key
+/// has the replica already; the caller then discards the new content.
+pub(in crate::apply) fn adopt_identity<S: Store>(
+    context: &CommandContext<'_, S>,
+    bucket: BucketId,
+    row: &BucketRow,
+    key: &ObjectKey,
+    object: &mut ObjectRow,
+) -> Result<Option<Committed>, Error> {
+    let Some(state) = &object.settings.replication else {
+        return Ok(None);
+    };
+    let replica = check(row, state, context.clock())?;
+    object.random = replica.version.random();
+    object.last_modified = replica.last_modified;
+    if let Some(etag) = &replica.etag {
+        object.etag = etag.clone();
+    }
+    let order = replica.version.order();
+    match context.get(&key::data::version(bucket, key, order))? {
+        None => Ok(None),
+        Some(VersionRow::Object(stored))
+            if (stored.random, stored.len) == (object.random, object.len)
+                && (replica.etag.is_none() || stored.etag == object.etag) =>
+        {
+            Ok(Some(committed_object(order, &stored)))
+        }
+        Some(_) => Err(Refusal::ReplicaConflict.into()),
+    }
+}
+
+/// Inserts a delete marker, unless the key has it already.
+pub(super) fn insert_marker<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    replica: Replica,
+    owner: Option<CanonicalId>,
+) -> Result<(), Error> {
+    let row = context.writable_bucket(bucket)?;
+    let (id, last_modified) = (replica.version, replica.last_modified);
+    let state = ReplicationState::of_replica(replica, Timestamp::default());
+    check(&row, &state, context.clock())?;
+    match context.get(&key::data::version(bucket, key, id.order()))? {
+        None => {}
+        Some(VersionRow::DeleteMarker(stored)) if stored.random == id.random() => return Ok(()),
+        Some(_) => return Err(Refusal::ReplicaConflict.into()),
+    }
+    let mut marker = VersionRow::DeleteMarker(DeleteMarkerRow {
+        random: id.random(),
+        is_null: false,
+        last_modified,
+        owner,
+        replication: Some(Box::new(state)),
+    });
+    let recorder = Recorder::new(bucket, &row, Cause::Replication);
+    KeyVersions::read(context, recorder, row.versioning, key)?.add(context, &mut marker)?;
+    schedule::record_change(context, bucket, &row, key, KeyChange::Invalidating)?;
+    Ok(())
+}
