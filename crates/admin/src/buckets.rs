@@ -42,7 +42,7 @@ const PAGE_LEN: u32 = 1_000;
 const CONCURRENCY: usize = 16;
 
 /// Maximum number of attempts to change a bucket while other clients keep changing it.
-const ATTEMPTS: usize = 8;
+pub(crate) const ATTEMPTS: usize = 8;
 
 /// Lists, provisions and deletes the buckets of all users.
 #[derive(Clone)]
@@ -153,11 +153,9 @@ impl BucketAdmin {
     /// # Errors
     /// All kinds of `ChangeError`.
     pub async fn edit_quota(&self, edit: &QuotaEdit) -> Result<Bucket, ChangeError> {
-        let name = BucketName::parse(&edit.bucket)
-            .map_err(|error| ChangeError::Refused(error.to_string()))?;
-        let missing = || ChangeError::NoSuch(format!("bucket {name} does not exist"));
+        let name = bucket_name(&edit.bucket)?;
         for _ in 0..ATTEMPTS {
-            let current = self.find(&name).await?.ok_or_else(missing)?;
+            let current = self.require(&name).await?;
             let before = current.settings.quota;
             let limits = LimitsEdit {
                 bytes: edit.bytes,
@@ -182,7 +180,8 @@ impl BucketAdmin {
                     "changed a quota"
                 );
             }
-            return unless_missing(self.describe(current.bucket).await)?.ok_or_else(missing);
+            return unless_missing(self.describe(current.bucket).await)?
+                .ok_or_else(|| missing(&name));
         }
         Err(keeps_changing(&name))
     }
@@ -388,7 +387,7 @@ impl BucketAdmin {
 
     /// Stores changes that were derived from `current`, in order. Stops and returns `false` if another client
     /// has changed or deleted the bucket since `current` was read.
-    async fn store(
+    pub(crate) async fn store(
         &self,
         current: &BucketWithSettings,
         changes: &[SettingChange],
@@ -417,6 +416,14 @@ impl BucketAdmin {
             Ok(self.buckets.settings(&entry).await?.value)
         };
         unless_missing(reading.await)
+    }
+
+    /// Reads the current settings of a bucket that must exist.
+    pub(crate) async fn require(
+        &self,
+        name: &BucketName,
+    ) -> Result<BucketWithSettings, ChangeError> {
+        self.find(name).await?.ok_or_else(|| missing(name))
     }
 
     async fn describe(&self, entry: Arc<BucketEntry>) -> Result<Bucket, QueryError> {
@@ -471,10 +478,18 @@ fn unavailable(error: QueryError) -> ChangeError {
     }
 }
 
-fn keeps_changing(name: &BucketName) -> ChangeError {
+fn missing(name: &BucketName) -> ChangeError {
+    ChangeError::NoSuch(format!("bucket {name} does not exist"))
+}
+
+pub(crate) fn keeps_changing(name: &BucketName) -> ChangeError {
     ChangeError::Incomplete(format!(
         "other clients keep changing bucket {name}: try again"
     ))
+}
+
+pub(crate) fn bucket_name(text: &str) -> Result<BucketName, ChangeError> {
+    BucketName::parse(text).map_err(|error| ChangeError::Refused(error.to_string()))
 }
 
 fn not_empty() -> Conflict {

@@ -20,7 +20,7 @@ use cairn_census::{Census, RepairReport, Surveyor};
 use cairn_client::reports::{ProcessList, ProcessReport, Role};
 use cairn_client::topology::Layout;
 use cairn_client::{
-    Blobs, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
+    Blobs, Buckets, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_kms::KeyId;
 use cairn_types::cluster::{ChosenVoters, StorageNode};
@@ -30,11 +30,11 @@ use cairn_types::storage_class::StorageClass;
 use futures::future::{join_all, try_join_all};
 use tokio::time::timeout;
 
-use crate::Readiness;
 use crate::census::outlook::Writes;
 use crate::status::{
     ClusterStatus, Finding, FindingKind, GroupBacklog, GroupStatus, NodeRole, NodeState, NodeStatus,
 };
+use crate::{Readiness, feeds};
 use blob_counts::BlobCounter;
 use inventory::{Inventory, NodeReport};
 use metadata::{MetaNodeReport, MetadataReport};
@@ -94,15 +94,23 @@ impl Collector {
         let layout = refreshed.ok().and_then(Result::ok);
         let is_root_led = layout.is_some();
         let layout = layout.unwrap_or_else(|| self.topology.current());
-        let (mut status, records) = futures::join!(
+        let buckets = Buckets::new(self.meta.clone());
+        let (mut status, records, consumers) = futures::join!(
             Box::pin(self.query_nodes(&layout, is_root_led)),
             timeout(2 * STATUS_TIMEOUT, self.read_records(is_root_led)),
+            timeout(STATUS_TIMEOUT, Box::pin(feeds::all(&buckets))),
         );
         let now = self.meta.clock().now();
         match records {
             Ok(Ok(None)) => {}
             Ok(Ok(Some(records))) => redundancy::add(&mut status, &layout, records, now),
             Ok(Err(_)) | Err(_) => redundancy::add_unknown(&mut status),
+        }
+        if let Ok(Ok(consumers)) = consumers {
+            let (summary, findings) =
+                feeds::health::check(consumers.iter().map(|(_, one)| one), now);
+            status.feeds = Some(summary);
+            status.findings.extend(findings);
         }
         let uptime = self
             .meta
@@ -199,6 +207,7 @@ impl Collector {
             repair: None,
             conversions: Vec::new(),
             hints: Vec::new(),
+            feeds: None,
         };
         self.add_settings(&mut status, layout, list.as_ref());
         status

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 
 use crate::buckets::{Bucket, QuotaEdit};
-use crate::console::{StopStatus, api, stop, users as paths};
+use crate::console::{NEEDS_GATEWAY, StopStatus, api, stop, users as paths};
 use crate::manage::ChangeResult;
 use crate::provision::{Declaration, Provisioned, Rejection};
 use crate::status::ClusterStatus;
@@ -30,6 +30,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for a request that makes a change. The server makes a few queries, and then waits up to one minute
 /// for a membership change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Timeout for a request that may read a whole object of any size.
+const SLOW_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// Timeout for the liveness check before each request. It detects stalled processes, which may still accept
 /// connections.
@@ -228,6 +231,20 @@ impl AdminClient {
         Ok(serde_json::from_slice(&response.map_err(explain_old)?)?)
     }
 
+    /// Like `post`, for an endpoint that may read whole objects before it responds.
+    ///
+    /// # Errors
+    /// See `change`.
+    pub async fn post_slow<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        body: &impl Serialize,
+        now: Timestamp,
+    ) -> Result<T, CommandError> {
+        let response = self.send_post((path, json(body)), now, SLOW_TIMEOUT).await;
+        Ok(serde_json::from_slice(&response.map_err(explain_old)?)?)
+    }
+
     /// Returns the state of the cluster. `now` is the time of the signature.
     ///
     /// # Errors
@@ -399,12 +416,21 @@ impl AdminClient {
 
     async fn send_change(
         &self,
+        request: (&'static str, Bytes),
+        now: Timestamp,
+    ) -> Result<Bytes, CommandError> {
+        self.send_post(request, now, CHANGE_TIMEOUT).await
+    }
+
+    async fn send_post(
+        &self,
         (path, body): (&'static str, Bytes),
         now: Timestamp,
+        timeout: Duration,
     ) -> Result<Bytes, CommandError> {
         let target = format!("{path}?{}", api::signed_query(&body));
         let make = |console| self.signed(console, Method::POST, &target, body.clone(), now);
-        self.send_to_any(make, CHANGE_TIMEOUT).await
+        self.send_to_any(make, timeout).await
     }
 
     /// Sends a request to the first server that can process it. Servers that are unreachable or return 503
@@ -430,15 +456,10 @@ impl AdminClient {
             if !tries_next {
                 return Err(error);
             }
-            // An error response from an earlier server is more useful than a later connection error, so it is
-            // not overwritten.
-            if !matches!(
-                (&last, &error),
-                (
-                    Some(CommandError::Refused { .. }),
-                    CommandError::Unreachable { .. }
-                )
-            ) {
+            // An error response from an earlier server is more useful than a later one that does not concern the
+            // request, so it is not overwritten.
+            let is_relevant = matches!(&error, CommandError::Refused { text, .. } if !text.starts_with(NEEDS_GATEWAY));
+            if is_relevant || !matches!(last, Some(CommandError::Refused { .. })) {
                 last = Some(error);
             }
         }

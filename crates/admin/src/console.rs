@@ -1,18 +1,23 @@
 //! HTTP server of the console: health checks, metrics and the admin API.
 
 pub(crate) mod api;
+mod audit;
 mod controls;
 mod routes;
 pub(crate) mod stop;
 pub(crate) mod users;
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_keys::Keys;
+use cairn_logging::AuditLog;
+use cairn_replication::Replication;
 use cairn_runtime::{Metrics, Tasks};
+use cairn_targets::Targets;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -30,10 +35,11 @@ pub use stop::{StopControl, StopState, StopStatus};
 
 use crate::buckets::BucketAdmin;
 use crate::explain::Explainer;
-use crate::manage::ClusterManager;
+use crate::manage::{ChangeError, ClusterManager};
 use crate::master_key::MasterKeys;
 use crate::monitor::Monitor;
 use crate::users::Users;
+use audit::AuditedCall;
 use stop::StopApi;
 
 /// Maximum number of connections, for metrics scrapers, health probes and operators.
@@ -74,6 +80,9 @@ This is the console of Cairn, an S3-compatible object store. It has no web inter
 To see buckets, users and the health of the server, run `cairn admin bucket list`,
 `cairn admin user list` or `cairn admin status`.
 ";
+
+/// Response of other roles to a request that only a gateway can serve.
+pub(crate) const NEEDS_GATEWAY: &str = "this command needs the console of a running gateway";
 
 /// Result of a health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,6 +130,24 @@ pub struct Admin {
     pub keys: Keys,
     /// Master keys of this process, if it has any.
     pub master_keys: Option<MasterKeys>,
+    /// Set when the gateway of this process has started; never in other roles.
+    pub outbound: Arc<OnceLock<Outbound>>,
+}
+
+/// A gateway's clients of the receivers of events and replicas.
+pub struct Outbound {
+    /// Targets of events.
+    pub targets: Targets,
+    /// Access to the destinations of replication.
+    pub replication: Replication,
+}
+
+impl Admin {
+    /// Returns the gateway's clients. The error lets `cairn admin` try its next console.
+    pub(crate) fn outbound(&self) -> Result<&Outbound, ChangeError> {
+        let unavailable = || ChangeError::Unavailable(NEEDS_GATEWAY.to_owned());
+        self.outbound.get().ok_or_else(unavailable)
+    }
 }
 
 impl Console {
@@ -170,34 +197,45 @@ impl Console {
         let _ = self.admin.set(admin);
     }
 
-    /// Serves connections until `tasks` is stopped.
-    pub async fn serve(self: Arc<Self>, listener: TcpListener, tasks: Tasks) {
+    /// Serves connections until `tasks` is stopped. Admin calls are recorded in `audit`.
+    pub async fn serve(self: Arc<Self>, listener: TcpListener, audit: AuditLog, tasks: Tasks) {
         let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
             let permit = Arc::clone(&permits)
                 .acquire_owned()
                 .await
                 .expect("the semaphore is never closed");
-            let stream = match listener.accept().await {
-                Ok((stream, _)) => stream,
+            let (stream, client) = match listener.accept().await {
+                Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a console connection");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                     continue;
                 }
             };
-            let console = Arc::clone(&self);
+            let (console, audit) = (Arc::clone(&self), audit.clone());
             tasks.spawn("console connection", async move {
-                console.serve_connection(stream).await;
+                console.serve_connection(stream, client.ip(), &audit).await;
                 drop(permit);
             });
         }
     }
 
     /// Serves requests until the client closes the connection, or stalls.
-    async fn serve_connection(&self, stream: impl AsyncRead + AsyncWrite) {
-        let service =
-            service_fn(|request| async move { Ok::<_, Infallible>(self.respond(request).await) });
+    async fn serve_connection(
+        &self,
+        stream: impl AsyncRead + AsyncWrite,
+        client: IpAddr,
+        audit: &AuditLog,
+    ) {
+        let service = service_fn(|mut request| async move {
+            let call = AuditedCall::begin(audit, &mut request, client);
+            let response = self.respond(request).await;
+            if let Some(call) = call {
+                call.end(&response);
+            }
+            Ok::<_, Infallible>(response)
+        });
         let mut stream = TimeoutStream::new(stream);
         stream.set_write_timeout(Some(WRITE_TIMEOUT));
         let served = http1::Builder::new()
@@ -322,7 +360,9 @@ mod tests {
         // The request fits into the buffer, but the response does not.
         let (mut client, stream) = tokio::io::duplex(request.len());
         client.write_all(request).await.unwrap();
-        let served = tokio::time::timeout(2 * WRITE_TIMEOUT, console.serve_connection(stream));
+        let audit = AuditLog::default();
+        let serving = console.serve_connection(stream, [127, 0, 0, 1].into(), &audit);
+        let served = tokio::time::timeout(2 * WRITE_TIMEOUT, serving);
         assert!(served.await.is_ok(), "the connection is still open");
     }
 }

@@ -16,7 +16,9 @@ pub mod console;
 pub mod convert;
 pub mod disks;
 pub mod drain;
+pub mod events;
 pub mod explain;
+pub mod feeds;
 pub mod keys;
 pub mod manage;
 pub mod master_key;
@@ -28,12 +30,13 @@ pub mod quotas;
 pub mod rebalance;
 pub mod removal;
 pub mod repair;
+pub mod replication;
 pub mod scrub;
 pub mod status;
 pub mod storage_classes;
 pub mod users;
 
-pub use console::{Admin, Console, MAX_CONNECTIONS, Readiness};
+pub use console::{Admin, Console, MAX_CONNECTIONS, Outbound, Readiness};
 pub use monitor::Monitor;
 pub use status::ClusterStatus;
 

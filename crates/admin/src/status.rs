@@ -9,6 +9,7 @@ use cairn_census::conversion::Conversion;
 use cairn_census::reports::Counts;
 use serde::{Deserialize, Serialize};
 
+use crate::feeds::FeedsSummary;
 pub use finding::Finding;
 pub(crate) use finding::FindingKind;
 pub use summary::FullStatus;
@@ -72,6 +73,9 @@ pub struct ClusterStatus {
     /// Optional improvements, one line each. They are neither problems nor warnings.
     #[serde(default)]
     pub hints: Vec<String>,
+    /// Backlog of notifications, replication and access logs; `None` if a group is unreachable.
+    #[serde(default)]
+    pub feeds: Option<FeedsSummary>,
 }
 
 /// Totals of the last periodic census.

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::{Admin, Authenticate, routes, text, users, with_type};
+use super::{Admin, Authenticate, audit, routes, text, users, with_type};
 use crate::manage::ChangeError;
 
 pub(crate) const STATUS: &str = "/admin/v1/status";
@@ -181,7 +181,9 @@ pub(super) fn admit(
     if !is_allowed {
         return Err((StatusCode::METHOD_NOT_ALLOWED, reason));
     }
-    authenticate(parts).map_err(|reason| (StatusCode::FORBIDDEN, reason))
+    authenticate(parts).map_err(|reason| (StatusCode::FORBIDDEN, reason))?;
+    audit::add_caller(parts);
+    Ok(())
 }
 
 /// Reads the body of a change, and checks that the signed query covers it.
@@ -195,6 +197,7 @@ pub(super) async fn read_signed_body(
         let reason = "the query must be sha256= followed by the SHA-256 of the body".to_owned();
         return Err((StatusCode::FORBIDDEN, reason));
     }
+    audit::add_body(parts, &body);
     Ok(body)
 }
 

@@ -90,6 +90,14 @@ pub(crate) enum FindingKind {
     EncryptionDiffers,
     /// Warning: a storage class is mapped to a tier that a metadata node lacks.
     TierMissing,
+    /// Warning: a target, a destination or a log bucket does not accept its entries.
+    ConsumerFailing,
+    /// Warning: notifications or replication are far behind, without an error.
+    ConsumerLagging,
+    /// Warning: a feed has removed entries that a consumer had not handled.
+    ConsumerMissed,
+    /// Warning: a destination has refused versions.
+    ReplicationRefused,
 }
 
 impl FindingKind {
@@ -129,6 +137,10 @@ impl FindingKind {
         Self::MasterKeyLost,
         Self::EncryptionDiffers,
         Self::TierMissing,
+        Self::ConsumerFailing,
+        Self::ConsumerLagging,
+        Self::ConsumerMissed,
+        Self::ReplicationRefused,
     ];
 
     /// Returns the name that identifies this kind in JSON and in metric labels.
@@ -169,6 +181,10 @@ impl FindingKind {
             Self::MasterKeyLost => "master-key-lost",
             Self::EncryptionDiffers => "encryption-differs",
             Self::TierMissing => "tier-missing",
+            Self::ConsumerFailing => "consumer-failing",
+            Self::ConsumerLagging => "consumer-lagging",
+            Self::ConsumerMissed => "consumer-missed-changes",
+            Self::ReplicationRefused => "replication-refused",
         }
     }
 
@@ -187,6 +203,10 @@ impl FindingKind {
                 | Self::MasterKeyLost
                 | Self::EncryptionDiffers
                 | Self::TierMissing
+                | Self::ConsumerFailing
+                | Self::ConsumerLagging
+                | Self::ConsumerMissed
+                | Self::ReplicationRefused
         )
     }
 

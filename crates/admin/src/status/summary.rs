@@ -124,6 +124,9 @@ impl ClusterStatus {
         if let Some(line) = self.conversion_line() {
             writeln!(f, "{line}")?;
         }
+        if let Some(feeds) = self.feeds.filter(|feeds| feeds.consumers > 0) {
+            writeln!(f, "change feeds: {feeds}")?;
+        }
         self.hints
             .iter()
             .try_for_each(|hint| writeln!(f, "hint: {hint}"))

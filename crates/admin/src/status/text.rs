@@ -350,6 +350,7 @@ pub(crate) fn example() -> ClusterStatus {
         repair: None,
         conversions: Vec::new(),
         hints: Vec::new(),
+        feeds: None,
     }
 }
 

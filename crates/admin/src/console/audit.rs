@@ -1,0 +1,140 @@
+//! Records of admin calls in the audit log.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_logging::{AuditLog, RequestRecord};
+use cairn_runtime::{SharedClock, SystemClock};
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, Request, Response, StatusCode, header};
+use http_body_util::Full;
+use hyper::body::{Body, Incoming};
+use serde_json::{Map, Value};
+
+use super::{api, controls};
+
+/// Maximum length of a body whose fields are recorded, in bytes.
+const PARAMETERS_LEN_MAX: usize = 32 * 1024;
+
+/// The only caller that the admin API admits.
+const ROOT: &str = "arn:aws:iam::000000000000:root";
+
+/// Call in progress. It is recorded when it is dropped, so also if the client disconnects before the response.
+pub(super) struct AuditedCall<'a> {
+    log: &'a AuditLog,
+    clock: SharedClock,
+    start: Duration,
+    record: SharedRecord,
+}
+
+/// Extension of a request, through which its handler adds to the record.
+#[derive(Clone)]
+struct SharedRecord(Arc<Mutex<RequestRecord>>);
+
+impl<'a> AuditedCall<'a> {
+    /// Returns `None` if the log is off, and for health checks and metrics.
+    pub(super) fn begin(
+        log: &'a AuditLog,
+        request: &mut Request<Incoming>,
+        client: IpAddr,
+    ) -> Option<Self> {
+        let path = request.uri().path();
+        if !log.is_on() || !(path.starts_with("/admin/") || path.starts_with(controls::PREFIX)) {
+            return None;
+        }
+        let clock = SystemClock::shared();
+        let record = SharedRecord(Arc::new(Mutex::new(RequestRecord {
+            time: clock.now(),
+            api: "admin",
+            operation: path.rsplit('/').find(|part| !part.is_empty())?.to_owned(),
+            method: request.method().to_string(),
+            path: path.to_owned(),
+            client: Some(client.to_canonical()),
+            user_agent: header_text(request.headers(), header::USER_AGENT).map(str::to_owned),
+            ..RequestRecord::default()
+        })));
+        request.extensions_mut().insert(record.clone());
+        Some(Self {
+            log,
+            start: clock.monotonic(),
+            clock,
+            record,
+        })
+    }
+
+    pub(super) fn end(self, response: &Response<Full<Bytes>>) {
+        let (mut record, status) = (self.record.lock(), response.status());
+        record.status = Some(status.as_u16());
+        record.sent_bytes = response.body().size_hint().lower();
+        if status.is_success() {
+            // The test controls authenticate their callers themselves.
+            record.principal = Some(ROOT.to_owned());
+        }
+        record.is_outcome_unknown = status == StatusCode::GATEWAY_TIMEOUT;
+        if status == StatusCode::BAD_REQUEST {
+            // A field with an unknown name may be a secret.
+            record.parameters.clear();
+        }
+    }
+}
+
+impl Drop for AuditedCall<'_> {
+    fn drop(&mut self) {
+        let mut record = self.record.lock();
+        // With these calls, all processes compare their root keys every few seconds.
+        if record.path == api::PING && record.principal.is_some() {
+            return;
+        }
+        record.duration = self.clock.monotonic().saturating_sub(self.start);
+        self.log.record(&record);
+    }
+}
+
+impl SharedRecord {
+    fn lock(&self) -> MutexGuard<'_, RequestRecord> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Adds the caller of a request with a valid signature. In other requests, the access key may be a misplaced secret.
+pub(super) fn add_caller(parts: &Parts) {
+    let Some(mut record) = parts.extensions.get().map(SharedRecord::lock) else {
+        return;
+    };
+    let authorization = header_text(&parts.headers, header::AUTHORIZATION);
+    // The access key is followed by date, region, service and `aws4_request`.
+    let key =
+        authorization.and_then(|text| text.split_once("Credential=")?.1.rsplitn(5, '/').last());
+    record.principal = Some(ROOT.to_owned());
+    record.access_key = key.map(str::to_owned);
+}
+
+/// Adds the fields of a request's body.
+pub(super) fn add_body(parts: &Parts, body: &[u8]) {
+    let Some(mut record) = parts.extensions.get().map(SharedRecord::lock) else {
+        return;
+    };
+    record.received_bytes = body.len() as u64;
+    if body.len() <= PARAMETERS_LEN_MAX {
+        record.parameters = serde_json::from_slice(body).unwrap_or_default();
+        remove_secrets(&mut record.parameters);
+    }
+}
+
+fn remove_secrets(fields: &mut Map<String, Value>) {
+    fields.retain(|name, _| !name.contains("secret"));
+    for (name, value) in fields {
+        match value {
+            Value::Object(nested) => remove_secrets(nested),
+            // Serde also accepts the fields of an entry of a provisioning file as a list, without their names.
+            Value::Array(items) if name == "user" || name == "account" => items.clear(),
+            _ => {}
+        }
+    }
+}
+
+fn header_text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+    headers.get(name)?.to_str().ok()
+}
