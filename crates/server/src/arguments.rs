@@ -278,9 +278,15 @@ pub(crate) enum AdminCommand {
     /// Show or choose where the objects of each storage class are stored.
     #[command(subcommand)]
     StorageClass(crate::operator::StorageClassCommand),
-    /// Show the buckets, and show or set their quotas.
+    /// Show the buckets, and show or set their quotas and the limits of their change feeds.
     #[command(subcommand)]
     Bucket(crate::operator::BucketCommand),
+    /// Show the backlog of notifications and logs, test a target, and replay or skip events.
+    #[command(subcommand)]
+    Events(crate::operator::EventsCommand),
+    /// Show the backlog of replication, copy a bucket again, or compare it with its destination.
+    #[command(subcommand)]
+    Replication(crate::operator::ReplicationCommand),
     /// Create or update the accounts, users and buckets of a TOML or YAML file. Everything that the file does not
     /// mention stays as it is.
     ///

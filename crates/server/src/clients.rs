@@ -1,4 +1,4 @@
-//! Clients of the metadata and storage roles, and the engine, gateway, workers and admin API built on them.
+//! Clients of the metadata and storage roles, and the engine, workers and admin API built on them.
 
 use std::future::Future;
 use std::io;
@@ -14,7 +14,6 @@ use cairn_admin::users::Users;
 use cairn_admin::{Admin, Monitor};
 use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Dependencies, Engine};
-use cairn_gateway::{DevOptions, Gateway, GatewayConfig, Identities};
 use cairn_iam::SecretKey;
 use cairn_identity::IdentityService;
 use cairn_keys::Keys;
@@ -196,40 +195,9 @@ impl Clients {
             buckets: BucketAdmin::new(Buckets::new(self.meta.clone()), bucket_options),
             keys,
             master_keys: self.master_keys(config, secrets),
+            outbound: Arc::default(),
         }
     }
-}
-
-/// Creates the S3 gateway on top of `engine`. `s3_addresses` are the bound addresses of the S3 API. `dev` is
-/// `None` in a cluster.
-pub(crate) fn gateway(
-    config: &Config,
-    s3_addresses: Vec<SocketAddr>,
-    identities: Identities,
-    (engine, keys): (Engine, Keys),
-    dev: Option<DevOptions>,
-    context: &ProcessContext,
-) -> Arc<Gateway> {
-    let gateway_config = GatewayConfig {
-        region: config.s3.region.clone(),
-        dialect: config.s3.dialect.into(),
-        domains: config.s3.domains.clone(),
-        block_public_access: config.s3.block_public_access,
-        signatures: config.s3.signatures(),
-        idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),
-        drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
-        active_storage: config.active_storage.for_gateway(s3_addresses),
-        lifecycle_day: config.lifecycle.day(),
-        dev,
-    };
-    Arc::new(Gateway::new(
-        engine,
-        identities,
-        keys,
-        gateway_config,
-        Arc::clone(&context.clock),
-        context.metrics.clone(),
-    ))
 }
 
 /// Returns an access key together with its secret key, in the form that verifies signatures.

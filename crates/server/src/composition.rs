@@ -40,7 +40,9 @@ pub(crate) struct Roles {
     pub(crate) engine: Engine,
     pub(crate) clients: Clients,
     storage: Storage,
-    pub(crate) client_tasks: Tasks,
+    /// Background work of the gateway, which needs all other roles until it has stopped.
+    pub(crate) consumer_tasks: Tasks,
+    client_tasks: Tasks,
     server_tasks: Tasks,
 }
 
@@ -97,6 +99,7 @@ impl Roles {
             engine,
             clients,
             storage,
+            consumer_tasks: context.tasks.child(),
             client_tasks,
             server_tasks,
         })
@@ -170,6 +173,7 @@ impl Roles {
 
     /// Stops all roles in reverse order of their start, so that clients stop before the services they call.
     pub(crate) async fn stop(self) {
+        clients::stop(&self.consumer_tasks).await;
         clients::stop(&self.client_tasks).await;
         clients::stop(&self.server_tasks).await;
         self.storage.close().await;

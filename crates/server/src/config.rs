@@ -13,6 +13,7 @@ mod dev;
 mod disk_classes;
 mod encryption;
 mod environment;
+mod events;
 mod federation;
 mod file;
 mod frontend;
@@ -25,6 +26,8 @@ mod log;
 mod named;
 mod period;
 mod remote_bucket;
+mod replication;
+mod request_logs;
 mod settings;
 mod store;
 mod tiers;
@@ -34,6 +37,7 @@ pub(crate) mod values;
 use std::collections::BTreeMap;
 
 use cairn_federation::OidcConfig;
+use cairn_targets::TargetSettings;
 use serde::{Deserialize, Serialize};
 
 use active_storage::ActiveStorageSection;
@@ -57,6 +61,8 @@ use log::LogSection;
 pub(crate) use log::{LogFormatName, LogOutputName};
 pub(crate) use period::Period;
 pub(crate) use remote_bucket::RemoteBucket;
+use replication::RemoteSection;
+use request_logs::{AccessLogSection, AuditSection};
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
 pub(crate) use tls::TlsSection;
 
@@ -107,6 +113,16 @@ pub(crate) struct Config {
     ldap: LdapSection,
     /// Requests to URLs that users have given.
     outbound: OutboundSection,
+    /// Server access logs of buckets.
+    pub(crate) access_log: AccessLogSection,
+    /// Audit log.
+    pub(crate) audit: AuditSection,
+    /// Receivers of events by name, which the module `events` reads.
+    #[serde(skip)]
+    pub(crate) targets: BTreeMap<String, TargetSettings>,
+    /// Servers for replicas by name, which the module `replication` reads.
+    #[serde(skip)]
+    pub(crate) remotes: BTreeMap<String, RemoteSection>,
     /// OIDC providers by name, which the module `federation` reads.
     #[serde(skip)]
     oidc: BTreeMap<String, OidcConfig>,

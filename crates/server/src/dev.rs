@@ -57,6 +57,7 @@ pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
     let setup = Setup::read(&config)?;
     config.start_logging(&environment)?;
     aliases.log_unknown();
+    aliases.add_webhooks(&mut config);
     secrets.root.log_warnings();
     let remotes = Remotes::all(&config)?;
     cairn_erasure::cpu_check()?;

@@ -13,7 +13,7 @@ use cairn_client::{Buckets, MetaClient};
 use cairn_iam::authorization::{Decision, TrustCaller};
 use cairn_iam::context::Context;
 use cairn_iam::{Action, Arn, Identity, Resource};
-use cairn_identity::{Directory, IdentityService, ManagedPolicy};
+use cairn_identity::{Directory, IdentityService, ManagedPolicy, Topic};
 use cairn_identity_api::{ApiAction, sts};
 use cairn_s3::code::Code;
 use cairn_types::name::{BucketName, ObjectKey};
@@ -165,6 +165,7 @@ fn decide_iam(
 ) -> Result<Decision, ChangeError> {
     if resource != "*"
         && Arn::parse(resource).is_none()
+        && Topic::parse_arn(resource).is_none()
         && directory.by_arn::<ManagedPolicy>(resource).is_none()
     {
         return Err(refused(format!(
@@ -185,11 +186,12 @@ fn decide_iam(
 fn parse_action(typed: &str) -> Result<Action, ChangeError> {
     let mut others = ApiAction::all()
         .map(ApiAction::permission)
-        .chain(TRUST_ACTIONS);
+        .chain(TRUST_ACTIONS)
+        .chain([Topic::PUBLISH]);
     let found = Action::s3(typed)
         .or_else(|| others.find(|action| action.as_str().eq_ignore_ascii_case(typed)));
     found.ok_or_else(|| refused(format!(
-        "cannot explain the action {typed:?}: name one of S3, IAM or STS as policies spell it, such as s3:GetObject, \
+        "cannot explain the action {typed:?}: name one of S3, IAM, STS or SNS as policies spell it, such as s3:GetObject, \
          s3:ListBucket, iam:CreateUser or sts:AssumeRole"
     )))
 }

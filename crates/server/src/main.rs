@@ -14,6 +14,7 @@ mod directories;
 mod document;
 mod encryption;
 mod explain;
+mod gateway;
 mod identity;
 mod manual;
 mod master_key;

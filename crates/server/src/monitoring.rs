@@ -1,18 +1,21 @@
-//! Metrics that describe a process, and its background checks of the cluster.
+//! Metrics that describe a process, its audit log, and its background checks of the cluster.
 
 use std::sync::Arc;
 
+use anyhow::{Context, Result};
 use cairn_admin::collect::{Collector, KeyChecks};
 use cairn_admin::command::Keys;
-use cairn_admin::{Monitor, bucket_metrics};
+use cairn_admin::{Monitor, bucket_metrics, feeds};
 use cairn_client::reports::ProcessReport;
 use cairn_client::{Buckets, IdentityCache};
 use cairn_iam::SecretKey;
+use cairn_logging::{AuditConfig, AuditLog};
 use cairn_runtime::{Metrics, Tasks};
 
 use crate::clients::{Clients, ProcessContext};
 use crate::config::Config;
 use crate::master_key::Secrets;
+use crate::remotes::Remotes;
 use crate::roles::Role;
 
 /// Name and role of a process in metrics and in the status.
@@ -56,6 +59,25 @@ impl<'a> MonitoredProcess<'a> {
         ];
         metrics.gauge("cairn_build_info", &labels).set(1);
         metrics
+    }
+
+    /// Starts the audit log. Its tasks must stop after all listeners, and then write the last records. Blocks.
+    pub(crate) fn start_audit(
+        self,
+        config: &Config,
+        remotes: &Remotes,
+        context: &ProcessContext,
+    ) -> Result<(AuditLog, Tasks)> {
+        let (section, tasks) = (&config.audit, context.tasks.child());
+        let audit_config = AuditConfig {
+            file: Some(section.file.clone()).filter(|file| !file.as_os_str().is_empty()),
+            stdout: section.stdout,
+            target: remotes.targets.get(&section.target).cloned(),
+            node: self.name.to_owned(),
+        };
+        let log = AuditLog::start(audit_config, &context.metrics, &tasks)
+            .with_context(|| format!("cannot open {} (audit.file)", section.file.display()))?;
+        Ok((log, tasks))
     }
 
     /// Returns a report with the name of the process, and with the settings that the status compares.
@@ -112,9 +134,10 @@ impl<'a> MonitoredProcess<'a> {
     ) {
         tasks.spawn_essential("monitor", monitor.run());
         if self.serves_s3 {
-            let exporting =
-                bucket_metrics::run(Buckets::new(clients.meta.clone()), metrics.clone());
+            let buckets = Buckets::new(clients.meta.clone());
+            let exporting = bucket_metrics::run(buckets.clone(), metrics.clone());
             tasks.spawn_essential("bucket metrics", exporting);
+            feeds::metrics::start(buckets, metrics.clone(), tasks);
         }
     }
 }

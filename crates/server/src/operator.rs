@@ -9,6 +9,7 @@ mod controls;
 mod convert;
 mod disks;
 mod drain;
+mod events;
 mod explain;
 mod keys;
 mod move_group;
@@ -17,6 +18,7 @@ mod provision;
 pub(crate) mod quotas;
 mod rebalance;
 mod repair;
+mod replication;
 mod restore;
 mod scrub;
 mod stop;
@@ -47,11 +49,13 @@ pub(crate) use controls::FaultsArguments;
 pub(crate) use convert::ConvertArguments;
 pub(crate) use disks::{AddDiskArguments, ReplaceDiskArguments};
 pub(crate) use drain::{DrainArguments, RemoveDiskArguments, RemoveNodeArguments};
+pub(crate) use events::EventsCommand;
 pub(crate) use explain::ExplainArguments;
 pub(crate) use keys::KeyCommand;
 pub(crate) use move_group::MoveGroupArguments;
 pub(crate) use rebalance::{RebalanceArguments, WeightArguments};
 pub(crate) use repair::RepairArguments;
+pub(crate) use replication::ReplicationCommand;
 pub(crate) use restore::RestoreArguments;
 pub(crate) use scrub::ScrubCommand;
 pub(crate) use stop::StopArguments;
@@ -145,6 +149,8 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
         AdminCommand::Key(command) => return keys::run(&target()?, json, command),
         AdminCommand::StorageClass(command) => storage_classes::run(&target()?, json, command)?,
         AdminCommand::Bucket(command) => buckets::run(&target()?, json, command)?,
+        AdminCommand::Events(command) => events::run(&target()?, json, command)?,
+        AdminCommand::Replication(command) => return replication::run(&target()?, json, command),
         AdminCommand::Provision { file } => provision::run(&target()?, json, file)?,
         AdminCommand::Collector { action } => collector::run(&target()?, json, *action)?,
         AdminCommand::Reset => controls::reset(&target()?, json)?,

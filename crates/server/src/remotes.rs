@@ -1,4 +1,5 @@
-//! Clients of the servers outside the cluster: Vault, and the buckets of the cold tiers and of the backup.
+//! Clients of the servers outside the cluster: Vault, the buckets of the cold tiers and of the backup, and the
+//! receivers of events and replicas.
 //!
 //! Creating a client reads the files of its keys and certificates, which blocks. It does not contact the server,
 //! so a process also starts while that is away.
@@ -9,7 +10,10 @@ use anyhow::{Context, Result};
 use cairn_iam::SecretKey;
 use cairn_keys::VaultConfig;
 use cairn_remote::{Bucket, BucketConfig, HttpClient};
+use cairn_replication::Remote;
 use cairn_runtime::{SystemClock, text};
+use cairn_targets::Targets;
+use http::Uri;
 
 use crate::config::{Config, RemoteBucket};
 use crate::roles::Role;
@@ -17,53 +21,95 @@ use crate::roles::Role;
 /// Maximum length of a file with a secret key in bytes.
 const SECRET_FILE_LEN_MAX: u64 = 4096;
 
-/// Vault and the cold tiers, as far as a process uses them.
+/// Servers outside the cluster, as far as a process uses them.
 #[derive(Default)]
 pub(crate) struct Remotes {
     pub(crate) vault: Option<VaultConfig>,
     pub(crate) tiers: BTreeMap<String, Bucket>,
+    pub(crate) targets: Targets,
+    pub(crate) replication: cairn_replication::Remotes,
 }
 
 impl Remotes {
     /// Creates the clients of all configured servers.
     pub(crate) fn all(config: &Config) -> Result<Self> {
-        let tiers = config.tiers.iter();
-        let tiers = tiers.map(|(name, settings)| Ok((name.clone(), bucket(settings)?)));
         Ok(Self {
-            vault: vault(config)?,
-            tiers: tiers.collect::<Result<_>>()?,
+            tiers: tiers(config)?,
+            ..Self::of_role(Role::Gateway, config)?
         })
     }
 
     /// Creates the clients that a role uses, so that roles can share their settings without sharing secrets.
     pub(crate) fn of_role(role: Role, config: &Config) -> Result<Self> {
-        match role {
-            Role::Meta => Self::all(config),
-            Role::Gateway => Ok(Self {
-                vault: vault(config)?,
-                ..Self::default()
-            }),
-            Role::Storage => Ok(Self::default()),
+        let mut targets = config.targets.clone();
+        targets.retain(|name, _| role == Role::Gateway || *name == config.audit.target);
+        let common = Self {
+            targets: Targets::new(&targets, &SystemClock::shared())?,
+            ..Self::default()
+        };
+        for target in common.targets.iter() {
+            tracing::info!(arn = target.arn(), "read the settings of a target");
         }
+        Ok(match role {
+            Role::Meta => Self {
+                vault: vault(config)?,
+                tiers: tiers(config)?,
+                ..common
+            },
+            Role::Gateway => Self {
+                vault: vault(config)?,
+                replication: replication(config)?,
+                ..common
+            },
+            Role::Storage => common,
+        })
     }
 }
 
 /// Creates the client of a bucket.
 pub(crate) fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
     let address = settings.address()?;
-    let (section, file) = (&settings.section, &settings.secret_key_file);
-    let secret_key = text::read_file(file, SECRET_FILE_LEN_MAX)
-        .with_context(|| format!("cannot read {} ({section}.secret_key_file)", file.display()))?;
-    let client = HttpClient::new(address.endpoint, &settings.ca_file);
-    let client = client.with_context(|| needs_ca(section))?;
+    let (client, secret_key) = s3_client(settings, address.endpoint)?;
     let config = BucketConfig {
         bucket: address.bucket,
         prefix: address.prefix,
         region: settings.region.clone(),
         access_key: settings.access_key.clone(),
-        secret_key: SecretKey::new(text::trim(&secret_key)),
+        secret_key,
     };
     Ok(Bucket::new(client, config, SystemClock::shared()))
+}
+
+fn tiers(config: &Config) -> Result<BTreeMap<String, Bucket>> {
+    let tiers = config.tiers.iter();
+    tiers
+        .map(|(name, settings)| Ok((name.clone(), bucket(settings)?)))
+        .collect()
+}
+
+fn replication(config: &Config) -> Result<cairn_replication::Remotes> {
+    let mut remotes = BTreeMap::new();
+    for (name, section) in &config.remotes {
+        let settings = &section.server;
+        let (http, secret_key) = s3_client(settings, settings.server()?)?;
+        let remote = Remote {
+            http,
+            region: settings.region.clone(),
+            access_key: settings.access_key.clone(),
+            secret_key,
+            owners: section.owners.clone(),
+        };
+        remotes.insert(name.clone(), remote);
+    }
+    Ok(cairn_replication::Remotes::new(remotes))
+}
+
+fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<(HttpClient, SecretKey)> {
+    let (section, file) = (&settings.section, &settings.secret_key_file);
+    let secret_key = text::read_file(file, SECRET_FILE_LEN_MAX)
+        .with_context(|| format!("cannot read {} ({section}.secret_key_file)", file.display()))?;
+    let client = HttpClient::new(endpoint, &settings.ca_file).with_context(|| needs_ca(section))?;
+    Ok((client, SecretKey::new(text::trim(&secret_key))))
 }
 
 fn vault(config: &Config) -> Result<Option<VaultConfig>> {

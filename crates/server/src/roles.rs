@@ -28,6 +28,7 @@ use cairn_client::{MetaClient, Peers};
 use cairn_federation::Federation;
 use cairn_identity::IdentityService;
 use cairn_keys::Keys;
+use cairn_logging::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{SystemClock, Tasks};
@@ -63,6 +64,7 @@ struct Process {
     remotes: Remotes,
     context: ProcessContext,
     console: Arc<Console>,
+    audit: AuditLog,
     readiness: SharedProbe,
     transport: Transport,
     stop: Stop,
@@ -107,8 +109,11 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
     let clock = Arc::clone(&context.clock);
     let authenticate = stopping::root_check(&secrets.root.primary, &config.s3.region, clock);
     console.open_stop(authenticate, Arc::new(stop.clone()));
+    let (audit, audit_tasks) =
+        MonitoredProcess::new(role, &config).start_audit(&config, &remotes, &context)?;
     let console_tasks = context.tasks.child();
-    let serving = Arc::clone(&console).serve(console_listener, console_tasks.clone());
+    let serving =
+        Arc::clone(&console).serve(console_listener, audit.clone(), console_tasks.clone());
     console_tasks.spawn_essential("console listener", serving);
     let process = Process {
         incarnation: context.clock.now().as_millis(),
@@ -117,6 +122,7 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
         remotes,
         context,
         console,
+        audit,
         readiness,
         transport,
         stop,
@@ -127,6 +133,7 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
         Role::Storage => Box::pin(storage::serve(process, &mut signals)).await,
     };
     console_tasks.stop_and_join(EXIT_TIMEOUT).await;
+    clients::stop(&audit_tasks).await;
     served
 }
 

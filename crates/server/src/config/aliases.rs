@@ -3,6 +3,7 @@
 
 mod table;
 mod variables_file;
+mod webhooks;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -116,12 +117,18 @@ impl Aliases {
 
     /// Logs the names of the `MINIO_` and `RUSTFS_` variables that have no effect.
     pub(crate) fn log_unknown(&self) {
-        for name in self.values.keys().filter(|name| !is_known(name)) {
+        let is_ignored = |name: &&String| !is_known(name) && !name.starts_with(webhooks::PREFIX);
+        for name in self.values.keys().filter(is_ignored) {
             if name.contains("_IDENTITY_") && self.get(name).is_some() {
                 tracing::warn!(
                     name,
                     "ignored a variable of another S3 server: configure single sign-on with CAIRN_OIDC_<NAME>_<KEY> or \
                      CAIRN_LDAP_<KEY>, and grant access through roles"
+                );
+            } else if self.enables_target(name) {
+                tracing::warn!(
+                    name,
+                    "ignored a variable of another S3 server: configure the target with CAIRN_EVENTS_TARGETS_<NAME>_<KEY>"
                 );
             } else {
                 tracing::debug!(name, "ignored a variable of another S3 server");

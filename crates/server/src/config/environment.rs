@@ -4,9 +4,8 @@ use cairn_runtime::text;
 
 use super::federation::OIDC;
 use super::load::{Assignment, Origin};
-use super::named::{NamedAssignment, NamedSetting};
+use super::named::{FAMILIES, NamedAssignment, NamedSetting};
 use super::settings::{RawValue, SETTINGS, Setting};
-use super::tiers::TIERS;
 use super::{ConfigError, values};
 use crate::toml_file;
 
@@ -187,15 +186,16 @@ impl Meaning {
             Self::Setting(setting)
         } else if is_special(short) || is_service_link(name, value) {
             Self::Known
-        } else if let Some(rest) = short.strip_prefix("TIERS_") {
-            TIERS
-                .of_variable(rest)
-                .map_or_else(Self::Mistyped, Self::Named)
-        } else if let Some(rest) = short.strip_prefix("OIDC_") {
-            match OIDC.of_variable(rest) {
+        } else if let Some((family, rest)) = FAMILIES
+            .into_iter()
+            .find_map(|family| Some((family, short.strip_prefix(&family.variable_prefix())?)))
+        {
+            match family.of_variable(rest) {
                 Ok(setting) => Self::Named(setting),
                 // Earlier releases started with such a variable.
-                Err(_) if advice(short).is_none() => Self::Foreign,
+                Err(_) if family.section == OIDC.section && advice(short).is_none() => {
+                    Self::Foreign
+                }
                 Err(advice) => Self::Mistyped(advice),
             }
         } else {
@@ -215,6 +215,9 @@ fn advice(short: &str) -> Option<String> {
     if let (Some(_), [section @ ("IAM" | "LDAP"), ..]) = (synonym, words.as_slice()) {
         return related_variables(section);
     }
+    if short.starts_with("ACCESS_LOG") {
+        return related_variables("access_log");
+    }
     let meant = toml_file::closest(short, ROOT_KEYS.into_iter().chain([MASTER_KEY]))
         .map(|key| format!("CAIRN_{key}"))
         .or_else(|| {
@@ -230,7 +233,9 @@ fn advice(short: &str) -> Option<String> {
     match *words.first()? {
         "CONFIG" => Some("pass the configuration file with --config".to_owned()),
         // Earlier releases had no such sections, and started with these variables.
-        "BACKUP" | "ENCRYPTION" | "IAM" | "LDAP" | "LIFECYCLE" | "OUTBOUND" | "VAULT" => None,
+        "AUDIT" | "BACKUP" | "ENCRYPTION" | "IAM" | "LDAP" | "LIFECYCLE" | "OUTBOUND" | "VAULT" => {
+            None
+        }
         "ROOT" | "MASTER" => Some(
             "the keys are CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and CAIRN_MASTER_KEY"
                 .to_owned(),
@@ -255,7 +260,8 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
     let is_newer = match setting.section.as_str() {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
         "active_storage" | "tls" => true,
-        "backup" | "encryption" | "iam" | "ldap" | "lifecycle" | "outbound" | "vault" => {
+        "access_log" | "audit" | "backup" | "encryption" | "iam" | "ldap" | "lifecycle"
+        | "outbound" | "vault" => {
             return true;
         }
         _ => matches!(
@@ -344,6 +350,10 @@ mod tests {
             "CAIRN_VAULT_ROLE",
             "CAIRN_OIDC_CLIENT_ID",
             "CAIRN_LDAP_HOST",
+            "CAIRN_AUDIT_ENABLED",
+            "CAIRN_TARGET",
+            "CAIRN_EVENTS_QUEUE",
+            "CAIRN_REPLICATION_FACTOR",
         ] {
             let environment = Environment::from_pairs(&[(name, "x")]);
             assert!(environment.assignments().unwrap().is_empty());

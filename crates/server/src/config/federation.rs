@@ -2,8 +2,12 @@
 
 use std::path::PathBuf;
 
-use cairn_federation::{Federation, FederationConfig, LdapConfig, OidcConfig};
+use cairn_events::NotifierConfig;
+use cairn_federation::{Federation, FederationConfig, LdapConfig};
+use cairn_remote::AddressGuard;
 use cairn_runtime::{Secret, SharedClock, Tasks, text};
+use cairn_targets::Targets;
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::named::{Family, plain};
@@ -17,27 +21,28 @@ pub(super) const OIDC: Family = Family {
     section: "oidc",
     noun: "provider",
     keys: &[
-        ("issuer", |config, name, typed| {
-            config.provider(name).issuer = plain(typed);
-        }),
-        ("audiences", |config, name, typed| {
-            config.provider(name).audiences =
-                values::list(typed).into_iter().map(str::to_owned).collect();
-        }),
-        ("address", |config, name, typed| {
-            config.provider(name).address = plain(typed);
-        }),
-        ("ca_file", |config, name, typed| {
-            config.provider(name).ca_file = values::path(typed).into();
-        }),
-        ("token_file", |config, name, typed| {
-            config.provider(name).token_file = values::path(typed).into();
-        }),
-        ("jwks_file", |config, name, typed| {
-            config.provider(name).jwks_file = values::path(typed).into();
-        }),
+        "issuer",
+        "audiences",
+        "address",
+        "ca_file",
+        "token_file",
+        "jwks_file",
     ],
     lists: &["audiences"],
+    set: |config, name, key, typed| {
+        let provider = config.oidc.entry(name.to_owned()).or_default();
+        match key {
+            "issuer" => provider.issuer = plain(typed),
+            "audiences" => {
+                provider.audiences = values::list(typed).into_iter().map(str::to_owned).collect();
+            }
+            "address" => provider.address = plain(typed),
+            "ca_file" => provider.ca_file = values::path(typed).into(),
+            "token_file" => provider.token_file = values::path(typed).into(),
+            "jwks_file" => provider.jwks_file = values::path(typed).into(),
+            _ => unreachable!("the key is one of the family's"),
+        }
+    },
 };
 
 /// Settings of `LdapConfig`, with a file in place of the password.
@@ -74,12 +79,10 @@ impl Config {
         clock: SharedClock,
         tasks: Tasks,
     ) -> Result<Federation, ConfigError> {
-        let networks = self.outbound.allowed_networks.iter();
         let config = FederationConfig {
             oidc: self.oidc.clone(),
             ldap: self.ldap.read().map_err(|error| self.locate(error))?,
-            // Invalid entries were refused when the setting was read.
-            allowed_networks: networks.flat_map(|text| values::network(text)).collect(),
+            allowed_networks: self.allowed_networks(),
             ca_file: self.outbound.ca_file.clone(),
         };
         Federation::new(config, clock, tasks).map_err(|error| {
@@ -90,8 +93,22 @@ impl Config {
         })
     }
 
-    fn provider(&mut self, name: &str) -> &mut OidcConfig {
-        self.oidc.entry(name.to_owned()).or_default()
+    /// Returns the settings of notifications, whose topics have the same limits as the providers of accounts.
+    pub(crate) fn notifier(&self, targets: Targets) -> NotifierConfig {
+        NotifierConfig {
+            targets,
+            guard: AddressGuard::new(&self.allowed_networks()),
+            ca_file: Some(self.outbound.ca_file.clone())
+                .filter(|file| !file.as_os_str().is_empty()),
+            region: self.s3.region.clone(),
+        }
+    }
+
+    /// Returns the internal networks to which requests for the URLs of users may go.
+    fn allowed_networks(&self) -> Vec<IpNet> {
+        let networks = self.outbound.allowed_networks.iter();
+        // Invalid entries were refused when the setting was read.
+        networks.flat_map(|text| values::network(text)).collect()
     }
 }
 

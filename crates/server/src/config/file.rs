@@ -32,7 +32,8 @@ fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<NamedAssignmen
     let document = toml_file::parse(text, &keys)?;
     let (mut assignments, mut named) = (Vec::new(), Vec::new());
     for section in toml_file::entries(&document) {
-        if let Some(family) = FAMILIES.iter().find(|one| one.section == section.key) {
+        let is_inside = |family: &&Family| family.section.split('.').next() == Some(section.key);
+        if let Some(family) = FAMILIES.into_iter().find(is_inside) {
             named.extend(parse_named(path, text, &section, family)?);
             continue;
         }
@@ -71,19 +72,29 @@ fn parse_named<'a>(
     section: &Entry<'a>,
     family: &Family,
 ) -> Result<Vec<NamedAssignment>, Mistake> {
+    let misplaced = |entry: &Entry<'a>| {
+        let Family { noun, section, .. } = family;
+        let reason =
+            format!("each {noun} is a section: write [{section}.NAME] on a line of its own");
+        Mistake::at(text, entry.offset, reason)
+    };
     let entries_of = |entry: &Entry<'a>| match entry.value.get_ref() {
         DeValue::Table(table) => Ok(toml_file::entries(table)),
-        _ => Err(Mistake::at(
-            text,
-            entry.offset,
-            format!(
-                "each {} is a section: write [{}.NAME] on a line of its own",
-                family.noun, family.section
-            ),
-        )),
+        _ => Err(misplaced(entry)),
     };
+    let mut sections = entries_of(section)?;
+    for part in family.section.split('.').skip(1) {
+        if let Some(other) = sections.iter().find(|entry| entry.key != part) {
+            return Err(misplaced(other));
+        }
+        sections = sections
+            .first()
+            .map(entries_of)
+            .transpose()?
+            .unwrap_or_default();
+    }
     let mut assignments = Vec::new();
-    for named in entries_of(section)? {
+    for named in sections {
         for entry in entries_of(&named)? {
             let position = Position::of(text, entry.offset);
             let mistake = |reason| Mistake { position, reason };
@@ -146,7 +157,8 @@ fn section_table<'a>(entry: &Entry<'a>) -> Result<&'a DeTable<'a>, String> {
     sections.dedup();
     let name = entry.key.escape_debug();
     let is_known = sections.contains(&entry.key);
-    sections.extend(["oidc.NAME", "tiers.NAME"]);
+    let families = FAMILIES.map(|family| format!("{}.NAME", family.section));
+    sections.extend(families.iter().map(String::as_str));
     Err(match entry.value.get_ref() {
         DeValue::Table(table) if is_known => return Ok(table),
         _ if is_known => format!("{name} is a section: write [{name}] on a line of its own"),

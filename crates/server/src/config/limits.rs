@@ -68,6 +68,7 @@ impl Config {
         ]
         .into_iter()
         .chain(self.active_storage_ranges())
+        .chain(self.request_log_ranges())
     }
 
     /// Continues `ranges` for the section `[active_storage]`.
@@ -111,6 +112,8 @@ impl Config {
         self.lifecycle.check()?;
         self.ldap.check()?;
         self.check_tiers()?;
+        self.check_targets()?;
+        self.check_remotes()?;
         match self.ranges().into_iter().find(|(holds, _, _)| !holds) {
             None => Ok(()),
             Some((_, setting, allowed)) => {

@@ -165,10 +165,11 @@ impl Config {
     /// Starts logging. Then logs the parsed value of each setting from the file and the environment, and
     /// warns about values that are valid but probably not intended.
     pub(crate) fn start_logging(&self, environment: &Environment) -> Result<(), TraceError> {
+        let silenced = cairn_targets::LIBRARIES.join("=off,");
         trace::start(
             self.log.format.into(),
             self.log.output.into(),
-            &self.log.filter,
+            &format!("{},{silenced}=off", self.log.filter),
         )?;
         let describe = |name: &String| Some(format!("{name}={}", self.value(name)?));
         let settings: Vec<String> = self.origins.keys().filter_map(describe).collect();
@@ -177,6 +178,10 @@ impl Config {
         }
         for (tier, RemoteBucket { url, endpoint, .. }) in &self.tiers {
             tracing::info!(tier, url, endpoint, "read the settings of a cold tier");
+        }
+        for (remote, settings) in &self.remotes {
+            let endpoint = &settings.server.endpoint;
+            tracing::info!(remote, endpoint, "read the settings of a remote");
         }
         for (provider, settings) in &self.oidc {
             let audiences = settings.audiences.join(",");

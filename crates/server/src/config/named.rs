@@ -5,26 +5,30 @@ use cairn_runtime::text;
 use cairn_types::cluster::is_node_name;
 
 use super::Config;
+use super::events::TARGETS;
 use super::federation::OIDC;
 use super::load::Origin;
+use super::replication::REMOTES;
 use super::tiers::TIERS;
 
 /// All kinds of named sections.
-pub(super) const FAMILIES: [&Family; 2] = [&OIDC, &TIERS];
+pub(super) const FAMILIES: [&Family; 4] = [&TARGETS, &OIDC, &REMOTES, &TIERS];
 
-/// Function that stores the value of one key. Its arguments are the name of the section and the typed value.
-type Setter = fn(&mut Config, &str, &str);
+/// Function that stores a value. Its arguments are the name of the section, one of its keys and the typed value.
+type Setter = fn(&mut Config, &str, &str, &str);
 
 /// Kind of named section.
 #[derive(Debug)]
 pub(super) struct Family {
-    /// Section that contains the named ones.
+    /// Section that contains the named ones. It may be nested, as in `events.targets`.
     pub(super) section: &'static str,
     /// Word for one named section in messages.
     pub(super) noun: &'static str,
-    pub(super) keys: &'static [(&'static str, Setter)],
-    /// Keys whose value is a list. Their setters get the items separated by commas.
+    /// All keys. A key precedes those that are its suffix.
+    pub(super) keys: &'static [&'static str],
+    /// Keys whose value is a list. The setter gets the items separated by commas.
     pub(super) lists: &'static [&'static str],
+    pub(super) set: Setter,
 }
 
 /// Setting of a section with a valid name.
@@ -54,33 +58,37 @@ impl Family {
                 "the name of a {noun} must be 1 to 63 characters of a-z, 0-9 and -, not {name:?}"
             ));
         }
-        let found = self.keys.iter().find(|(known, _)| *known == key);
-        let &(key, set) = found.ok_or_else(|| format!("a {noun} has {}", self.key_names()))?;
+        let found = self.keys.iter().find(|known| **known == key);
+        let key = found.ok_or_else(|| format!("a {noun} has {}", self.key_names()))?;
         Ok(NamedSetting {
             section: self.section,
             name: name.to_owned(),
             key,
-            set,
+            set: self.set,
         })
     }
 
     /// Looks up a variable by the end of its name, `<NAME>_<KEY>`. In the name, `_` stands for `-`.
     pub(super) fn of_variable(&self, rest: &str) -> Result<NamedSetting, String> {
         let rest = rest.to_ascii_lowercase();
-        let split = |&(key, _)| Some((rest.strip_suffix(key)?.strip_suffix('_')?, key));
+        let split = |&key| Some((rest.strip_suffix(key)?.strip_suffix('_')?, key));
         match self.keys.iter().find_map(split) {
             Some((name, key)) => self.find(&name.replace('_', "-"), key),
             None => Err(format!(
-                "write CAIRN_{}_<NAME>_<KEY> with one of the keys {}",
-                self.section.to_ascii_uppercase(),
+                "write CAIRN_{}<NAME>_<KEY> with one of the keys {}",
+                self.variable_prefix(),
                 self.key_names().to_ascii_uppercase()
             )),
         }
     }
 
+    /// Returns the part of the variables' names between `CAIRN_` and `<NAME>`.
+    pub(super) fn variable_prefix(&self) -> String {
+        self.section.to_ascii_uppercase().replace('.', "_") + "_"
+    }
+
     fn key_names(&self) -> String {
-        let names: Vec<&str> = self.keys.iter().map(|(key, _)| *key).collect();
-        names.join(", ")
+        self.keys.join(", ")
     }
 }
 
@@ -91,7 +99,7 @@ impl Config {
             let setting = assignment.setting;
             let full_name = [setting.section, &setting.name, setting.key].join(".");
             self.origins.insert(full_name, assignment.origin);
-            (setting.set)(self, &setting.name, &assignment.typed);
+            (setting.set)(self, &setting.name, setting.key, &assignment.typed);
         }
     }
 }

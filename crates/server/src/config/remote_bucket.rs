@@ -1,9 +1,10 @@
-//! Settings of a bucket of another S3 server, which the backup and the cold tiers have in common.
+//! Settings of a bucket of another S3 server, which the backup, the cold tiers and replication have in common.
 
 use std::path::PathBuf;
 
 use http::Uri;
 
+use super::named::plain;
 use super::{ConfigError, values};
 
 /// Region for signatures if none is configured.
@@ -35,44 +36,72 @@ pub(crate) struct BucketAddress {
 }
 
 impl RemoteBucket {
+    /// Returns the defaults of a named section.
+    pub(super) fn new(section: String) -> Self {
+        Self {
+            section,
+            region: DEFAULT_REGION.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Stores a typed value.
+    ///
+    /// Panics: if `key` is not the name of a setting.
+    pub(super) fn set(&mut self, key: &str, typed: &str) {
+        match key {
+            "url" => self.url = plain(typed),
+            "endpoint" => self.endpoint = plain(typed),
+            "region" => self.region = plain(typed),
+            "access_key" => self.access_key = plain(typed),
+            "secret_key_file" => self.secret_key_file = values::path(typed).into(),
+            "ca_file" => self.ca_file = values::path(typed).into(),
+            _ => unreachable!("the key is one of the family's"),
+        }
+    }
+
     /// Checks all settings, and returns the place that they describe.
     pub(crate) fn address(&self) -> Result<BucketAddress, ConfigError> {
-        let invalid = |key: &str, expected: &str, value: &str| ConfigError::Named {
-            setting: format!("{}.{key}", self.section),
-            reason: must_be(expected, value),
-        };
         let rest = self.url.strip_prefix("s3://").unwrap_or_default();
         let path = rest.trim_end_matches('/');
         if !values::is_plain_path(path) {
             let expected = "s3://bucket/prefix of letters, digits, -, _ and .";
-            return Err(invalid("url", expected, &self.url));
+            return Err(self.invalid("url", expected, &self.url));
         }
+        let mut parts = path.split('/');
+        Ok(BucketAddress {
+            endpoint: self.server()?,
+            bucket: parts.next().unwrap_or_default().to_owned(),
+            prefix: parts.flat_map(|folder| [folder, "/"]).collect(),
+        })
+    }
+
+    /// Checks all settings except `url`, and returns the URL of the server.
+    pub(crate) fn server(&self) -> Result<Uri, ConfigError> {
         let Some(endpoint) = values::server_url(&self.endpoint) else {
             let expected = "the URL of the S3 server, such as https://s3.example.com";
-            return Err(invalid("endpoint", expected, &self.endpoint));
+            return Err(self.invalid("endpoint", expected, &self.endpoint));
         };
         if self.access_key.is_empty()
             || !self.access_key.bytes().all(|byte| byte.is_ascii_graphic())
         {
             let expected = "an access key for the S3 server";
-            return Err(invalid("access_key", expected, &self.access_key));
+            return Err(self.invalid("access_key", expected, &self.access_key));
         }
         if !values::is_plain_name(&self.region) {
-            return Err(invalid("region", "a name such as us-east-1", &self.region));
+            return Err(self.invalid("region", "a name such as us-east-1", &self.region));
         }
         if self.secret_key_file.as_os_str().is_empty() {
-            return Err(invalid(
-                "secret_key_file",
-                "the file with the secret key",
-                "",
-            ));
+            return Err(self.invalid("secret_key_file", "the file with the secret key", ""));
         }
-        let mut parts = path.split('/');
-        Ok(BucketAddress {
-            endpoint,
-            bucket: parts.next().unwrap_or_default().to_owned(),
-            prefix: parts.flat_map(|folder| [folder, "/"]).collect(),
-        })
+        Ok(endpoint)
+    }
+
+    fn invalid(&self, key: &str, expected: &str, value: &str) -> ConfigError {
+        ConfigError::Named {
+            setting: format!("{}.{key}", self.section),
+            reason: must_be(expected, value),
+        }
     }
 }
 

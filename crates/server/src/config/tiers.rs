@@ -1,8 +1,7 @@
 //! Settings of the cold tiers: the sections `[tiers.NAME]`, and the variables `CAIRN_TIERS_<NAME>_<KEY>`.
 
-use super::named::{Family, plain};
-use super::remote_bucket::DEFAULT_REGION;
-use super::{Config, ConfigError, RemoteBucket, values};
+use super::named::Family;
+use super::{Config, ConfigError, RemoteBucket};
 
 /// Maximum number of tiers, whose names must fit into the report of a process.
 const COUNT_MAX: usize = 16;
@@ -11,38 +10,22 @@ pub(super) const TIERS: Family = Family {
     section: "tiers",
     noun: "tier",
     keys: &[
-        ("url", |config, name, typed| {
-            config.tier(name).url = plain(typed);
-        }),
-        ("endpoint", |config, name, typed| {
-            config.tier(name).endpoint = plain(typed);
-        }),
-        ("region", |config, name, typed| {
-            config.tier(name).region = plain(typed);
-        }),
-        ("access_key", |config, name, typed| {
-            config.tier(name).access_key = plain(typed);
-        }),
-        ("secret_key_file", |config, name, typed| {
-            config.tier(name).secret_key_file = values::path(typed).into();
-        }),
-        ("ca_file", |config, name, typed| {
-            config.tier(name).ca_file = values::path(typed).into();
-        }),
+        "url",
+        "endpoint",
+        "region",
+        "access_key",
+        "secret_key_file",
+        "ca_file",
     ],
     lists: &[],
+    set: |config, name, key, typed| {
+        let entry = config.tiers.entry(name.to_owned());
+        let tier = entry.or_insert_with(|| RemoteBucket::new(format!("tiers.{name}")));
+        tier.set(key, typed);
+    },
 };
 
 impl Config {
-    fn tier(&mut self, name: &str) -> &mut RemoteBucket {
-        let entry = self.tiers.entry(name.to_owned());
-        entry.or_insert_with(|| RemoteBucket {
-            section: format!("tiers.{name}"),
-            region: DEFAULT_REGION.to_owned(),
-            ..RemoteBucket::default()
-        })
-    }
-
     pub(super) fn check_tiers(&self) -> Result<(), ConfigError> {
         if self.tiers.len() > COUNT_MAX {
             return Err(ConfigError::Value {

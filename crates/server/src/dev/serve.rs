@@ -12,6 +12,7 @@ use cairn_federation::Federation;
 use cairn_gateway::faults::Faults;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener};
 use cairn_gateway::{DevOptions, Gateway, TrustedProxies};
+use cairn_logging::AuditLog;
 use cairn_runtime::{SystemClock, Tasks};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -23,6 +24,7 @@ use crate::clients::{self, ProcessContext};
 use crate::composition::Roles;
 use crate::config::Config;
 use crate::directories::Directories;
+use crate::gateway::GatewayParts;
 use crate::open_files::{self, ReservedFiles};
 use crate::replicas::Replicas;
 use crate::signals::Signals;
@@ -43,6 +45,7 @@ struct Frontend {
     /// Metadata replicas that the probe checks. They are set when the start is complete.
     replicas: Arc<OnceLock<Replicas>>,
     faults: Faults,
+    audit: AuditLog,
     s3_tasks: Tasks,
     console_tasks: Tasks,
 }
@@ -54,12 +57,19 @@ pub(super) async fn run(plan: Plan) -> Result<()> {
         metrics: monitoring::DEV.metrics(),
         tasks: Tasks::new(),
     };
-    let served = Box::pin(serve_until_stopped(plan, &context)).await;
+    let (audit, audit_tasks) =
+        monitoring::DEV.start_audit(&plan.config, &plan.remotes, &context)?;
+    let served = Box::pin(serve_until_stopped(plan, audit, &context)).await;
+    clients::stop(&audit_tasks).await;
     clients::stop(&context.tasks).await;
     served
 }
 
-async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result<()> {
+async fn serve_until_stopped(
+    mut plan: Plan,
+    audit: AuditLog,
+    context: &ProcessContext,
+) -> Result<()> {
     let mut signals = Signals::handle(&context.tasks).context("install the signal handlers")?;
     let hangups = handle_hangups(&plan.setup).context("install the handler of SIGHUP")?;
     let federation = plan
@@ -68,7 +78,7 @@ async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result
     // The ports are bound before any file is created, so that no files are left behind if a port is in use.
     let main_port = ReservedPort::main(&plan.config)?;
     let extra_ports = ReservedPort::extra(&plan.config)?;
-    let frontend = Frontend::open_console(&plan.config, main_port.address, context).await?;
+    let frontend = Frontend::open_console(&plan.config, main_port.address, audit, context).await?;
     let tls = certificate::load(&plan.config.s3, &context.metrics, &frontend.s3_tasks).await?;
     let directories = Directories {
         memory: plan.memory.clone(),
@@ -84,7 +94,6 @@ async fn serve_until_stopped(mut plan: Plan, context: &ProcessContext) -> Result
 
     let opening = async {
         let gateway = frontend.create_gateway(&plan, &roles, &admin, federation, context);
-        gateway.watch_limits(&roles.client_tasks);
         for port in [main_port].into_iter().chain(extra_ports) {
             let s3 = &plan.config.s3;
             let proxies = TrustedProxies::new(s3.trusted_proxies(), s3.proxy_protocol);
@@ -129,6 +138,7 @@ impl Frontend {
     async fn open_console(
         config: &Config,
         s3_address: SocketAddr,
+        audit: AuditLog,
         context: &ProcessContext,
     ) -> Result<Self> {
         let options = "--console-address, --console-port or console.address";
@@ -142,7 +152,7 @@ impl Frontend {
             Arc::clone(&probe),
             s3_address.port(),
         );
-        let serving = Arc::clone(&console).serve(listener, console_tasks.clone());
+        let serving = Arc::clone(&console).serve(listener, audit.clone(), console_tasks.clone());
         console_tasks.spawn_essential("console listener", serving);
         Ok(Self {
             s3_address,
@@ -151,6 +161,7 @@ impl Frontend {
             probe,
             replicas,
             faults: Faults::default(),
+            audit,
             s3_tasks,
             console_tasks,
         })
@@ -192,20 +203,19 @@ impl Frontend {
             faults: self.faults.clone(),
             controls,
         };
-        let identities =
-            roles
-                .clients
-                .gateway_identities(config, admin.users.service().clone(), federation);
         let extra_ports = config.dev.extra_ports.iter();
         let extra_addresses = extra_ports.map(|port| (self.s3_address.ip(), *port).into());
-        clients::gateway(
+        let addresses = extra_addresses.chain([self.s3_address]).collect();
+        let parts = GatewayParts {
             config,
-            extra_addresses.chain([self.s3_address]).collect(),
-            identities,
-            (roles.engine.clone(), admin.keys.clone()),
-            Some(options),
             context,
-        )
+            clients: &roles.clients,
+            engine: &roles.engine,
+            admin,
+            remotes: &plan.remotes,
+            audit: &self.audit,
+        };
+        parts.start(addresses, federation, Some(options), &roles.consumer_tasks)
     }
 
     /// Runs the init scripts. Then lets the health checks succeed, and prints the banner.

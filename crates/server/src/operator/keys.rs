@@ -93,10 +93,7 @@ fn reseal(
         state = target.post(STEP_PATH, &state, now).await?;
         Ok(state.clone())
     };
-    let wait = WaitArguments {
-        wait: true,
-        timeout: None,
-    };
+    let wait = WaitArguments::UNLIMITED;
     let tally = wait.follow("reseal", step, progress)?.last.tally;
     let report = ResealReport {
         name,

@@ -87,6 +87,12 @@ impl<T> Waited<T> {
 }
 
 impl WaitArguments {
+    /// Wait of a command that drives its work step by step.
+    pub(super) const UNLIMITED: Self = Self {
+        wait: true,
+        timeout: None,
+    };
+
     /// Calls `poll` with the time for its signature: once, or with `--wait` until `progress` returns `None`
     /// for the response. `label` begins each line of progress.
     ///
@@ -127,7 +133,7 @@ impl WaitArguments {
                 }
             };
             if is_timed_out {
-                display.write_line(&format!("{label}: not done in time; the work goes on"));
+                write_line(&format!("{label}: not done in time; the work goes on"));
             }
             Ok(Waited { last, is_timed_out })
         })?
@@ -192,19 +198,8 @@ impl<'a> ProgressDisplay<'a> {
             now >= *time + pause
         });
         if is_due {
-            self.write_line(&line);
+            write_line(&line);
             self.shown = Some((now, progress.clone()));
-        }
-    }
-
-    fn write_line(&self, line: &str) {
-        self.clear();
-        write_stderr(&format!("{line}\n"));
-    }
-
-    fn clear(&self) {
-        if self.is_terminal {
-            write_stderr("\r\x1b[2K");
         }
     }
 
@@ -251,8 +246,20 @@ impl<'a> ProgressDisplay<'a> {
 
 impl Drop for ProgressDisplay<'_> {
     fn drop(&mut self) {
-        self.clear();
+        clear_line();
     }
+}
+
+/// Removes the progress from a terminal, so that other output begins on an empty line.
+pub(super) fn clear_line() {
+    if io::stderr().is_terminal() {
+        write_stderr("\r\x1b[2K");
+    }
+}
+
+fn write_line(line: &str) {
+    clear_line();
+    write_stderr(&format!("{line}\n"));
 }
 
 /// Returns `value * numerator / denominator`, for a denominator above 0.

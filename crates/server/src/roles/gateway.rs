@@ -17,6 +17,7 @@ use super::stopping::Work;
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::certificate;
 use crate::clients::{self, Clients};
+use crate::gateway::GatewayParts;
 use crate::master_key::Secrets;
 use crate::open_files::{self, ReservedFiles, TooFewFiles};
 use crate::provisioning::WatchedFile;
@@ -56,7 +57,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         tracing::info!(%address, "the active storage API is listening");
         sockets.push((socket, ListenerKind::ActiveStorage));
     }
-    let (frontend, clients) = (context.tasks.child(), context.tasks.child());
+    let [frontend, consumers, clients] = [(); 3].map(|()| context.tasks.child());
     let tls = certificate::load(&config.s3, &context.metrics, &frontend).await?;
     let proxies = TrustedProxies::new(config.s3.trusted_proxies(), config.s3.proxy_protocol);
     let listeners = sockets.into_iter().map(|(socket, kind)| {
@@ -69,7 +70,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
             .iter()
             .map(|listener| Box::pin(listen::reject_all(listener, &limit.slots)));
         tokio::select! {
-            gateway = open(&process, s3_address, &limit, &clients) => gateway,
+            gateway = open(&process, s3_address, &limit, &consumers, &clients) => gateway,
             // Until the gateway is open, requests get a 503 response.
             (never, ..) = futures::future::select_all(rejecting) => match never {},
         }
@@ -91,6 +92,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     if !frontend.stop_and_join(DRAIN_TIMEOUT + drain_delay).await {
         tracing::warn!("some requests did not finish in time");
     }
+    clients::stop(&consumers).await;
     clients::stop(&clients).await;
     Ok(())
 }
@@ -100,6 +102,7 @@ async fn open(
     process: &Process,
     s3_address: SocketAddr,
     limit: &ConnectionLimit,
+    consumers: &Tasks,
     tasks: &Tasks,
 ) -> Result<(Arc<Gateway>, impl Fn() -> Readiness + use<>)> {
     let context = &process.context;
@@ -135,16 +138,17 @@ async fn open(
     if replaces_lost {
         clients.renew_lost_keys(&keys, &process.secrets).await;
     }
-    start_provisioning(process, admin, tasks);
-    let gateway = clients::gateway(
-        &process.config,
-        vec![s3_address],
-        clients.gateway_identities(&process.config, identities.clone(), federation),
-        (engine, keys),
-        None,
+    let parts = GatewayParts {
+        config: &process.config,
         context,
-    );
-    gateway.watch_limits(tasks);
+        clients: &clients,
+        engine: &engine,
+        admin: &admin,
+        remotes: &process.remotes,
+        audit: &process.audit,
+    };
+    let gateway = parts.start(vec![s3_address], federation, None, consumers);
+    start_provisioning(process, admin, tasks);
     Ok((gateway, readiness(process, clients, identities)))
 }
 
