@@ -51,20 +51,26 @@ def helm() -> Path:
 
 
 def promtool() -> Path:
-    """Returns the path of promtool: the one on PATH, or else the one in Debian's package `prometheus`.
+    """Returns the path of promtool, which conda-forge does not have."""
+    return unpack("usr/bin/promtool", "prometheus")
 
-    conda-forge does not have it. The package is only unpacked, because its installation would start a server.
+
+def unpack(member: str, package: str) -> Path:
+    """Returns the path of a program: the one on PATH, or else the file `member` of a Debian package.
+
+    The package is only unpacked, because its installation would start a server.
     """
-    path = Path(shutil.which("promtool") or CACHE / "promtool")
+    program = Path(member).name
+    path = Path(shutil.which(program) or CACHE / program)
     if path.exists():
         return path
     if not shutil.which("apt-get"):
-        raise MissingProgram("promtool is missing: install Prometheus")
+        raise MissingProgram(f"{program} is missing: install {package}")
     CACHE.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
-        script = "apt-get download prometheus && dpkg-deb --extract prometheus_*.deb ."
+        script = f"apt-get download {package} && dpkg-deb --extract {package}_*.deb ."
         result = subprocess.run(["sh", "-c", script], cwd=scratch, capture_output=True, text=True, check=False)
         if result.returncode != 0:
-            raise MissingProgram(f"cannot download promtool; run `apt-get update` first:\n{result.stderr}")
-        Path(scratch, "usr/bin/promtool").replace(path)
+            raise MissingProgram(f"cannot download {program}; run `apt-get update` first:\n{result.stderr}")
+        Path(scratch, member).replace(path)
     return path
