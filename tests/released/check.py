@@ -8,16 +8,29 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 from botocore.client import BaseClient
-from store import EXPIRING_BUCKET, LARGE_BUCKET, RULES_BUCKET, Json, Server, answer, describe_buckets, serve
+from store import (
+    EXPIRING_BUCKET,
+    HISTORY_BUCKET,
+    LARGE_BUCKET,
+    RULES_BUCKET,
+    Json,
+    Server,
+    answer,
+    callers,
+    describe_buckets,
+    describe_identities,
+    describe_versions,
+    serve,
+)
 
 # Keys of the unfinished uploads that were created without a checksum algorithm.
 UPLOADS_WITHOUT_ALGORITHM = ("unfinished", "open-plain")
-EXPIRATION_TIMEOUT_SECONDS = 60
+BACKGROUND_TIMEOUT_SECONDS = 60
 
 
 def corrected(value: Any, field: str = "") -> Any:
@@ -65,15 +78,23 @@ def differences(expected: Any, found: Any, path: str = "") -> Iterator[str]:
         yield f"{path}: expected {expected!r:.300}, found {found!r:.300}"
 
 
+def lasting_differences(expected: Any, read: Callable[[], Any], path: str) -> Iterator[str]:
+    """Returns the differences that background work does not remove in time."""
+    deadline = time.monotonic() + BACKGROUND_TIMEOUT_SECONDS
+    while (found := read()) != expected and time.monotonic() < deadline:
+        time.sleep(0.1)
+    yield from differences(expected, found, path)
+
+
 def check_permissions(server: Server, manifest: Json) -> Iterator[str]:
-    users = {"root": manifest["root"]} | {user["id"]: user for user in manifest["users"]}
+    clients = callers(server, manifest)
     for user, call, recorded, expected in manifest["may"]:
         arguments = dict(recorded)
         # "@" stands for the only version of the key.
         if arguments.get("VersionId") == "@":
             versions = manifest["buckets"][arguments["Bucket"]]["versions"]
             arguments["VersionId"] = next(row["version"] for row in versions if row["key"] == arguments["Key"])
-        found = answer(getattr(server.client(users[user]), call), **arguments).get("error", "ok")
+        found = answer(getattr(clients[user], call), **arguments).get("error", "ok")
         yield from differences(expected, found, f"{user} {call} {arguments}")
 
 
@@ -136,10 +157,26 @@ def check_only_untagged_remains(s3: BaseClient, bucket: str) -> Iterator[str]:
         listed = s3.list_object_versions(Bucket=bucket) | s3.list_multipart_uploads(Bucket=bucket)
         return [row["Key"] for kind in ("Versions", "DeleteMarkers", "Uploads") for row in listed.get(kind, [])]
 
-    deadline = time.monotonic() + EXPIRATION_TIMEOUT_SECONDS
-    while len(remaining()) > 1 and time.monotonic() < deadline:
-        time.sleep(0.1)
-    yield from differences(["untagged"], remaining(), "after the expiration")
+    yield from lasting_differences(["untagged"], remaining, "after the expiration")
+
+
+def check_replication(s3: BaseClient) -> Iterator[str]:
+    """Replicates versions whose ids count commits, together with a new one whose id has a time."""
+
+    def history(bucket: str) -> Json:
+        fields = ("version", "latest", "modified", "etag", "md5", "tags")
+        rows = [[row.get(field) for field in fields] for row in describe_versions(s3, bucket)]
+        # The oldest one is the null version, whose replica has an id.
+        return dict(enumerate(rows[:-1] + [row[1:] for row in rows[-1:]]))
+
+    enabled = {"Status": "Enabled"}
+    rule = enabled | {"Priority": 1, "Filter": {}, "Destination": {"Bucket": "arn:aws:s3:::replicas"}}
+    rule |= {"DeleteMarkerReplication": enabled, "ExistingObjectReplication": enabled}
+    s3.create_bucket(Bucket="replicas")
+    s3.put_bucket_versioning(Bucket="replicas", VersioningConfiguration=enabled)
+    configuration = {"Role": "arn:aws:iam::000000000000:role/replication", "Rules": [rule]}
+    s3.put_bucket_replication(Bucket=HISTORY_BUCKET, ReplicationConfiguration=configuration)
+    yield from lasting_differences(history(HISTORY_BUCKET), lambda: history("replicas"), "replicas")
 
 
 def check_user_policies(server: Server, manifest: Json) -> Iterator[str]:
@@ -161,7 +198,8 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     for start in ("first start", "second start"):
         with serve(binary, sorted(scratch.iterdir()), root, master_key, CAIRN_LIFECYCLE_DAY="200ms") as server:
             yield from check_permissions(server, manifest)
-            yield from differences(expected, by_version(describe_buckets(server, root, manifest["users"])), start)
+            yield from differences(expected, by_version(describe_buckets(server, manifest)), start)
+            yield from differences(manifest.get("identities", {}), describe_identities(server, manifest), start)
             yield from check_new_object(server.client(root))
             if start == "second start":
                 yield from check_completion_of_uploads(server.client(root), without(expected, EXPIRING_BUCKET))
@@ -170,6 +208,8 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
                     yield from check_expiration(server.client(root))
                 if RULES_BUCKET in expected:
                     yield from check_recorded_rules(server.client(root))
+                if HISTORY_BUCKET in expected:
+                    yield from check_replication(server.client(root))
                 yield from check_user_policies(server, manifest)
 
 

@@ -8,36 +8,13 @@ import tempfile
 from pathlib import Path
 
 from botocore.client import BaseClient
-from store import RULES_BUCKET, Json, Server, answer, describe_buckets, serve
+from store import HISTORY_BUCKET, Json, Server, answer, callers, describe_buckets, describe_identities, serve
 
 ROOT = {"access_key": "fixtureroot", "secret_key": "fixture-root-secret"}
-USERS = [
-    {"id": name, "access_key": f"FIXTURE{name.upper()}", "secret_key": f"fixture-{name}-secret"} | fields
-    for name, fields in {
-        "owner": {},
-        "bob": {"display_name": "Robert"},
-        "carol": {"tenant": "research"},
-        "dave": {"tenant": "123456789012"},
-        "210987654321": {},
-    }.items()
-]
-# Ways in which a bucket policy selects callers. Each decides about one object.
-SELECTORS = {
-    "user": {"Principal": {"AWS": "arn:aws:iam:::user/bob"}},
-    "canonical": {"Principal": {"CanonicalUser": "210987654321"}},
-    "tenant": {"Principal": {"AWS": "arn:aws:iam::research:root"}},
-    "tenant-user": {"Principal": {"AWS": "arn:aws:iam::research:user/carol"}},
-    "numeric-tenant": {"Principal": {"AWS": "arn:aws:iam::123456789012:root"}},
-} | {
-    key: {"Principal": "*", "Condition": {"StringEquals": {f"aws:{key}": value}}}
-    for key, value in {
-        "PrincipalArn": "arn:aws:iam:::user/bob",
-        "PrincipalAccount": "carol",
-        "PrincipalType": "Account",
-        "userid": "dave",
-        "username": "Robert",
-    }.items()
-}
+ACCOUNT = {"id": "111122223333", "access_key": "FIXTUREACCOUNT", "secret_key": "fixture-account-secret"}
+ACCOUNT_BUCKET = "reports"
+# Keys in the account's bucket. Each is named after the policy that decides about it.
+KEYS = ["inline", "group", "managed", "old-version", "outside-boundary", "role"]
 
 
 def body(size: int) -> bytes:
@@ -45,67 +22,81 @@ def body(size: int) -> bytes:
     return (bytes(range(251)) * (size // 251 + 1))[:size]
 
 
-def put_objects(s3: BaseClient, bucket: str, encryption: str) -> None:
-    """Stores encrypted objects that are empty, inline, in a blob and in a part, and an open upload."""
-    options = {"ServerSideEncryption": encryption}
-    for name, size in (("empty", 0), ("inline", 1_000), ("blob", 70_000)):
-        s3.put_object(Bucket=bucket, Key=f"{encryption}/{name}", Body=body(size), **options)
-    for name in ("part", "open"):
-        target = {"Bucket": bucket, "Key": f"{encryption}/{name}"}
-        target["UploadId"] = s3.create_multipart_upload(**target, **options)["UploadId"]
-        part = {"PartNumber": 1, "ETag": s3.upload_part(**target, PartNumber=1, Body=body(17_000))["ETag"]}
-        if name != "open":
-            s3.complete_multipart_upload(**target, MultipartUpload={"Parts": [part]})
+def put_history(s3: BaseClient) -> None:
+    """Stores a key with a null version, an inline one, a delete marker, a blob, parts and an open upload."""
+    target = {"Bucket": HISTORY_BUCKET, "Key": "key"}
+    s3.create_bucket(Bucket=HISTORY_BUCKET)
+    s3.put_object(**target, Body=body(10))
+    s3.put_bucket_versioning(Bucket=HISTORY_BUCKET, VersioningConfiguration={"Status": "Enabled"})
+    s3.put_object(**target, Body=body(1_000), Tagging="kind=inline")
+    s3.delete_object(**target)
+    s3.put_object(**target, Body=body(70_000), Metadata={"kind": "blob"})
+    for is_open in (False, True):
+        upload = target | {"UploadId": s3.create_multipart_upload(**target)["UploadId"]}
+        etag = s3.upload_part(**upload, PartNumber=1, Body=body(17_000 + is_open))["ETag"]
+        if not is_open:
+            s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
 
 
-def put_rules(s3: BaseClient) -> None:
-    """Stores lifecycle rules, and two objects that are scheduled for a distant date."""
-    tagged = {"ID": "tagged", "Filter": {"Tag": {"Key": "age", "Value": "old"}}, "Expiration": {"Days": 1}}
-    distant = {"ID": "distant", "Filter": {}, "Expiration": {"Date": "2200-01-01T00:00:00Z"}}
-    rules = [rule | {"Status": "Enabled"} for rule in (tagged, distant)]
-    s3.create_bucket(Bucket=RULES_BUCKET)
-    s3.put_bucket_lifecycle_configuration(Bucket=RULES_BUCKET, LifecycleConfiguration={"Rules": rules})
-    for key in ("to-tag", "untagged"):
-        s3.put_object(Bucket=RULES_BUCKET, Key=key, Body=body(100))
+def policy(**statement: object) -> str:
+    return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow"} | statement]})
 
 
-def put_policy(s3: BaseClient, bucket: str) -> None:
-    """Stores an object for each of `SELECTORS`, and a policy that lets the selected callers read it."""
-    for key in SELECTORS:
-        s3.put_object(Bucket=bucket, Key=key, Body=body(10))
-    statements = [
-        {"Effect": "Allow", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/{key}"} | selector
-        for key, selector in SELECTORS.items()
-    ]
-    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": statements}))
+def reading(*keys: str) -> str:
+    return policy(Action="s3:GetObject", Resource=[f"arn:aws:s3:::{ACCOUNT_BUCKET}/{key}" for key in keys])
 
 
-def decisions(server: Server, bucket: str) -> list[list[object]]:
-    """Returns the results of each user's reads, and of a write above the quota."""
-    calls = [("get_object", {"Bucket": bucket, "Key": key}) for key in SELECTORS]
-    calls += [("put_object", {"Bucket": bucket, "Key": "more"}), ("list_objects_v2", {"Bucket": RULES_BUCKET})]
+def put_identities(iam: BaseClient) -> list[Json]:
+    """Stores users, a group, policies and a role. Returns the callers that they define."""
+    keys = {}
+    for name in ("alice", "bounded", "inactive"):
+        iam.create_user(UserName=name, Path="/staff/", Tags=[{"Key": "team", "Value": "web"}])
+        iam.put_user_policy(UserName=name, PolicyName="own", PolicyDocument=reading("inline", "outside-boundary"))
+        key = iam.create_access_key(UserName=name)["AccessKey"]
+        keys[name] = {"id": name, "access_key": key["AccessKeyId"], "secret_key": key["SecretAccessKey"]}
+    iam.update_access_key(UserName="inactive", AccessKeyId=keys["inactive"]["access_key"], Status="Inactive")
+    iam.create_group(GroupName="readers")
+    iam.put_group_policy(GroupName="readers", PolicyName="shared", PolicyDocument=reading("group"))
+    iam.add_user_to_group(GroupName="readers", UserName="alice")
+    managed = iam.create_policy(PolicyName="managed", PolicyDocument=reading("old-version"))["Policy"]["Arn"]
+    iam.create_policy_version(PolicyArn=managed, PolicyDocument=reading("managed"), SetAsDefault=True)
+    iam.attach_user_policy(UserName="alice", PolicyArn=managed)
+    boundary = iam.create_policy(PolicyName="boundary", PolicyDocument=reading("inline"))["Policy"]["Arn"]
+    iam.put_user_permissions_boundary(UserName="bounded", PermissionsBoundary=boundary)
+    trust = policy(Action="sts:AssumeRole", Principal={"AWS": iam.get_user(UserName="alice")["User"]["Arn"]})
+    role = iam.create_role(RoleName="auditor", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+    iam.put_role_policy(RoleName="auditor", PolicyName="audit", PolicyDocument=reading("role"))
+    return [*keys.values(), keys["alice"] | {"id": "auditor", "role": role}]
+
+
+def decisions(server: Server, manifest: Json) -> list[list[object]]:
+    """Returns the results of each caller's reads, and of a write above the account's quota."""
+    calls = [("get_object", {"Bucket": ACCOUNT_BUCKET, "Key": key}) for key in KEYS]
+    calls += [("put_object", {"Bucket": ACCOUNT_BUCKET, "Key": "more"})]
     return [
-        [user["id"], call, arguments, answer(getattr(server.client(user), call), **arguments).get("error", "ok")]
-        for user in USERS
+        [name, call, arguments, answer(getattr(s3, call), **arguments).get("error", "ok")]
+        for name, s3 in callers(server, manifest).items()
         for call, arguments in calls
     ]
 
 
 def fill(binary: Path, directories: list[Path], master_key: str) -> Json:
     """Stores data with the commands whose rules the next format changes, and returns the manifest."""
-    shared = {"name": "shared", "owner": "owner", "quota": {"objects": len(SELECTORS)}}
     provisioning = directories[0].with_name("provisioning.json")
-    provisioning.write_text(json.dumps({"user": USERS, "bucket": [shared]}))
+    provisioning.write_text(json.dumps({"accounts": [ACCOUNT | {"quota": {"objects": len(KEYS)}}]}))
+    manifest: Json = {"root": ROOT, "users": [], "accounts": [ACCOUNT]}
     with serve(binary, directories, ROOT, master_key, "--provision", str(provisioning)) as server:
-        s3 = server.client(ROOT)
-        s3.create_bucket(Bucket="sealed")
-        for encryption in ("AES256", "aws:kms"):
-            put_objects(s3, "sealed", encryption)
-        put_rules(s3)
-        put_policy(server.client(USERS[0]), "shared")
-        may, buckets = decisions(server, "shared"), describe_buckets(server, ROOT, USERS)
+        put_history(server.client(ROOT))
+        s3 = server.client(ACCOUNT)
+        s3.create_bucket(Bucket=ACCOUNT_BUCKET)
+        for key in KEYS:
+            s3.put_object(Bucket=ACCOUNT_BUCKET, Key=key, Body=body(10))
+        manifest["iam_callers"] = put_identities(server.client(ACCOUNT, "iam"))
+        manifest["may"] = decisions(server, manifest)
+        manifest["identities"] = describe_identities(server, manifest)
+        manifest["buckets"] = describe_buckets(server, manifest)
         server.process.kill()
-    return {"root": ROOT, "users": USERS, "may": may, "buckets": buckets}
+    return manifest
 
 
 def main() -> None:

@@ -37,6 +37,8 @@ LARGE_BUCKET = "many"
 EXPIRING_BUCKET = "expiring"
 # Bucket with a recorded rule that expires objects with the tag age=old. Its keys are "to-tag" and "untagged".
 RULES_BUCKET = "with-rules"
+# Versioned bucket that gets replicated. Its only key has versions of all kinds, and an open upload.
+HISTORY_BUCKET = "with-history"
 
 
 @dataclass
@@ -50,6 +52,7 @@ class Server:
             endpoint_url=self.endpoint,
             aws_access_key_id=user["access_key"],
             aws_secret_access_key=user["secret_key"],
+            aws_session_token=user.get("token"),
             region_name="us-east-1",
             config=Config(s3={"addressing_style": "path"}, retries={"total_max_attempts": 1}),
         )
@@ -131,10 +134,11 @@ def describe_uploads(s3: BaseClient, bucket: str) -> Iterator[Json]:
         yield {"key": upload["Key"], "upload": upload["UploadId"], "parts": parts}
 
 
-def describe_buckets(server: Server, root: Json, users: list[Json]) -> Json:
+def describe_buckets(server: Server, manifest: Json) -> Json:
     """Returns the buckets of all users, as the field `buckets` of a manifest has them."""
-    s3 = server.client(root)
-    owners = [server.client(user) for user in [root, *users] if not user.get("suspended")]
+    s3 = server.client(manifest["root"])
+    users = [manifest["root"], *manifest["users"], *manifest.get("accounts", [])]
+    owners = [server.client(user) for user in users if not user.get("suspended")]
     dates = {bucket["Name"]: bucket["CreationDate"] for owner in owners for bucket in owner.list_buckets()["Buckets"]}
     buckets = {
         name: {
@@ -145,4 +149,37 @@ def describe_buckets(server: Server, root: Json, users: list[Json]) -> Json:
         }
         for name, created in dates.items()
     }
-    return json.loads(json.dumps(buckets, default=lambda time: time.isoformat()))
+    return as_json(buckets)
+
+
+def describe_identities(server: Server, manifest: Json) -> Json:
+    """Returns the IAM users, groups, roles and policies of each account, as the field `identities` has them."""
+    clients = {account["id"]: server.client(account, "iam") for account in manifest.get("accounts", [])}
+    return as_json(
+        {
+            account: {
+                "users": [iam.get_user(UserName=user["UserName"])["User"] for user in iam.list_users()["Users"]],
+                "groups": iam.list_groups()["Groups"],
+                "roles": iam.list_roles()["Roles"],
+                "policies": iam.list_policies(Scope="Local")["Policies"],
+            }
+            for account, iam in clients.items()
+        }
+    )
+
+
+def callers(server: Server, manifest: Json) -> dict[str, BaseClient]:
+    """Returns an S3 client for each caller that the field `may` can name. A caller with a `role` assumes it."""
+
+    def credentials(user: Json) -> Json:
+        if "role" not in user:
+            return user
+        keys = server.client(user, "sts").assume_role(RoleArn=user["role"], RoleSessionName="check")["Credentials"]
+        return {"access_key": keys["AccessKeyId"], "secret_key": keys["SecretAccessKey"], "token": keys["SessionToken"]}
+
+    users = {user["id"]: user for field in ("users", "accounts", "iam_callers") for user in manifest.get(field, [])}
+    return {name: server.client(credentials(user)) for name, user in ({"root": manifest["root"]} | users).items()}
+
+
+def as_json(value: Json) -> Json:
+    return json.loads(json.dumps(value, default=lambda time: time.isoformat()))
