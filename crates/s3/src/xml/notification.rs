@@ -16,9 +16,11 @@ const ID_LIMIT: usize = 255;
 /// Maximum length of a prefix or suffix in bytes.
 const FILTER_LIMIT: usize = 1024;
 
-/// Message of AWS, which `mc event add --ignore-existing` looks for.
+/// Message of AWS, followed by that of MinIO, which `mc event add --ignore-existing` looks for.
 const OVERLAP: &str = "Configuration is ambiguously defined. Cannot have overlapping suffixes in two rules if \
-                       the prefixes are overlapping for the same event type.";
+                       the prefixes are overlapping for the same event type. An object key name filtering rule \
+                       defined with overlapping prefixes, overlapping suffixes, or overlapping combinations of \
+                       prefixes and suffixes for the same event types.";
 
 /// Parses the notification rules of a bucket. A rule without an id gets one that depends on its content.
 ///

@@ -1,0 +1,101 @@
+//! Event notifications of buckets.
+//!
+//! A bucket has one consumer of its change feed per receiver, which is a target of the operator or a topic of a
+//! user. `configure` turns the bucket's rules into these consumers, and `deliver` turns their entries into
+//! messages. Both find the receiver, and check the right to use it, in `receiver`.
+
+mod configure;
+mod deliver;
+mod reads;
+mod receiver;
+mod record;
+mod subscriber;
+
+use std::fmt;
+use std::hash::RandomState;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use cairn_client::{Feeds, MetaClient};
+use cairn_identity::{IdentityService, PushEndpoint};
+use cairn_remote::AddressGuard;
+use cairn_runtime::{Metrics, SharedClock, Tasks};
+use cairn_targets::{Target, Targets};
+use cairn_types::namespace::feed::Change;
+use cairn_types::namespace::root::BucketEntry;
+use quick_cache::UnitWeighter;
+use quick_cache::sync::{Cache, DefaultLifecycle};
+
+pub use configure::{ConfigureError, NewRules, send_test_event};
+use reads::ReadQueue;
+pub use receiver::target_name;
+
+/// Number of endpoints of topics whose connections are kept.
+const ENDPOINTS_MAX: usize = 256;
+
+/// Settings of notifications.
+#[derive(Debug, Clone, Default)]
+pub struct NotifierConfig {
+    /// Targets of the operator.
+    pub targets: Targets,
+    /// Rule for the addresses of topics.
+    pub guard: AddressGuard,
+    /// PEM file with the CAs for the endpoints of topics.
+    pub ca_file: Option<PathBuf>,
+    /// Region that events report.
+    pub region: String,
+}
+
+/// Sender of a gateway's events, and the feed handler for notifications. Clones share everything.
+#[derive(Clone)]
+pub struct Notifier {
+    config: NotifierConfig,
+    identities: IdentityService,
+    clock: SharedClock,
+    metrics: Metrics,
+    endpoints: Arc<Cache<PushEndpoint, Target, UnitWeighter, RandomState>>,
+    reads: Arc<ReadQueue>,
+}
+
+impl Notifier {
+    /// Creates a notifier, without any request.
+    pub fn new(
+        config: NotifierConfig,
+        meta: MetaClient,
+        identities: IdentityService,
+        metrics: Metrics,
+    ) -> Self {
+        let endpoints = Cache::with(
+            ENDPOINTS_MAX,
+            ENDPOINTS_MAX as u64,
+            UnitWeighter,
+            RandomState::new(),
+            DefaultLifecycle::default(),
+        );
+        Self {
+            config,
+            identities,
+            clock: Arc::clone(meta.clock()),
+            endpoints: Arc::new(endpoints),
+            reads: Arc::new(ReadQueue::new(Feeds::new(meta), &metrics)),
+            metrics,
+        }
+    }
+
+    /// Starts the task that appends reads to the change feeds. It appends the remaining ones when `tasks` stops.
+    pub fn start(&self, tasks: &Tasks) {
+        let appending = Arc::clone(&self.reads).run(tasks.clone());
+        tasks.spawn_until_done("append read events", appending);
+    }
+
+    /// Queues a change of the kind `Get` or `Head` without waiting. A full queue drops and counts it.
+    pub fn report_read(&self, bucket: &BucketEntry, read: Change) {
+        self.reads.push(bucket, read);
+    }
+}
+
+impl fmt::Debug for Notifier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Notifier").finish_non_exhaustive()
+    }
+}
