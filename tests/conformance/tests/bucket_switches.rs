@@ -1,5 +1,4 @@
-//! Bucket settings for request payment, transfer acceleration and server access logging. Logging itself is
-//! not implemented.
+//! Bucket settings for request payment, transfer acceleration and server access logging.
 
 use aws_sdk_s3::types::{
     AccelerateConfiguration, BucketAccelerateStatus, ObjectCannedAcl, Payer,
@@ -91,7 +90,7 @@ async fn acceleration_status_is_empty_until_set() {
 }
 
 #[tokio::test]
-async fn access_logging_can_be_disabled_but_not_enabled() {
+async fn access_logging_is_off_at_first_and_needs_an_existing_target() {
     let bucket = Bucket::create().await;
     let get = bucket.get_bucket_logging();
     assert_eq!(get.send().await.unwrap().logging_enabled, None);
@@ -99,11 +98,11 @@ async fn access_logging_can_be_disabled_but_not_enabled() {
         put(&bucket, "logging", "<BucketLoggingStatus/>").status,
         200
     );
-    let enabled = "<BucketLoggingStatus><LoggingEnabled><TargetBucket>b</TargetBucket><TargetPrefix/></LoggingEnabled></BucketLoggingStatus>";
+    let enabled = "<BucketLoggingStatus><LoggingEnabled><TargetBucket>absent-target</TargetBucket><TargetPrefix/></LoggingEnabled></BucketLoggingStatus>";
     let response = put(&bucket, "logging", enabled);
     assert_eq!(
         response.status_and_code(),
-        (501, "NotImplemented".to_owned())
+        (400, "InvalidTargetBucketForLogging".to_owned())
     );
     let get = sdk_client().get_bucket_logging().bucket(unique_name());
     assert_refused(get.send().await, 404, "NoSuchBucket");

@@ -6,6 +6,7 @@
 mod aging;
 mod buckets;
 mod encryption;
+mod feeds;
 mod listings;
 mod objects;
 mod settings;

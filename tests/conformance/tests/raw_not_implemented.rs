@@ -12,13 +12,11 @@ const HEADERS: [(&str, &str); 3] = [
     ("x-amz-write-offset-bytes", "4"),
 ];
 
-const BUCKET_RESOURCES: [&str; 7] = [
+const BUCKET_RESOURCES: [&str; 5] = [
     "analytics",
     "intelligent-tiering",
     "inventory",
     "metrics",
-    "notification",
-    "replication",
     "website",
 ];
 
@@ -41,18 +39,8 @@ fn not_implemented() -> (u16, String) {
     (501, "NotImplemented".to_owned())
 }
 
-/// Subresources for which S3 has no `DELETE` operation, or only one that requires an `id` parameter.
-const WITHOUT_DELETE: [&str; 6] = [
-    "analytics",
-    "intelligent-tiering",
-    "inventory",
-    "metrics",
-    "notification",
-    "torrent",
-];
-
-/// Subresources for which S3 has no `PUT` operation, or only one that requires an `id` parameter.
-const WITHOUT_PUT: [&str; 5] = [
+/// Subresources for which S3 has no `PUT` and `DELETE`, or only ones that require an `id` parameter.
+const WITHOUT_WRITES: [&str; 5] = [
     "analytics",
     "intelligent-tiering",
     "inventory",
@@ -63,8 +51,7 @@ const WITHOUT_PUT: [&str; 5] = [
 /// Returns the expected error: `NotImplemented` if S3 has this operation, and `MethodNotAllowed` if not.
 fn expected_error(method: &str, resource: &str) -> (u16, String) {
     let is_of_s3 = match method {
-        "DELETE" => !WITHOUT_DELETE.contains(&resource),
-        "PUT" => !WITHOUT_PUT.contains(&resource),
+        "DELETE" | "PUT" => !WITHOUT_WRITES.contains(&resource),
         _ => true,
     };
     if is_of_s3 {
@@ -230,6 +217,7 @@ fn unsupported_methods_of_subresources_are_not_allowed() {
         ("DELETE", "accelerate"),
         ("DELETE", "acl"),
         ("DELETE", "logging"),
+        ("DELETE", "notification"),
         ("DELETE", "policyStatus"),
         ("DELETE", "requestPayment"),
         ("PUT", "policyStatus"),

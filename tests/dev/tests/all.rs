@@ -12,10 +12,14 @@
 )]
 
 mod access;
+mod access_log;
 mod accounts;
 mod active_storage_api;
+mod admin_audit;
+mod audit_log;
 mod bad_start;
 mod census;
+mod changes;
 mod client_tools;
 mod collect;
 mod convert;
@@ -39,6 +43,7 @@ mod master_key_objects;
 mod metadata_damage;
 mod metadata_full;
 mod metrics;
+mod notifications;
 mod open_files;
 mod overload;
 mod owner_quotas;
@@ -50,6 +55,8 @@ mod quotas;
 mod reclaim;
 mod released;
 mod replays;
+mod replicas;
+mod replication;
 mod s3_port;
 mod session_tokens;
 mod shutdown;

@@ -11,6 +11,8 @@ use std::collections::HashMap;
 
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::request::Request;
+use cairn_dev_tests::scratch::Scratch;
+use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::xml;
 
 use crate::fixture::one_disk_server;
@@ -20,7 +22,7 @@ use cases::{Case, Signature};
 
 #[test]
 fn every_missing_permission_refuses_every_operation_and_changes_nothing() {
-    let (_scratch, server) = one_disk_server("matrix-refused", &[]);
+    let (_scratch, server) = server_with_target("matrix-refused");
     let callers = Callers::create(&server);
     let mut count = 0;
     let mut buckets = HashMap::new();
@@ -61,7 +63,7 @@ fn every_missing_permission_refuses_every_operation_and_changes_nothing() {
 
 #[test]
 fn documented_permissions_alone_allow_every_operation_to_a_session() {
-    let (_scratch, server) = one_disk_server("matrix-allowed", &[]);
+    let (_scratch, server) = server_with_target("matrix-allowed");
     let callers = Callers::create(&server);
     let mut buckets = HashMap::new();
     for (number, case) in cases::all().iter().enumerate() {
@@ -103,6 +105,18 @@ fn callers_of_the_matrix_lack_only_the_withheld_permission() {
         let response = caller.send(Request::key("PUT", "bucket", "key"));
         assert_eq!(response.status, 200, "{kind}: {}", response.text());
     }
+}
+
+/// Starts a server with a target that notifications can name. No case sends an event to it.
+fn server_with_target(label: &str) -> (Scratch, Server) {
+    let scratch = Scratch::new(label);
+    let options = Options::new(&scratch, scratch.disks(1));
+    let url = format!("http://{}/unused", options.console);
+    let options = options
+        .env("CAIRN_EVENTS_TARGETS_UNUSED_TYPE", "webhook")
+        .env("CAIRN_EVENTS_TARGETS_UNUSED_ACCOUNTS", "*")
+        .env("CAIRN_EVENTS_TARGETS_UNUSED_URL", &url);
+    (scratch, Server::start(&options))
 }
 
 fn is_refusal(case: &Case, withheld: &Withheld, response: &Response) -> bool {

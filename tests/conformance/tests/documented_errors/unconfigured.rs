@@ -5,18 +5,12 @@ use cairn_conformance::{Bucket, unique_name};
 use super::{ErrorCase, ErrorsOf, bucket_request};
 
 /// Operation, sub-resource, code and message of configurations without a default.
-const MISSING: [(&str, &str, &str, &str); 3] = [
+const MISSING: [(&str, &str, &str, &str); 2] = [
     (
         "GetBucketMetadataConfiguration",
         "metadataConfiguration",
         "MetadataConfigurationNotFound",
         "The metadata configuration was not found",
-    ),
-    (
-        "GetBucketReplication",
-        "replication",
-        "ReplicationConfigurationNotFoundError",
-        "The replication configuration was not found",
     ),
     (
         "GetBucketWebsite",
@@ -38,10 +32,9 @@ const BY_ID: [(&str, &str); 4] = [
 ];
 
 /// Operation and sub-resource of configurations with a default.
-const WITH_DEFAULT: [(&str, &str); 7] = [
+const WITH_DEFAULT: [(&str, &str); 6] = [
     ("GetBucketAbac", "abac"),
     ("GetBucketDefaultStorageClass", "default-storage-class"),
-    ("GetBucketNotificationConfiguration", "notification"),
     ("ListBucketAnalyticsConfigurations", "analytics"),
     (
         "ListBucketIntelligentTieringConfigurations",

@@ -6,11 +6,14 @@ use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 
 /// Operations that set up a bucket's configurations, with their query parameters.
-const CONFIGURATIONS: [(&str, &str); 6] = [
+const CONFIGURATIONS: [(&str, &str); 9] = [
+    ("PutBucketChangeFeed", "change-feed"),
     ("PutBucketCors", "cors"),
     ("PutBucketEncryption", "encryption"),
     ("PutBucketLifecycleConfiguration", "lifecycle"),
+    ("PutBucketNotificationConfiguration", "notification"),
     ("PutBucketPolicy", "policy"),
+    ("PutBucketReplication", "replication"),
     ("PutBucketTagging", "tagging"),
     ("PutPublicAccessBlock", "publicAccessBlock"),
 ];
@@ -23,7 +26,9 @@ PutBucketCors CORSConfiguration/CORSRule <AllowedMethod>GET</AllowedMethod><Allo
 PutBucketEncryption ServerSideEncryptionConfiguration/Rule <ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault><BucketKeyEnabled>{flag}</BucketKeyEnabled>
 PutBucketLifecycleConfiguration LifecycleConfiguration/Rule <ID>rule</ID><Filter/><Status>Disabled</Status><Expiration><Days>{number}</Days></Expiration>
 PutBucketLogging BucketLoggingStatus
+PutBucketNotificationConfiguration NotificationConfiguration/QueueConfiguration <Id>{flag}</Id><Queue>arn:minio:sqs::unused:webhook</Queue><Event>s3:LifecycleTransition</Event>
 PutBucketOwnershipControls OwnershipControls/Rule/ObjectOwnership ObjectWriter
+PutBucketReplication ReplicationConfiguration/Rule <Prefix>{flag}</Prefix><Status>Disabled</Status><Destination><Bucket>arn:aws:s3:::copy</Bucket></Destination>
 PutBucketRequestPayment RequestPaymentConfiguration/Payer Requester
 PutBucketTagging Tagging/TagSet/Tag <Key>state</Key><Value>{flag}</Value>
 PutBucketVersioning VersioningConfiguration/Status Enabled
@@ -86,6 +91,9 @@ impl<'a> TestBucket<'a> {
         if operation == "PutBucketPolicy" {
             let resource = format!("arn:aws:s3:::{}/{is_change}", self.name);
             return document(&[statement("Deny", "s3:GetObject", &resource) + ",'Principal':'*'"]);
+        }
+        if operation == "PutBucketChangeFeed" && is_change {
+            return r#"{"retention_seconds": 3600}"#.to_owned();
         }
         let mut rows = DOCUMENTS.lines();
         let Some(row) = rows.find_map(|row| row.strip_prefix(operation)?.strip_prefix(' ')) else {

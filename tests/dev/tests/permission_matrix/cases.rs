@@ -9,7 +9,7 @@ use super::bucket::{BucketState, TestBucket, with_body};
 const MANUAL: &str = include_str!("../../../../docs/s3-compatibility.md");
 
 /// Requests that need other or further permissions than their plain operation: the operation, the additional
-/// parameters and headers, and all actions.
+/// parameters and headers, and all actions. `replica` stands for the headers of a replica.
 ///
 /// Source: AWS, "Required permissions for Amazon S3 API operations".
 const VARIANTS: &str = "\
@@ -26,6 +26,11 @@ PutObjectRetention | x-amz-bypass-governance-retention:true | PutObjectRetention
 PutObject | if-match:\"d41d8cd98f00b204e9800998ecf8427e\" | PutObject GetObject
 PutObject | x-amz-acl:bucket-owner-full-control x-amz-tagging:a=b | PutObject PutObjectAcl PutObjectTagging
 CreateMultipartUpload | x-amz-object-lock-legal-hold:ON | PutObject PutObjectLegalHold
+PutObject | replica | PutObject ReplicateObject
+CreateMultipartUpload | replica | PutObject ReplicateObject
+DeleteObject | replica | DeleteObject ReplicateDelete
+DeleteObject | ?versionId replica x-amz-bypass-governance-retention:true | DeleteObjectVersion ReplicateDelete BypassGovernanceRetention
+PutObjectTagging | ?versionId replica x-amz-cairn-replica-lock:REPLACE x-amz-bypass-governance-retention:true | PutObjectVersionTagging ReplicateTags PutObjectRetention PutObjectLegalHold BypassGovernanceRetention
 CreateBucket | x-amz-acl:private x-amz-bucket-object-lock-enabled:false | CreateBucket
 CreateBucket | x-amz-acl:public-read x-amz-object-ownership:ObjectWriter | CreateBucket PutBucketAcl PutBucketOwnershipControls
 CreateBucket | x-amz-bucket-object-lock-enabled:true | CreateBucket PutBucketObjectLockConfiguration PutBucketVersioning";
@@ -120,16 +125,19 @@ impl Case {
         }
     }
 
-    /// Whether success changes something. Logging can only stay off, and a restore needs a cold tier to have an
+    /// Whether success changes something. Logging stays off here, and a restore needs a cold tier to have an
     /// effect.
     pub(super) fn has_effect(&self) -> bool {
         !matches!(self.method, "GET" | "HEAD")
-            && !matches!(self.operation, "PutBucketLogging" | "RestoreObject")
+            && !matches!(
+                self.operation,
+                "PutBucketLogging" | "PostBucketLogging" | "RestoreObject"
+            )
     }
 
     /// Whether the request reads a configuration that cannot be set and has no default.
     pub(super) fn reads_absent_configuration(&self) -> bool {
-        let absent = ["?id", "?replication", "?website", "?metadataConfiguration"];
+        let absent = ["?id", "?website", "?metadataConfiguration"];
         self.selectors
             .iter()
             .any(|selector| absent.contains(selector))
@@ -157,6 +165,18 @@ impl Case {
             request = match (selector, selector.split_once(':')) {
                 ("?uploadId", _) => request.query("uploadId", &bucket.upload),
                 ("?versionId", _) => request.query("versionId", &bucket.version),
+                ("replica", _) => {
+                    let is_named = self.selectors.contains(&"?versionId");
+                    let version = if is_named {
+                        bucket.version.clone()
+                    } else {
+                        "01".repeat(16)
+                    };
+                    request
+                        .header("x-amz-cairn-replica-version", version)
+                        .header("x-amz-cairn-replica-modified", "1700000000000")
+                        .header("x-amz-cairn-replica-settings-changed", "1700000000001")
+                }
                 ("?partNumber" | "?id", _) => request.query(&selector[1..], "2"),
                 (_, Some((name @ "x-amz-copy-source", _))) => {
                     request.header(name, format!("{}/source", bucket.name))
