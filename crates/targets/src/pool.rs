@@ -23,6 +23,9 @@ const RECONNECT_INTERVAL: Duration = Duration::from_mins(3);
 /// Timeout for a free connection.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Maximum number of connections of a user's webhook. Users can create many, and each connection holds a socket.
+const USER_CONNECTIONS_MAX: usize = 4;
+
 /// Maximum number of characters of an error, which can quote the server.
 const ERROR_LEN_MAX: usize = 400;
 
@@ -46,7 +49,10 @@ struct PooledConnection {
 
 impl Pool {
     pub(crate) fn new(receiver: Receiver) -> Self {
-        let limits = Limits::of(receiver.kind, &receiver.settings);
+        let mut limits = Limits::of(receiver.kind, &receiver.settings);
+        if receiver.guard.is_some() {
+            (limits.queues, limits.connections) = (USER_CONNECTIONS_MAX, USER_CONNECTIONS_MAX);
+        }
         Self {
             permits: Semaphore::new(limits.connections),
             receiver,

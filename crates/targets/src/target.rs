@@ -4,6 +4,7 @@
 //! after the acknowledgement of the previous one.
 
 use std::collections::{HashMap, HashSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fmt, io};
@@ -55,11 +56,15 @@ struct Queue<'a> {
 
 impl Target {
     /// Creates a webhook for a URL that a user gave. `guard` is applied to each connection. Credentials in the URL
-    /// are sent by basic authentication.
+    /// are sent by basic authentication. `ca_file` replaces the CAs of the system.
     ///
     /// # Errors
     /// `InvalidInput` if `url` is not an HTTP or HTTPS URL.
-    pub fn guarded_webhook(url: &str, guard: AddressGuard) -> io::Result<Self> {
+    pub fn guarded_webhook(
+        url: &str,
+        guard: AddressGuard,
+        ca_file: Option<&Path>,
+    ) -> io::Result<Self> {
         let login = split_login(url);
         let mut settings = TargetSettings::default();
         settings.set("type", Kind::Webhook.to_string());
@@ -70,6 +75,9 @@ impl Target {
         let mut receiver = Receiver::new(settings, SystemClock::shared())
             .map_err(|mistake| io::Error::new(io::ErrorKind::InvalidInput, mistake))?;
         receiver.guard = Some(guard);
+        if let Some(path) = ca_file {
+            receiver.settings.set("ca_file", path.display().to_string());
+        }
         if let Some((_, user, password)) = login {
             receiver.settings.set("username", user);
             receiver.settings.secret = Some(Secret::new(password));

@@ -195,13 +195,17 @@ async fn token_is_read_again_after_a_failure() {
 async fn webhook_of_a_user_reaches_only_allowed_networks() {
     let (hook, messages) = (Hook::start().await, numbered(1, 1));
     let url = format!("http://me:p%40ss@{}", hook.address);
-    let closed = Target::guarded_webhook(&url, AddressGuard::default()).unwrap();
+    let closed = Target::guarded_webhook(&url, AddressGuard::default(), None).unwrap();
     let error = closed.send(&messages).await.error.unwrap();
     assert!(error.contains("allowed_networks"), "{error}");
     assert!(hook.take().is_empty());
 
     let guard = AddressGuard::new(&["127.0.0.1/32".parse().unwrap()]);
-    deliver(&Target::guarded_webhook(&url, guard).unwrap(), &messages).await;
+    deliver(
+        &Target::guarded_webhook(&url, guard, None).unwrap(),
+        &messages,
+    )
+    .await;
     assert_eq!(
         hook.take()[0].headers()["authorization"],
         "Basic bWU6cEBzcw=="
