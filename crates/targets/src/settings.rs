@@ -60,7 +60,7 @@ pub struct TargetSettings {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{key} {reason}")]
 pub struct SettingError {
-    /// One of [`KEYS`].
+    /// Name of the setting within its section.
     pub key: &'static str,
     /// Rest of a sentence that begins with the key, such as `must be set`.
     pub reason: String,
