@@ -64,6 +64,34 @@ tiers: {}
 #    secretKeyEntry: secret-key
 #    caEntry: ""
 
+events:
+  # Receivers of notifications by name, with the settings of docs/event-targets.md in camel case. Each setting that
+  # names a file is an entry of your own Secret instead: tokenEntry, passwordEntry, secretKeyEntry, caEntry,
+  # certEntry and keyEntry.
+  targets: {}
+#    uploads:
+#      type: webhook
+#      url: http://indexer.apps.svc:8080/events
+#      existingSecret: indexer-token
+#      tokenEntry: token
+
+replication:
+  # S3 servers to which buckets may be replicated, by name. The keys are those of a tier, without `url`.
+  remotes: {}
+#    site-b:
+#      endpoint: https://s3.b.example.com
+#      accessKey: replicator
+#      existingSecret: site-b
+#      # Users and accounts besides the root user whose buckets may use the remote.
+#      owners: []
+
+# Audit log of all requests and admin calls.
+audit:
+  # Whether pods write it to their standard output, between the lines of their log.
+  stdout: false
+  # Name in events.targets to which gateways and metadata pods send it.
+  target: ""
+
 # Lets pods exchange the tokens of their service accounts for temporary keys: see "Pods without keys" in
 # docs/kubernetes.md. The gateways then get a token of their own, to fetch the issuer's keys from the API server.
 podIdentity:

@@ -176,7 +176,7 @@ class Objects(Case):
             self.assertEqual(release.get(*policy)["spec"]["egress"], usual + added)
 
     def test_only_gateways_reach_the_identity_providers(self) -> None:
-        release, usual = matrix()["identity"], matrix()["defaults"]
+        release = matrix()["identity"]
         spec = pod_of(release.get("Deployment", "cairn-gateway"))["spec"]
         settings = {
             "CAIRN_OIDC_KUBERNETES_ISSUER": "https://kubernetes.default.svc.cluster.local",
@@ -189,11 +189,35 @@ class Objects(Case):
         [subject] = release.get("ClusterRoleBinding", f"cairn:{NAMESPACE}:cairn-issuer-discovery")["subjects"]
         self.assertEqual(subject["name"], spec["serviceAccountName"])
         for role, expected in (("gateway", {443, 636, 6443, 8443, 9443, 16443}), ("meta", set()), ("storage", set())):
-            rules, before = (one.get("NetworkPolicy", f"cairn-{role}")["spec"]["egress"] for one in (release, usual))
-            self.assertEqual({port["port"] for rule in rules if rule not in before for port in rule["ports"]}, expected)
+            self.assertEqual(self.added_ports(release, role), expected)
+
+    def test_only_gateways_reach_the_receivers_and_metadata_pods_that_of_the_audit_log(self) -> None:
+        release = matrix()["events"]
+        audit = {"CAIRN_AUDIT_TARGET": "auditors"}
+        gateway = audit | {
+            "CAIRN_EVENTS_TARGETS_NEW_FILES_BATCH_SIZE": "100",
+            "CAIRN_EVENTS_TARGETS_NEW_FILES_TOKEN_FILE": "/etc/cairn/target-new-files/token",
+            "CAIRN_REPLICATION_REMOTES_SITE_B_OWNERS": "*",
+        }
+        for kind, name, settings, secrets, ports in (
+            ("Deployment", "gateway", gateway, {"own-hook", "own-broker", "own-site"}, {443, 8443, 9093, 9094}),
+            ("StatefulSet", "meta", audit, {"own-broker"}, {9093, 9094}),
+            ("StatefulSet", "storage-main", {}, set(), set()),
+        ):
+            spec = pod_of(release.get(kind, f"cairn-{name}"))["spec"]
+            self.assertLessEqual(settings.items(), variables(spec["containers"][0]).items())
+            self.assertEqual(set(re.findall(r"own-\w+", json.dumps(spec))), secrets)
+            self.assertEqual(self.added_ports(release, name.partition("-")[0]), ports)
+
+    def added_ports(self, release: Release, role: str) -> set[int]:
+        """Returns the ports to which a role may connect besides those of the default values."""
+        policies = (one.get("NetworkPolicy", f"cairn-{role}") for one in (release, matrix()["defaults"]))
+        rules, usual = (policy["spec"]["egress"] for policy in policies)
+        return {port["port"] for rule in rules if rule not in usual for port in rule["ports"]}
 
     def test_values_of_earlier_charts_render_the_defaults(self) -> None:
         newer = dict.fromkeys(("encryption", "vault", "tiers", "podIdentity", "oidc", "ldap"))
+        newer |= dict.fromkeys(("events", "replication", "audit"))
         reused = render(newer | {"provisioning": {"accounts": None}})
         self.assertCountEqual(reused.objects, matrix()["defaults"].objects)
 
@@ -233,6 +257,9 @@ class Refusals(Case):
             ({"gateway": {"autoscaling": {"enabled": True, "minReplicas": 11}}}, "greater than maxReplicas"),
             ({"rootKeys": {"accessKey": "admin"}}, "Set both"),
             ({"vault": {"address": "https://vault.invalid"}}, "Set both vault.address and vault.existingSecret"),
+            ({"events": {"targets": {"a": {"type": "nats", "url": "nats://a.invalid"}}}}, "events.targets.a.subject"),
+            ({"events": {"targets": {"a": {"type": "webhook", "url": "http://a:b@a.invalid"}}}}, "url"),
+            ({"audit": {"target": "a"}}, "a name in events.targets"),
             ({"tiers": {"cold": {"url": "s3://archive"}}}, "existingSecret"),
             ({"rootKeys": {"existingSecret": "s", "accessKey": "admin", "secretKey": "a-long-secret"}}, "not both"),
             ({"tls": {"mode": "existing", "existing": {"meta": "m", "gateway": "g"}}}, "tls.existing.storage"),
@@ -515,6 +542,9 @@ class Servers(Case):
         api.put_secret("own-s3", files_in(https))
         api.put_secret("own-vault", files_in(https) | {"token": b"a-token"})
         api.put_secret("own-tier", files_in(https) | {"secret-key": b"a-long-secret"})
+        api.put_secret("own-hook", files_in(https) | {"token": b"a-token"})
+        api.put_secret("own-broker", {"password": b"a-long-secret"})
+        api.put_secret("own-site", {"secret-key": b"a-long-secret"})
         api.put_secret("own-provider", files_in(https))
         api.put_secret("own-directory", files_in(https) | {"password": b"a-long-secret"})
         api.put_secret("own-root", {"user": b"admin", "password": b"a-long-secret"})

@@ -57,11 +57,33 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.pod }} was not scrubbed within its period. Run `cairn admin scrub`."
       - alert: CairnWarning
-        expr: max by (namespace, job, kind) (cairn_cluster_warnings{job="cairn"}) > 0
+        expr: max by (namespace, job, kind) (cairn_cluster_warnings{job="cairn",kind!~"consumer-failing|consumer-lagging|consumer-missed-changes"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "The cluster has the warning {{ $labels.kind }}. Run `cairn admin status`."
+      - alert: CairnDeliveryFailing
+        expr: max by (namespace, job, kind, target) (cairn_feed_failing_consumers{job="cairn",target!="sns"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Deliveries ({{ $labels.kind }}) to {{ $labels.target }} fail. Run `cairn admin events status`."
+      - alert: CairnDeliveryBehind
+        expr: max by (namespace, job, kind, target) (cairn_feed_lag_seconds{job="cairn",kind=~"notification|replication",target!="sns"}) > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} to {{ $labels.target }} is {{ $value | humanizeDuration }} behind. Run `cairn admin events status`."
+      - alert: CairnChangesMissed
+        expr: max by (namespace, job, kind, target) (cairn_feed_missed_changes{job="cairn",kind!="replication",target!="sns"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} changes were removed from a full feed before {{ $labels.target }} got them. Run `cairn admin status`."
+      - alert: CairnLogRecordsDropped
+        expr: increase(cairn_log_records_total{job="cairn",result="dropped"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.pod }} has dropped records of the log {{ $labels.log }}. Its own log has the reason."
       - alert: CairnDiskFullWithinADay
         expr: (predict_linear(cairn_disk_available_bytes{job="cairn"}[6h], 86400) < 0) * on (instance, disk) group_left (node, path) cairn_disk_info{job="cairn"}
         for: 30m

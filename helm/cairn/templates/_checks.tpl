@@ -98,6 +98,23 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- end -}}
 {{- end }}
 
+{{- define "cairn.checkEvents" -}}
+{{- $targets := (.Values.events).targets | default dict -}}
+{{- $needed := dict "kafka" "topic" "mqtt" "topic" "nats" "subject" "amqp" "routingKey" "redis" "stream"
+  "postgresql" "table username" "sqs" "accessKey secretKeyEntry" -}}
+{{- range $name, $target := $targets -}}
+  {{- if ne (empty .existingSecret) (keys . | join " " | contains "Entry" | not) -}}
+    {{- fail (printf "Set events.targets.%s.existingSecret together with one of its entries, such as tokenEntry." $name) -}}
+  {{- end -}}
+  {{- range get $needed .type | splitList " " | compact -}}
+    {{- if not (hasKey $target .) }}{{ fail (printf "The type %s needs events.targets.%s.%s." $target.type $name .) }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- with (.Values.audit).target -}}
+  {{- if not (hasKey $targets .) }}{{ fail "audit.target must be a name in events.targets." }}{{ end -}}
+{{- end -}}
+{{- end }}
+
 {{- define "cairn.checkIdentity" -}}
 {{- if and (.Values.podIdentity).enabled (.Values.oidc).kubernetes -}}
   {{- fail "podIdentity adds the provider kubernetes: give the entry of oidc another name." -}}

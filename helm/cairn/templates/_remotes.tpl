@@ -1,8 +1,8 @@
 {{/*
-Servers outside the release that a role calls: Vault, cold tiers and identity providers. Arguments: the root context
-and the role. The result maps a section of the settings to:
+Servers outside the release that a role calls: Vault, cold tiers, identity providers, and the receivers of events and
+replicas. Arguments: the root context and the role. The result maps a section of the settings to:
 
-url       URL of the server, if the NetworkPolicy must open its port
+url       URL of the server or a list of them, if the NetworkPolicy must open their ports
 secret    Secret with the credentials, if there are any
 volume    name of that Secret's volume, which is mounted under /etc/cairn
 settings  settings of the section
@@ -31,25 +31,60 @@ vault:
 {{- end }}
 {{- if has (last .) (list "gateway" "dev") }}
 {{ include "cairn.identityProviders" $values }}
+{{- range $name, $_ := ($values.replication).remotes }}
+replication_remotes_{{ replace "-" "_" $name }}:
+  {{- include "cairn.s3Server" (list (print "remote-" $name) .) | nindent 2 }}
+{{- end }}
 {{- end }}
 {{- if has (last .) (list "meta" "dev") }}
 {{- range $name, $_ := $values.tiers }}
 tiers_{{ replace "-" "_" $name }}:
-  url: {{ quote .endpoint }}
-  secret: {{ quote .existingSecret }}
-  volume: tier-{{ $name }}
-  settings:
-    url: {{ quote .url }}
-    endpoint: {{ quote .endpoint }}
-    access_key: {{ quote .accessKey }}
-    secret_key_file: /etc/cairn/tier-{{ $name }}/{{ .secretKeyEntry | default "secret-key" }}
-    {{- with .region }}
-    region: {{ quote . }}
-    {{- end }}
-    {{- with .caEntry }}
-    ca_file: /etc/cairn/tier-{{ $name }}/{{ . }}
-    {{- end }}
+  {{- include "cairn.s3Server" (list (print "tier-" $name) .) | nindent 2 }}
 {{- end }}
+{{- end }}
+{{- $role := last . }}
+{{- range $name, $_ := ($values.events).targets }}
+{{- if or (has $role (list "gateway" "dev")) (and (eq $role "meta") (eq $name (($values.audit).target | default ""))) }}
+events_targets_{{ replace "-" "_" $name }}:
+  {{- include "cairn.target" (list (print "target-" $name) .) | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A tier or a remote of replication among cairn.remotes. Arguments: the name of its volume, and its values. */}}
+{{- define "cairn.s3Server" -}}
+{{- $volume := first . -}}
+{{- with last . -}}
+url: {{ quote .endpoint }}
+secret: {{ quote .existingSecret }}
+volume: {{ $volume }}
+settings:
+  access_key: {{ quote .accessKey }}
+  secret_key_file: /etc/cairn/{{ $volume }}/{{ .secretKeyEntry | default "secret-key" }}
+  {{- range $key, $value := pick . "url" "endpoint" "region" "owners" }}
+  {{ $key }}: {{ join "," $value | quote }}
+  {{- end }}
+  {{- with .caEntry }}
+  ca_file: /etc/cairn/{{ $volume }}/{{ . }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A target of events among cairn.remotes. Arguments: the name of its volume, and its values. */}}
+{{- define "cairn.target" -}}
+{{- $volume := first . -}}
+{{- with last . -}}
+url: {{ toJson .url }}
+secret: {{ quote .existingSecret }}
+volume: {{ $volume }}
+settings:
+  {{- range $key, $value := omit . "existingSecret" }}
+  {{- if hasSuffix "Entry" $key }}
+  {{ trimSuffix "Entry" $key | snakecase }}_file: /etc/cairn/{{ $volume }}/{{ $value }}
+  {{- else }}
+  {{ snakecase $key }}: {{ join "," $value | quote }}
+  {{- end }}
+  {{- end }}
 {{- end }}
 {{- end }}
 
@@ -106,5 +141,7 @@ ldap:
 {{/* Port of the URL that is the argument. */}}
 {{- define "cairn.port" -}}
 {{- $url := urlParse . -}}
-{{ regexFind ":[0-9]+$" $url.host | trimPrefix ":" | default (get (dict "http" 80 "https" 443 "ldap" 389 "ldaps" 636) $url.scheme) }}
+{{- $ports := dict "http" 80 "https" 443 "ldap" 389 "ldaps" 636 "kafka" 9092 "kafka+tls" 9093 "nats" 4222 "tls" 4222
+  "amqp" 5672 "amqps" 5671 "mqtt" 1883 "mqtts" 8883 "redis" 6379 "rediss" 6379 "postgres" 5432 "postgresql" 5432 -}}
+{{ regexFind ":[0-9]+$" $url.host | trimPrefix ":" | default (get $ports $url.scheme) }}
 {{- end }}

@@ -58,6 +58,13 @@ encryption:
 {{- range $section, $remote := include "cairn.remotes" (list $root $role) | fromYaml }}
 {{ $section }}: {{ toJson $remote.settings }}
 {{- end }}
+audit:
+  {{- if ($values.audit).stdout }}
+  stdout: true
+  {{- end }}
+  {{- if and ($values.audit).target (ne $role "storage") }}
+  target: {{ quote $values.audit.target }}
+  {{- end }}
 cluster:
   {{- if and (ne $role "storage") (include "cairn.masterKeySecret" $root) }}
   master_key_file: /etc/cairn/master-key/{{ $values.masterKey.entry }}

@@ -3,5 +3,6 @@
 {{- if not .Values.dev.enabled }}{{ include "cairn.checkCluster" . }}{{ end -}}
 {{- include "cairn.checkSecrets" . -}}
 {{- include "cairn.checkIdentity" . -}}
+{{- include "cairn.checkEvents" . -}}
 {{- include "cairn.checkExposure" . -}}
 {{- range include "cairn.workloads" . | fromJsonArray }}{{ include "cairn.checkMemory" . }}{{ end -}}

@@ -60,7 +60,7 @@ spec:
     {{- include "cairn.apiEgress" $ | nindent 4 }}
     {{- end }}
     {{- range include "cairn.remotes" (list $ $role) | fromYaml }}
-    {{- with .url }}
+    {{- range toStrings .url }}
     - ports: [{protocol: TCP, port: {{ include "cairn.port" . }}}]
     {{- end }}
     {{- end }}
