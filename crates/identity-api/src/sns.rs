@@ -17,7 +17,7 @@ type Result<T = Reply> = std::result::Result<T, QueryError>;
 const NAME: Rule = Rule::new(1, 256, Alphabet::Word("_-"));
 const TOPICS_PER_PAGE: usize = 100;
 
-/// Action of SNS.
+/// Part of the API that Cairn implements.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum SnsAction {
     CreateTopic,

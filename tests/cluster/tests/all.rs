@@ -38,6 +38,7 @@ mod master_key_rotation;
 mod metadata_disk;
 mod metadata_nodes;
 mod moved;
+mod notifications;
 mod outage_logs;
 mod partition;
 mod prepare_stop;

@@ -216,10 +216,11 @@ impl Caller {
     }
 }
 
-/// Creates a request for the service `iam` or `sts` as SDKs send it: a POST with a form.
+/// Creates a request for the service `iam`, `sns` or `sts` as SDKs send it: a POST with a form.
 pub fn query_request(service: &'static str, action: &str, parameters: &[(&str, &str)]) -> Request {
     let version = match service {
         "iam" => "2010-05-08",
+        "sns" => "2010-03-31",
         _ => "2011-06-15",
     };
     let form: Vec<_> = [("Action", action), ("Version", version)]

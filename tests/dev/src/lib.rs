@@ -32,4 +32,5 @@ pub mod sign;
 pub mod small_disk;
 pub mod tool;
 pub mod wait;
+pub mod webhook;
 pub mod xml;
