@@ -5,6 +5,7 @@ import runpy
 from pathlib import Path
 
 import boto3
+import manual
 import team
 
 
@@ -43,7 +44,7 @@ def delete(example: dict) -> None:
     team.delete_bucket()
 
 
-team.export_variables()
+manual.export_variables()
 before = team.entity_counts()
 [program] = team.blocks("python")
 Path("example.py").write_text(program)

@@ -1,36 +1,16 @@
 """Blocks of docs/identity.md, and checks of the team that they set up."""
 
-import os
-import re
-import shutil
-import sys
 from collections.abc import Callable
-from pathlib import Path
 
 import boto3
+import manual
 from botocore.exceptions import ClientError
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs" / "identity.md"
 UPLOADED = {"Bucket": "reports", "Key": "incoming/today.csv"}
 
 
 def blocks(language: str) -> list[str]:
-    return re.findall(rf"(?ms)^```{language}\n(.*?)^```$", MANUAL.read_text())
-
-
-def export_variables() -> None:
-    """Sets the variables of the manual's first shell block, with the values of the server under test."""
-    sources = {
-        "AWS_ENDPOINT_URL": "ENDPOINT",
-        "AWS_DEFAULT_REGION": "REGION",
-        "AWS_ACCESS_KEY_ID": "ACCESS_KEY",
-        "AWS_SECRET_ACCESS_KEY": "SECRET_KEY",
-    }
-    assert re.findall(r"(\w+)=", blocks("sh")[0]) == list(sources)
-    os.environ.update({name: os.environ[source] for name, source in sources.items()})
-    # Old clients ignore the variable, and would call AWS. The CLI of this environment has the same botocore.
-    assert boto3.client("iam").meta.endpoint_url == os.environ["ENDPOINT"]
-    assert shutil.which("aws") == str(Path(sys.executable).with_name("aws"))
+    return manual.blocks("identity.md", language)
 
 
 def is_allowed(operation: Callable, **parameters) -> bool:

@@ -5,16 +5,12 @@ The argument is the folder of Terraform's installation.
 
 import os
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
 import boto3
 import team
-
-
-def shell(commands: str) -> None:
-    subprocess.run(["bash", "-euo", "pipefail", "-c", commands], check=True)
+from manual import export_variables, shell, use_terraform
 
 
 def apply(commands: str = "terraform apply") -> None:
@@ -23,16 +19,8 @@ def apply(commands: str = "terraform apply") -> None:
     shell("terraform plan -detailed-exitcode")
 
 
-installation = Path(sys.argv[1])
-team.export_variables()
-os.environ.update(
-    PATH=f"{installation / 'bin'}:{os.environ['PATH']}",
-    CHECKPOINT_DISABLE="1",
-    TF_INPUT="0",
-    TF_CLI_ARGS="-no-color",
-    TF_CLI_ARGS_init=f"-plugin-dir={installation / 'plugins'}",
-    TF_CLI_ARGS_apply="-auto-approve",
-)
+export_variables()
+use_terraform(Path(sys.argv[1]))
 before = team.entity_counts()
 [configuration] = team.blocks("hcl")
 Path("team.tf").write_text(configuration)
