@@ -91,7 +91,7 @@ pub enum DifferenceKind {
     Content,
     /// Stored headers or user metadata.
     Metadata,
-    /// Tags.
+    /// Keys or values of tags.
     Tags,
     /// Retention or legal hold.
     Lock,
@@ -313,7 +313,9 @@ impl Comparison<'_> {
                 )),
             };
         }
-        if version.state.replica.is_some() && !self.request.replicas {
+        if (version.state.replica.is_some() && !self.request.replicas)
+            || link.has_copy_without_id(&version)
+        {
             return Ok(Verdict::Skipped);
         }
         let detail = copy.map_or("it has not been sent", |copy| {
@@ -324,7 +326,9 @@ impl Comparison<'_> {
 
     async fn check_copy(&self, copy: &RemoteVersion) -> Result<Verdict, CopyError> {
         let link = &self.link;
-        if link.rules.of_key(&copy.key).is_empty() {
+        let is_unversioned_folder =
+            copy.id == "null" && copy.len == Some(0) && copy.key.ends_with('/');
+        if is_unversioned_folder || link.rules.of_key(&copy.key).is_empty() {
             return Ok(Verdict::Skipped);
         }
         let original = match ObjectKey::parse(&copy.key) {

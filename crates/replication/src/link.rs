@@ -15,7 +15,7 @@ use http::{HeaderMap, Request, Response};
 
 use crate::error::{CopyError, if_present};
 use crate::rules::RuleSet;
-use crate::source::Source;
+use crate::source::{Source, Version};
 use crate::{Dependencies, Destination};
 
 /// Source bucket and a destination that has just responded.
@@ -96,8 +96,22 @@ impl Link {
             CopyError::Unavailable("the bucket no longer has this destination".to_owned())
         })?;
         let client = destination.client(services, &current.bucket.owner)?;
+        let rules = RuleSet::of(periods)?;
+        // Somebody else may have taken the name of a deleted destination.
+        let account = rules
+            .iter()
+            .find_map(|rule| rule.destination.account.as_deref());
+        if let (Some(account), None) = (account, &destination.remote) {
+            let request = Request::get(format!("{}?versioning", client.root()));
+            client
+                .call(
+                    request.header("x-amz-expected-bucket-owner", account),
+                    Bytes::new(),
+                )
+                .await?;
+        }
         Ok(Self {
-            rules: RuleSet::of(periods)?,
+            rules,
             capabilities: Capabilities::probe(&client, current.settings.lock.is_some()).await?,
             source: Source::new(Arc::clone(services), current),
             name,
@@ -111,6 +125,13 @@ impl Link {
             return Some(version.to_string());
         }
         copy?.foreign_version.clone()
+    }
+
+    /// Whether the destination has accepted a version, but keeps nothing that could be looked up.
+    pub(crate) fn has_copy_without_id(&self, version: &Version) -> bool {
+        let copy = version.state.copy(&self.name);
+        copy.is_some_and(|copy| copy.failure.is_none())
+            && self.remote_id(version.id, copy).is_none()
     }
 
     /// Returns the path and query of a version at the destination.

@@ -60,13 +60,17 @@ impl Handler for Replication {
     fn handle<'a>(&'a self, work: &'a Work) -> BoxFuture<'a, Step> {
         Box::pin(async move {
             let (mut state, mut step) = (SavedState::of(&work.consumer), Step::default());
+            let cursor = work.consumer.progress.cursor.sequence - work.missed;
+            let handled = *state.caught_up_at.get_or_insert(cursor);
             if work.missed > 0 {
-                let handled = work.consumer.progress.cursor.sequence - work.missed;
                 state.restart_walk().missed_after.get_or_insert(handled);
             }
             if let Err(error) = self.advance(work, &mut state, &mut step).await {
                 state.doubts.clear();
                 step.error = Some(error.to_string());
+            }
+            if step.cursor == Some(work.consumer.head) {
+                state.caught_up_at = Some(work.consumer.head.sequence);
             }
             step.is_busy = state.walk.is_some();
             step.state = Some(state.encode());

@@ -15,6 +15,9 @@ const LEN_MAX: usize = 64 * 1024;
 pub(crate) struct SavedState {
     /// Hash of the rules of the last step.
     pub(crate) rules_hash: u64,
+    /// Sequence number at which the consumer last had no backlog. Unlike the cursor, it stays comparable with the
+    /// numbers in versions when a restore renumbers the feed.
+    pub(crate) caught_up_at: Option<u64>,
     pub(crate) walk: Option<Walk>,
     /// Number of refusals since the last resync began.
     pub(crate) failed: u64,
@@ -80,7 +83,7 @@ mod tests {
 
     #[test]
     fn saved_form_stays_readable_and_within_its_limit() {
-        let text = r#"{"rules_hash":1,"walk":{"after":"k","checked":2,"missed_after":3,"is_resync":true,"includes_replicas":true},"failed":4,"last_failure":"no","uploads":{"v":{"key":"k","is_null":true,"id":"u"}},"doubts":{"v":5}}"#;
+        let text = r#"{"rules_hash":1,"caught_up_at":6,"walk":{"after":"k","checked":2,"missed_after":3,"is_resync":true,"includes_replicas":true},"failed":4,"last_failure":"no","uploads":{"v":{"key":"k","is_null":true,"id":"u"}},"doubts":{"v":5}}"#;
         let mut state: SavedState = serde_json::from_str(text).unwrap();
         assert_eq!(state.clone().encode(), text);
 

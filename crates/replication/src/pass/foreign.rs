@@ -7,6 +7,7 @@ use cairn_remote::RemoteVersion;
 use cairn_s3::replication::Rule;
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
+use cairn_types::object::ObjectVersion;
 use cairn_types::replication::CopyState;
 
 use super::Pass;
@@ -20,11 +21,14 @@ impl Pass {
         &self,
         version: &Version,
         rule: &Rule,
-    ) -> Result<String, CopyError> {
+    ) -> Result<Option<String>, CopyError> {
         if let Some(newest) = self.newest(&version.key).await? {
             match self.original_id(version, &newest).await? {
-                Some(id) if id == version.id => return usable(Some(&newest.id)),
+                Some(id) if id == version.id => return usable(version, Some(&newest.id)),
                 Some(id) if id.order() > version.id.order() => {
+                    if self.link.has_copy_without_id(version) {
+                        return Ok(None);
+                    }
                     let reason =
                         "the destination has a newer version, and cannot insert this one below it";
                     return Err(CopyError::Refused(reason.to_owned()));
@@ -33,7 +37,7 @@ impl Pass {
             }
         }
         let response = self.create(version, rule).await?;
-        usable(headers::text(&response, "x-amz-version-id"))
+        usable(version, headers::text(&response, "x-amz-version-id"))
     }
 
     async fn newest(&self, key: &ObjectKey) -> Result<Option<RemoteVersion>, CopyError> {
@@ -70,9 +74,17 @@ impl Pass {
     }
 }
 
-/// Rejects an id with which a later request could address another version.
-fn usable(id: Option<&str>) -> Result<String, CopyError> {
+/// Returns the id of a new copy, unless a later request could address another version with it.
+///
+/// Some servers store no delete marker for an absent key, and MinIO keeps no versions of folders. Such copies have
+/// no id.
+fn usable(version: &Version, id: Option<&str>) -> Result<Option<String>, CopyError> {
     let id = id.filter(|id| *id != "null" && (1..=CopyState::MAX_TEXT_LEN).contains(&id.len()));
-    id.map(str::to_owned)
-        .ok_or_else(|| CopyError::Refused("the destination has returned no version id".to_owned()))
+    let needs_id = |object: &ObjectVersion| object.len > 0 || !object.key.as_str().ends_with('/');
+    if id.is_none() && version.object.as_deref().is_some_and(needs_id) {
+        return Err(CopyError::Refused(
+            "the destination has returned no version id".to_owned(),
+        ));
+    }
+    Ok(id.map(str::to_owned))
 }

@@ -70,6 +70,11 @@ impl Pass {
             self.put_document(bypassing(request("retention")), document)
                 .await?;
         }
+        if settings.tags.is_empty() {
+            let removal = request("tagging").method("DELETE");
+            if_present(link.client.call(removal, Bytes::new()).await)?;
+            return Ok(());
+        }
         Ok(self.put_document(request("tagging"), tags).await?)
     }
 

@@ -109,7 +109,8 @@ impl Pass {
             return None;
         }
         if state.replica.is_some() && !walk.is_some_and(|walk| walk.includes_replicas) {
-            return (rule.replica_modifications == Some(true) && state.change > 0)
+            let is_known = self.link.remote_id(version.id, state.copy(name)).is_some();
+            return (is_known && rule.replica_modifications == Some(true) && state.change > 0)
                 .then_some(Need::Settings);
         }
         Some(match state.copy(name) {
@@ -135,7 +136,7 @@ impl Pass {
         if is_absent && self.link.capabilities.is_native {
             self.create(version, rule).await?;
         } else if is_absent {
-            *remote_id = Some(self.create_foreign(version, rule).await?);
+            *remote_id = self.create_foreign(version, rule).await?;
         }
         // Also after a creation: an earlier attempt may have made the copy, with the settings of that time.
         match (&version.object, remote_id) {
