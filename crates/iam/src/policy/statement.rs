@@ -135,6 +135,11 @@ impl Statement {
         matched.any(|actions| !actions.is_empty() && actions.iter().all(is_new))
     }
 
+    /// Whether the statement has neither `Resource` nor `NotResource`, and so applies to nothing.
+    pub(super) fn lacks_resources(&self) -> bool {
+        matches!(&self.resources, Selection::Only(listed) if listed.is_empty())
+    }
+
     /// Parses a statement.
     ///
     /// Source: AWS, "IAM JSON policy elements reference", "Grammar of the IAM JSON policy language".
@@ -151,18 +156,24 @@ impl Statement {
         };
         let effect = parse_effect(fields.effect)?;
         let principals = parse_principals(&fields, effect, attachment)?;
+        let is_lax = matches!(attachment, Attachment::Bucket { is_lax: true, .. });
+        let is_lax_grant = is_lax && effect == Effect::Allow;
         let mut parsed = Self {
             sid,
             effect,
             principals,
             actions: parse_actions(&fields, attachment)?,
-            resources: parse_resources(&fields, has_variables, attachment)?,
+            resources: match parse_resources(&fields, has_variables, attachment) {
+                // Such a grant has no effect. A denial is rejected, because it would seem to protect something.
+                Err(PolicyError::Missing(_)) if is_lax_grant => Selection::Only(Vec::new()),
+                resources => resources?,
+            },
             conditions: match fields.condition {
                 Some(block) => Condition::parse_all(block, has_variables)?,
                 None => Vec::new(),
             },
         };
-        if let Attachment::Bucket { is_lax, .. } = attachment {
+        if let Attachment::Bucket { .. } = attachment {
             let mut conditions = parsed.conditions.iter();
             if let Some(invalid) = conditions.find(|condition| !vocabulary::is_key(condition.key()))
             {

@@ -645,3 +645,24 @@ proptest! {
         prop_assert_eq!(kind(&order), kind(&reversed));
     }
 }
+
+#[test]
+fn lax_grant_without_a_resource_grants_nothing_and_needs_format_8() {
+    let name = &BucketName::parse("bucket").unwrap();
+    let lax = |effect| {
+        let statement = format!(r#"{{"Effect":"{effect}","Principal":"*","Action":"s3:*"}}"#);
+        let text = format!(r#"{{"Statement":{statement}}}"#);
+        Policy::parse(text.as_bytes(), Attachment::Bucket { name, is_lax: true })
+    };
+    assert_eq!(lax("Deny"), Err(PolicyError::Missing("Resource")));
+    let policy = lax("Allow").unwrap();
+    let request = PolicyRequest {
+        requester: &Requester::Anonymous,
+        action: Action::new("s3:ListBucket"),
+        resource: Resource::Bucket(name),
+        tenant: "",
+        context: &Context::new(),
+    };
+    assert_eq!(policy.evaluate(&request), Evaluation::Implicit);
+    assert_eq!(policy.min_format(), 8);
+}

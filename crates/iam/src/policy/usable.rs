@@ -4,6 +4,8 @@
 
 use std::collections::HashSet;
 
+use cairn_types::namespace::FEED_VERSION;
+
 use super::statement::Statement;
 use super::{NamedPrincipal, Policy, PolicyError, vocabulary};
 use crate::acl::Group;
@@ -60,6 +62,9 @@ const UNSUPPORTED_PREFIXES: [&str; 3] = ["s3:accessgrants", "s3:accesspoint", "s
 impl Policy {
     /// Returns the oldest metadata format whose gateways can all read this bucket policy.
     pub fn min_format(&self) -> u32 {
+        if self.statements.iter().any(Statement::lacks_resources) {
+            return FEED_VERSION;
+        }
         let mut keys = self.statements.iter().flat_map(Statement::keys);
         if keys.any(|key| is_among(key, &IDENTITY_KEYS) || is_among(key, &BUCKET_TAG_KEYS))
             || self.principals().any(needs_identity_format)
