@@ -31,7 +31,7 @@ use crate::origin::Encryption;
 use crate::proxies::{ConnectionSource, HeaderError, ProxyHeader, TrustedProxies};
 use crate::request_body::UnreadFlag;
 use crate::slow_reader::SlowReaderGuard;
-use crate::tls::{Protocols, Tls, encryption, is_http_2};
+use crate::tls::{Protocols, Tls, cipher_suite, encryption, is_http_2};
 use crate::{Gateway, framing, http2, pipeline};
 
 /// Maximum size of a request head in bytes. Larger ones are rejected with 431.
@@ -324,7 +324,8 @@ impl ConnectionServer {
                 Ok(stream) => {
                     let source = self
                         .proxies
-                        .connection_source(peer, header, encryption(&stream));
+                        .connection_source(peer, header, encryption(&stream))
+                        .with_cipher_suite(cipher_suite(&stream));
                     let is_http_2 = is_http_2(&stream);
                     self.serve_http(stream, is_http_2, source, shutdown).await
                 }

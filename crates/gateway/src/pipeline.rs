@@ -106,6 +106,10 @@ impl Gateway {
             return Ok(self.serve_query(parts, body, origin).boxed().await);
         }
         if let Some(endpoint) = DevEndpoint::of(self, &parts).await {
+            if let DevEndpoint::Controls(_) = endpoint {
+                note::call("admin", HttpRequestId::new(), origin);
+                note::operation("test-controls");
+            }
             return Ok(Box::pin(endpoint.serve(parts, body)).await);
         }
         let engine = RequestEngine::new(&self.engine, &self.clock);

@@ -79,6 +79,7 @@ impl TrustedProxies {
             origin,
             proxies: forwards.then(|| self.clone()),
             listener: ListenerKind::default(),
+            cipher_suite: None,
         }
     }
 }
@@ -90,12 +91,21 @@ pub(crate) struct ConnectionSource {
     /// All trusted proxies if the sender is one of them, otherwise `None`.
     proxies: Option<TrustedProxies>,
     listener: ListenerKind,
+    /// Cipher suite of a client that is connected without a proxy.
+    pub(crate) cipher_suite: Option<&'static str>,
 }
 
 impl ConnectionSource {
     /// Records the listener that has accepted the connection.
     pub(crate) fn on_listener(self, listener: ListenerKind) -> Self {
         Self { listener, ..self }
+    }
+
+    /// Records the cipher suite of the gateway's socket, unless it may be that of a proxy.
+    pub(crate) fn with_cipher_suite(mut self, name: Option<&'static str>) -> Self {
+        let is_direct = !self.is_proxy() && self.origin.forwarded_client().is_none();
+        self.cipher_suite = name.filter(|_| is_direct);
+        self
     }
 
     pub(crate) const fn listener(&self) -> ListenerKind {

@@ -17,6 +17,7 @@ use http::{Method, Request, Response};
 use http_body::Body;
 
 use crate::Gateway;
+use crate::authorize::BucketAccess;
 use crate::faults::Disconnect;
 use crate::proxies::ConnectionSource;
 use crate::request_body::RequestBody;
@@ -75,7 +76,7 @@ impl Gateway {
     ) -> Result<Response<ResponseBody>, Disconnect> {
         let recording = Arc::new(Recording {
             logs: Arc::clone(&self.logs),
-            facts: Mutex::new(RequestFacts::new(&request, &*self.clock)),
+            facts: Mutex::new(RequestFacts::new(&request, source, &*self.clock)),
         });
         let response = CURRENT
             .scope(Arc::clone(&recording), self.respond(request, source))
@@ -139,14 +140,19 @@ impl Drop for Recording {
         if bucket.is_none() && source.is_none() && !logs.audit.is_on() {
             return;
         }
-        let Some(record) = facts.finish(logs.clock.monotonic()) else {
+        let Some(mut record) = facts.finish(logs.clock.monotonic()) else {
             return;
         };
         logs.audit.record(&record);
         if let Some(source) = source {
+            record.needs_acl = facts
+                .source_access
+                .as_deref()
+                .is_some_and(BucketAccess::needs_acl);
             logs.access.record_copy_source(source, &record);
         }
         if let Some(bucket) = bucket {
+            record.needs_acl = facts.access.as_deref().is_some_and(BucketAccess::needs_acl);
             logs.access.record(bucket, &record);
         }
     }

@@ -128,6 +128,12 @@ pub(crate) fn encryption<S>(stream: &TlsStream<S>) -> Encryption {
     Encryption::Tls(Some(version))
 }
 
+/// Returns the name of the cipher suite that the handshake has selected.
+pub(crate) fn cipher_suite<S>(stream: &TlsStream<S>) -> Option<&'static str> {
+    let selected = stream.get_ref().1.negotiated_cipher_suite()?;
+    selected.suite().as_str()
+}
+
 /// Whether the handshake has selected HTTP/2.
 pub(crate) fn is_http_2<S>(stream: &TlsStream<S>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(HTTP_2)

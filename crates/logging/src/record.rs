@@ -44,6 +44,8 @@ pub struct RequestRecord {
     pub proxy: Option<IpAddr>,
     /// Version of TLS, such as `1.3`.
     pub tls_version: Option<&'static str>,
+    /// Cipher suite, by its name in rustls.
+    pub cipher_suite: Option<&'static str>,
     /// Form of a verified signature.
     pub signature: Option<SignatureMethod>,
     /// ARN of the authenticated caller.
@@ -62,7 +64,7 @@ pub struct RequestRecord {
     pub version: Option<String>,
     /// Whole length of the object or part.
     pub object_len: Option<u64>,
-    /// Source of a copy.
+    /// Object that `CopyObject` or `UploadPartCopy` reads.
     pub copy_source: Option<ObjectRecord>,
     /// Entries of `DeleteObjects`.
     pub deleted: Vec<ObjectRecord>,
@@ -94,7 +96,7 @@ pub struct ObjectRecord {
     /// Bucket; `None` for that of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bucket: Option<String>,
-    /// Key.
+    /// Key, cut to the maximum length of a valid one.
     pub key: String,
     /// Version id in the request.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -35,7 +35,6 @@ use super::{Authorizer, RequestCaller};
 use crate::acl::RequestedSettings;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::request_engine::RequestEngine;
-use crate::request_log::note;
 use crate::rules::BucketRules;
 
 /// Maximum number of times that one metadata call is retried after the bucket's settings have changed.
@@ -226,12 +225,24 @@ impl BucketAccess {
         match decision {
             Decision::Allow(grant) => {
                 self.charge_once().await?;
-                note::grant(check.action, &grant);
                 self.lock().granted.push(check);
                 Ok(grant)
             }
             Decision::Deny(reason) => Err(self.denied(&check, &reason)),
         }
+    }
+
+    /// Whether the request sets an ACL, or has a permission only through one under the rules now in use.
+    pub(crate) fn needs_acl(&self) -> bool {
+        let (granted, has_acls) = {
+            let state = self.lock();
+            (state.granted.clone(), state.rules.ownership.has_acls())
+        };
+        granted.iter().any(|check| {
+            let action = check.action.as_str();
+            let by_acl = || matches!(self.decide(check).0, Decision::Allow(AllowReason::Acl(_)));
+            (action.starts_with("s3:Put") && action.ends_with("Acl")) || (has_acls && by_acl())
+        })
     }
 
     /// Counts the request toward the bucket's rate, unless that has happened.

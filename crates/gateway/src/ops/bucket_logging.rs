@@ -79,7 +79,7 @@ pub(super) async fn post(context: OperationContext<'_>) -> OperationResult {
     Ok(setting(write_flushed("PostBucketLoggingOutput", key.as_deref())).map(ResponseBody::full))
 }
 
-/// Checks that logs can be delivered as a configuration asks.
+/// Checks that logs can be delivered with a configuration.
 async fn checked_rules(
     context: OperationContext<'_>,
     source: &BucketRules,

@@ -13,6 +13,7 @@ use http::{HeaderValue, Method, Request, Uri, Version, header};
 use crate::authorize::BucketAccess;
 use crate::origin::{Encryption, Origin};
 use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION};
+use crate::proxies::ConnectionSource;
 use crate::request_id::HttpRequestId;
 
 pub(super) struct RequestFacts {
@@ -36,7 +37,11 @@ pub(super) struct RequestFacts {
 }
 
 impl RequestFacts {
-    pub(super) fn new<B>(request: &Request<B>, clock: &dyn Clock) -> Self {
+    pub(super) fn new<B>(
+        request: &Request<B>,
+        source: &ConnectionSource,
+        clock: &dyn Clock,
+    ) -> Self {
         let started = clock.monotonic();
         let protocol = match request.version() {
             Version::HTTP_10 => "HTTP/1.0",
@@ -47,6 +52,7 @@ impl RequestFacts {
             record: RequestRecord {
                 time: clock.now(),
                 protocol,
+                cipher_suite: source.cipher_suite,
                 ..RequestRecord::default()
             },
             method: request.method().clone(),

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use cairn_iam::Action;
-use cairn_iam::authorization::AllowReason;
 use cairn_identity_api::{ApiAction, Params};
 use cairn_logging::ObjectRecord;
 use cairn_s3::auth::Verified;
@@ -54,7 +52,7 @@ pub(crate) fn call(api: &'static str, request_id: HttpRequestId, origin: Origin)
     update(|facts| (facts.record.api, facts.call) = (api, Some((request_id, origin))));
 }
 
-/// Notes the operation of the active storage API.
+/// Notes the name of an operation outside S3, IAM, STS and SNS.
 pub(crate) fn operation(name: &'static str) {
     update(|facts| facts.operation = name);
 }
@@ -104,16 +102,6 @@ pub(crate) fn caller(verified: &Verified) {
 /// Notes the addressed bucket. Its rules at the end of the request decide about the access log.
 pub(crate) fn bucket(access: &Arc<BucketAccess>) {
     update(|facts| facts.access = Some(Arc::clone(access)));
-}
-
-pub(crate) fn grant(action: Action, reason: &AllowReason) {
-    let sets_acl = matches!(
-        action.as_str(),
-        "s3:PutBucketAcl" | "s3:PutObjectAcl" | "s3:PutObjectVersionAcl"
-    );
-    if sets_acl || matches!(reason, AllowReason::Acl(_)) {
-        update(|facts| facts.record.needs_acl = true);
-    }
 }
 
 /// Notes the source of a copy, with its length once that is known.

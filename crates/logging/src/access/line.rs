@@ -116,8 +116,11 @@ impl Fields {
             SignatureVersion::Two => "SigV2",
             SignatureVersion::Four => "SigV4",
         }));
-        // The cipher suite is not recorded.
-        self.0.push_str(" -");
+        self.value(
+            record
+                .cipher_suite
+                .map(|name| name.replace("TLS13_", "TLS_")),
+        );
         self.value(record.signature.map(|method| match method.location {
             SignatureLocation::Header => "AuthHeader",
             SignatureLocation::Query => "QueryString",
