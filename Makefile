@@ -22,7 +22,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
-.PHONY: active-storage faults profile vault-test
+.PHONY: active-storage faults profile vault-test targets-test
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -141,6 +141,10 @@ upgrade-test: $(BUILD_UNLESS_GIVEN) ## restart a cluster under load, and upgrade
 vault-test: $(BUILD_UNLESS_GIVEN) ## test SSE-KMS against a real Vault (ARGS='-k test name')
 	@.ci/setup vault-test
 	tests/vault/run $(ARGS)
+
+targets-test: $(BUILD_UNLESS_GIVEN) ## test notifications against real brokers and databases (ARGS='-k Kafka')
+	@.ci/setup targets-test
+	tests/targets/run $(ARGS)
 
 fmt: setup-test ## format the code
 	$(CARGO) fmt --all

@@ -560,4 +560,74 @@ pub const TABLE: &[MetricRow] = &[
         MetricKind::Gauge,
         "Time for which the oldest unprocessed key of a data group has been due, by group",
     ),
+    row(
+        "cairn_events_dropped_reads_total",
+        MetricKind::Counter,
+        "Events for reads that a gateway could not append to a change feed",
+    ),
+    row(
+        "cairn_events_failures_total",
+        MetricKind::Counter,
+        "Failed attempts to deliver events, by target",
+    ),
+    row(
+        "cairn_events_sent_total",
+        MetricKind::Counter,
+        "Events that their receivers have acknowledged, by target",
+    ),
+    row(
+        "cairn_log_records_total",
+        MetricKind::Counter,
+        "Records of the access logs and the audit log, by log and result: written or dropped",
+    ),
+    row(
+        "cairn_feed_pending_changes",
+        MetricKind::Gauge,
+        "Entries of feeds that wait for their consumers, by kind and target",
+    ),
+    row(
+        "cairn_feed_lag_seconds",
+        MetricKind::Gauge,
+        "Age of the oldest entry that waits for a consumer, by kind and target",
+    ),
+    row(
+        "cairn_feed_missed_changes",
+        MetricKind::Gauge,
+        "Entries that were removed before their consumers had handled them, by kind and target",
+    ),
+    row(
+        "cairn_feed_failing_consumers",
+        MetricKind::Gauge,
+        "Buckets whose last delivery has failed, by kind and target",
+    ),
+    row(
+        "cairn_replication_pending_changes",
+        MetricKind::Gauge,
+        "Changes that wait for replication, by bucket and rule",
+    ),
+    row(
+        "cairn_replication_pending_bytes",
+        MetricKind::Gauge,
+        "Size of the versions that wait for replication, by bucket and rule",
+    ),
+    row(
+        "cairn_replication_lag_seconds",
+        MetricKind::Gauge,
+        "Age of the oldest change that waits for replication, by bucket and rule",
+    ),
+    row(
+        "cairn_replication_failed_versions",
+        MetricKind::Gauge,
+        "Versions that were refused since the last resync, by bucket and destination",
+    ),
+    row(
+        "cairn_replication_bytes_total",
+        MetricKind::Counter,
+        "Bytes of objects that destinations of replication have accepted",
+    ),
+    row(
+        "cairn_replication_changes_total",
+        MetricKind::Counter,
+        "Changes sent to destinations of replication, by result",
+    ),
 ];

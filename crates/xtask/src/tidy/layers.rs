@@ -114,13 +114,42 @@ const LAYERS: &[Crate] = &[
         may_use: &["client", "types", "runtime"],
     },
     Crate {
+        folder: "feed",
+        layer: 4,
+        may_use: &["client", "runtime", "types"],
+    },
+    Crate {
+        folder: "targets",
+        layer: 4,
+        may_use: &["iam", "remote", "runtime", "s3"],
+    },
+    Crate {
         folder: "identity",
         layer: 5,
         may_use: &["keys", "client", "iam", "kms", "types", "runtime"],
     },
     Crate {
-        folder: "identity-api",
+        folder: "events",
         layer: 6,
+        may_use: &[
+            "client", "feed", "iam", "identity", "remote", "runtime", "s3", "targets", "types",
+        ],
+    },
+    Crate {
+        folder: "replication",
+        layer: 6,
+        may_use: &[
+            "client", "engine", "feed", "iam", "keys", "kms", "remote", "runtime", "s3", "types",
+        ],
+    },
+    Crate {
+        folder: "logging",
+        layer: 6,
+        may_use: &["client", "feed", "runtime", "s3", "targets", "types"],
+    },
+    Crate {
+        folder: "identity-api",
+        layer: 7,
         may_use: &[
             "identity",
             "federation",
@@ -133,8 +162,12 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "gateway",
-        layer: 7,
+        layer: 8,
         may_use: &[
+            "events",
+            "feed",
+            "logging",
+            "replication",
             "identity-api",
             "identity",
             "quota",
@@ -152,7 +185,7 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "workers",
-        layer: 7,
+        layer: 8,
         may_use: &[
             "engine",
             "census",
@@ -166,27 +199,44 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "meta",
-        layer: 7,
+        layer: 8,
         may_use: &["catalog", "rpc", "schema", "types", "runtime"],
     },
     Crate {
         folder: "storage",
-        layer: 7,
+        layer: 8,
         may_use: &[
             "rpc", "client", "erasure", "compute", "kms", "types", "runtime",
         ],
     },
     Crate {
         folder: "admin",
-        layer: 7,
+        layer: 8,
         may_use: &[
-            "identity", "census", "client", "s3", "iam", "kms", "keys", "types", "runtime",
+            "events",
+            "logging",
+            "replication",
+            "targets",
+            "identity",
+            "census",
+            "client",
+            "s3",
+            "iam",
+            "kms",
+            "keys",
+            "types",
+            "runtime",
         ],
     },
     Crate {
         folder: "server",
-        layer: 8,
+        layer: 9,
         may_use: &[
+            "events",
+            "feed",
+            "logging",
+            "replication",
+            "targets",
             "identity-api",
             "identity",
             "federation",

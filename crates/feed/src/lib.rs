@@ -1,0 +1,86 @@
+//! Runs the consumers of the feeds of buckets.
+//!
+//! While a data group has consumers with work, one gateway holds the group's lease (`group`). It runs one task
+//! per consumer (`consumer`), which passes entries to a [`Handler`] and saves the cursor afterwards. An entry is
+//! therefore handled at least once. The lease only saves work: a cursor is saved by compare-and-swap.
+
+mod consumer;
+mod group;
+mod handler;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_client::{Feeds, MetaClient};
+use cairn_runtime::{SharedClock, Tasks, random};
+use cairn_types::id::{Epoch, GroupId};
+use cairn_types::namespace::feed::ConsumerKind;
+use cairn_types::namespace::{FEED_VERSION, RootQuery, RootView};
+use tokio::sync::Semaphore;
+
+pub use handler::{Handler, Step, Work};
+
+/// Maximum number of concurrent steps of consumers whose last step succeeded. Each holds about 1 MiB of entries.
+const STEPS_MAX: usize = 256;
+
+/// Maximum number of concurrent steps of failing consumers, which therefore cannot crowd out the others.
+const RETRIES_MAX: usize = 64;
+
+/// Pause before the metadata is asked again after an error, or about something that no long poll reports.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What a process needs to run consumers.
+pub struct Runner {
+    /// Client of the metadata.
+    pub meta: MetaClient,
+    /// Handler for each kind of consumer.
+    pub handlers: BTreeMap<ConsumerKind, Arc<dyn Handler>>,
+}
+
+/// State that all tasks of a process share.
+struct Shared {
+    feeds: Feeds,
+    clock: SharedClock,
+    handlers: BTreeMap<ConsumerKind, Arc<dyn Handler>>,
+    tasks: Tasks,
+    /// Id of this process in leases.
+    holder: u64,
+    steps: Semaphore,
+    retries: Semaphore,
+}
+
+/// Runs consumers until `tasks` is stopped. Running steps then get a moment to finish, and the leases are
+/// released, so the metadata should stay reachable until `tasks` is joined.
+pub fn start(runner: Runner, tasks: &Tasks) {
+    let Runner { meta, handlers } = runner;
+    let shared = Arc::new(Shared {
+        feeds: Feeds::new(meta.clone()),
+        clock: Arc::clone(meta.clock()),
+        handlers,
+        tasks: tasks.clone(),
+        holder: random::u64(),
+        steps: Semaphore::new(STEPS_MAX),
+        retries: Semaphore::new(RETRIES_MAX),
+    });
+    tasks.spawn_essential("feeds", async move {
+        for id in groups_with_feeds(&meta).await {
+            let run = group::run(Arc::clone(&shared), id);
+            shared.tasks.spawn_essential_until_done("feed group", run);
+        }
+    });
+}
+
+/// Waits until the metadata format has feeds, and returns the data groups.
+async fn groups_with_feeds(meta: &MetaClient) -> Vec<GroupId> {
+    let known = Epoch::new(0);
+    loop {
+        if let Ok(FEED_VERSION..) = meta.apply_version().await
+            && let Ok(view) = meta.query_root(RootQuery::Topology { known }).await
+            && let RootView::Topology(Some(topology)) = view.value
+        {
+            return topology.data_groups;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
