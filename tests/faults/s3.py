@@ -1,5 +1,7 @@
 """S3 client without retries, and object bodies that describe themselves."""
 
+import base64
+import hashlib
 import http.client
 import random
 import select
@@ -69,6 +71,8 @@ class Gateway:
     def request(self, method: str, key: str = "", content: bytes = b"", query: str = "") -> Response:
         path = f"/{BUCKET}/{key}{query}"
         request = AWSRequest(method, f"http://{self.address}{path}")
+        if query and content:
+            request.headers["Content-MD5"] = base64.b64encode(hashlib.md5(content).digest()).decode()
         self.signer.add_auth(request)
         if not hasattr(self.connections, "own"):
             self.connections.own = http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)
@@ -84,6 +88,29 @@ class Gateway:
         except (OSError, http.client.HTTPException) as error:
             connection.close()
             return Response(0, reason=type(error).__name__, is_refused=isinstance(error, ConnectionRefusedError))
+
+    def configure(self, subresource: str, document: str) -> None:
+        response = self.request("PUT", content=document.encode(), query=f"?{subresource}")
+        assert response.status == 200, f"cannot set the {subresource}: {response}"
+
+    def enable_versioning(self) -> None:
+        self.configure("versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+
+    def versions(self) -> Iterator[tuple[str, ...]]:
+        """Yields key, id, time and ETag of every version and delete marker; those of a key newest first."""
+        markers = ""
+        while True:
+            response = self.request("GET", query=f"?versions{markers}")
+            assert response.status == 200, f"the listing failed: {response}"
+            page = ElementTree.fromstring(response.content)
+            for entry in page:
+                if entry.tag.endswith(("}Version", "}DeleteMarker")):
+                    fields = {field.tag.partition("}")[2]: field.text or "" for field in entry}
+                    yield tuple(fields.get(name, "") for name in ("Key", "VersionId", "LastModified", "ETag"))
+            if page.findtext("{*}IsTruncated") != "true":
+                return
+            key = urllib.parse.quote(page.findtext("{*}NextKeyMarker", ""), safe="")
+            markers = f"&key-marker={key}&version-id-marker={page.findtext('{*}NextVersionIdMarker')}"
 
     def listing(self) -> Iterator[tuple[str, int]]:
         """Yields the key and size of every object."""

@@ -60,7 +60,8 @@ class Run:
             yield cluster, history
             for name in cluster.processes:
                 assert "panicked" not in cluster.log(name).read_text(), f"{name} has panicked"
-            self.report(str(history))
+            if history.keys:
+                self.report(str(history))
         except Exception:
             with contextlib.suppress(OSError):
                 logs = shutil.copytree(directory / "logs", f"{directory}-logs")

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 
+use crate::events::EventsArgs;
 use crate::expiry::ExpiryArgs;
 use crate::identity::IdentityArgs;
 
@@ -81,6 +82,8 @@ pub(crate) enum Command {
     Expiry(ExpiryArgs),
     /// Measure the cost of session tokens and of many users with policies, always on a new cluster.
     Identity(IdentityArgs),
+    /// Measure small writes with a change feed and a webhook against those without, always on a new server.
+    Events(EventsArgs),
 }
 
 /// Operation of a measurement.

@@ -17,6 +17,7 @@ mod args;
 mod cluster;
 mod counters;
 mod encryption;
+mod events;
 mod expiry;
 mod identity;
 mod keys;
@@ -80,6 +81,7 @@ async fn perform(args: Args) -> Result<(), Failure> {
         Command::ActiveStorage(figures) => active_storage::perform(&target, &figures).await?,
         Command::Encryption(rounds) => encryption::perform(&target, &rounds).await?,
         Command::Expiry(expiry) => expiry::perform(&target, &expiry).await?,
+        Command::Events(rounds) => events::perform(&target, &rounds).await?,
         Command::Identity(sizes) => identity::perform(&sizes).await?,
     };
     report::print(&reports, json)?;
