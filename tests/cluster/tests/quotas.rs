@@ -71,12 +71,13 @@ fn gateways_share_the_rate_of_a_bucket_before_and_after_an_election() {
     roots[0].send(Request::new("PUT", "/photos")).ok();
     cluster.admin_stdout(&["bucket", "quota", "photos", "--requests-per-second", "5"]);
     let is_admitted = |root: &Caller| root.send(Request::new("HEAD", "/photos")).status == 200;
-    // Twenty requests need the full token bucket and three more seconds. With a rate per gateway, one would do.
-    let check_rate = || {
+    // The requests need the full token bucket and three more seconds. With a rate per gateway, one would do.
+    let check_rate = |rate: usize| {
         let (start, mut admitted) = (Instant::now(), 0);
         assert!(wait::until(TIMEOUT, || {
-            admitted += roots.iter().filter(|root| is_admitted(root)).count();
-            admitted >= 20
+            let callers = roots.iter().cycle().take(rate);
+            admitted += callers.filter(|root| is_admitted(root)).count();
+            admitted >= 4 * rate
         }));
         assert!(
             start.elapsed() >= Duration::from_secs(3),
@@ -84,9 +85,12 @@ fn gateways_share_the_rate_of_a_bucket_before_and_after_an_election() {
             start.elapsed()
         );
     };
-    check_rate();
+    check_rate(5);
     cluster.kill(&[root_leader(&cluster)]);
     assert!(wait::until(TIMEOUT, || is_admitted(&roots[0])));
-    check_rate();
+    check_rate(5);
+    // From this rate on, gateways keep spare tokens.
+    cluster.admin_stdout(&["bucket", "quota", "photos", "--requests-per-second", "50"]);
+    check_rate(50);
     cluster.finish(&[]);
 }

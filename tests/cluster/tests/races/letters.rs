@@ -20,12 +20,13 @@ use crate::traffic::reason;
 
 const LETTERS: u8 = 8;
 const KEYS: u64 = 2;
+/// The second key gets one of this many writes, so that reads in ranges also succeed when writes are quick.
+const WRITES_PER_RARE_WRITE: u64 = 10;
 const PART_BYTES: usize = 5 * 1024 * 1024;
 /// Number of ranges in which a body is read.
 const RANGES: u64 = 6;
-/// A slow reader pauses between the response head and the body, until each key has been overwritten this many
-/// times on average.
-const WRITES_DURING_PAUSE: u64 = 6;
+/// A slow reader pauses between the response head and the body, for this many writes. It reads the first key.
+const WRITES_DURING_PAUSE: u64 = 12;
 
 /// Number of clients of each kind.
 #[derive(Clone, Copy, Debug)]
@@ -151,7 +152,10 @@ enum ClientKind {
 impl LetterState {
     async fn work(&self, kind: ClientKind, mut rng: Rng) {
         while !self.stops.load(Ordering::Relaxed) {
-            let key = key(rng.below(KEYS));
+            let key = key(match kind {
+                ClientKind::Writer => u64::from(rng.below(WRITES_PER_RARE_WRITE) == 0),
+                _ => rng.below(KEYS),
+            });
             match kind {
                 ClientKind::Writer => {
                     self.write(&key, &mut rng).await;
@@ -229,11 +233,11 @@ impl LetterState {
     fn read_slowly(&self, mut rng: Rng) {
         while !self.stops.load(Ordering::Relaxed) {
             let client = rng.choose(&self.clients);
-            let get = Request::key("GET", &self.bucket, &key(rng.below(KEYS)));
+            let get = Request::key("GET", &self.bucket, &key(0));
             let get = get.signed(client.signer(), client.host());
             let mut connection = Connection::connect(client.host().parse().unwrap());
             connection.send(&get.head());
-            let goal = self.writes.load(Ordering::Relaxed) + WRITES_DURING_PAUSE * KEYS;
+            let goal = self.writes.load(Ordering::Relaxed) + WRITES_DURING_PAUSE;
             let head = connection.read_head();
             let is_over = || {
                 self.stops.load(Ordering::Relaxed) || self.writes.load(Ordering::Relaxed) >= goal
