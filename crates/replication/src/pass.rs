@@ -112,7 +112,9 @@ impl Replication {
         let results = std::mem::take(&mut *pass.results());
         *state = results.state;
         step.error = results.errors.into_iter().next();
-        if step.error.is_none() {
+        // A walk repeats all versions of its key in each step, and must not wait for the same one again.
+        let is_at_same_key = state.walk.is_some() && state.walk == pass.walk;
+        if step.error.is_none() && !is_at_same_key {
             state.doubts.clear();
         }
         result
@@ -183,7 +185,6 @@ impl Pass {
         }
         state.failed += 1;
         state.last_failure = Some(format!("{reason} (key {:?})", key.as_str()));
-        state.doubts.remove(&version.to_string());
         Ok(Some(reason))
     }
 
@@ -191,10 +192,14 @@ impl Pass {
         let now = self.link.source.now().as_millis();
         let doubts = &mut self.results().state.doubts;
         let since = *doubts.entry(version.to_string()).or_insert(now);
+        let is_over = |since| Duration::from_millis(now.saturating_sub(since)) >= DOUBT_TIMEOUT;
+        if doubts.len() > DOUBTS_MAX {
+            doubts.retain(|_, since| !is_over(*since));
+        }
         if doubts.len() > DOUBTS_MAX {
             doubts.pop_last();
         }
-        Duration::from_millis(now.saturating_sub(since)) >= DOUBT_TIMEOUT
+        is_over(since)
     }
 
     /// Queues the state of a copy, and stores a full batch.

@@ -118,6 +118,7 @@ impl RuleSet {
             return None;
         }
         let mut rules = self.of_key(change.key.as_str());
+        let deletes = |rule: &&Rule| rule.version_deletions == Some(true);
         match change.kind {
             ChangeKind::Put
             | ChangeKind::Post
@@ -128,7 +129,11 @@ impl RuleSet {
             | ChangeKind::PutRetention
             | ChangeKind::PutLegalHold => {}
             ChangeKind::DeleteMarker => rules.retain(|rule| rule.replicates_markers()),
-            ChangeKind::Delete => rules.retain(|rule| rule.version_deletions == Some(true)),
+            // An entry has no tags, so a copy stays if any rule that may have selected it keeps copies.
+            ChangeKind::Delete if change.etag.is_some() && !rules.iter().all(deletes) => {
+                return None;
+            }
+            ChangeKind::Delete => rules.retain(deletes),
             ChangeKind::Expire
             | ChangeKind::ExpireMarker
             | ChangeKind::Transition(_)

@@ -34,6 +34,13 @@ impl Pass {
         if capabilities.has_default_retention {
             lock.retention = lock.retention.or(present.retention);
         }
+        // The other site may have extended the retention meanwhile, and would refuse tags and hold with a shorter one.
+        let binding = present.retention.filter(|held| {
+            capabilities.is_native
+                && held.mode == RetentionMode::Compliance
+                && !held.allows_change_to(lock.retention, link.source.now(), false)
+        });
+        lock.retention = binding.or(lock.retention);
         let bypasses = present.retention.is_some_and(|present| {
             present.mode == RetentionMode::Governance
                 && !present.allows_change_to(lock.retention, self.link.source.now(), false)

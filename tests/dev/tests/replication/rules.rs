@@ -6,8 +6,8 @@ use cairn_dev_tests::request::Request;
 use serde_json::json;
 
 use super::{
-    EXISTING, PEER, Site, configuration, create_locked, enable_versioning, object, rule,
-    subresource,
+    DELETIONS, EXISTING, PEER, Site, configuration, create_locked, enable_versioning, legal_hold,
+    object, rule, subresource, version, with_body,
 };
 use crate::fixture::{BUCKET, MIB};
 
@@ -50,6 +50,42 @@ fn each_destination_gets_what_its_highest_rule_selects() {
         east.differences("--destination local --content"),
         ["missing a/earlier"]
     );
+}
+
+#[test]
+fn lower_rule_deletes_no_copy_that_a_higher_one_keeps() {
+    let (east, west) = Site::pair("kept");
+    let keeping = rule(2, "<Tag><Key>keep</Key><Value>yes</Value></Tag>", PEER, "");
+    east.ok(configuration(
+        BUCKET,
+        &[rule(1, "", PEER, DELETIONS), keeping],
+    ));
+    let id = east.write(
+        object("PUT", "key")
+            .header("x-amz-tagging", "keep=yes")
+            .body("data"),
+    );
+    east.catch_up();
+    east.ok(version("DELETE", "key", &id));
+    east.catch_up();
+    assert_eq!(west.listed(BUCKET, "VersionId"), [id]);
+}
+
+#[test]
+fn legal_hold_reaches_a_copy_with_a_longer_compliance_retention() {
+    let (east, west) = Site::pair("held");
+    east.replicate("");
+    east.put("key", "data");
+    east.catch_up();
+    west.ok(with_body(
+        object("PUT", "key").query("retention", ""),
+        "<Retention><Mode>COMPLIANCE</Mode><RetainUntilDate>2090-01-01T00:00:00Z</RetainUntilDate></Retention>",
+    ));
+    east.ok(legal_hold("key", "ON"));
+    assert_eq!(east.catch_up()["failed_versions"], 0);
+    let copy = west.ok(object("HEAD", "key"));
+    assert_eq!(copy.header("x-amz-object-lock-legal-hold"), Some("ON"));
+    assert_eq!(copy.header("x-amz-object-lock-mode"), Some("COMPLIANCE"));
 }
 
 #[test]
