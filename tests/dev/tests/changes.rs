@@ -51,10 +51,11 @@ fn column<'a>(page: &'a Value, field: &str) -> Vec<&'a str> {
 
 /// Sends a long poll for the keys below `in/`, without reading the response.
 fn begin_poll(root: &Caller) -> Connection {
-    let now = json(&root.send(changes("now")));
-    let request = changes(next(&now))
-        .query("wait", "20")
-        .query("prefix", "in/");
+    begin_poll_after(root, next(&json(&root.send(changes("now")))))
+}
+
+fn begin_poll_after(root: &Caller, position: &str) -> Connection {
+    let request = changes(position).query("wait", "20").query("prefix", "in/");
     let mut connection = Connection::connect(root.address);
     connection.set_read_timeout(WAKE_TIMEOUT);
     connection.send(&root.sign(request).head());
@@ -160,7 +161,10 @@ fn long_poll_ends_with_a_matching_change_its_time_or_the_server() {
     let root = server.root();
     create_bucket(&root);
     // More polls than may wait at the metadata node.
-    let polls: Vec<_> = (0..140).map(|_| begin_poll(&root)).collect();
+    let now = json(&root.send(changes("now")));
+    let polls: Vec<_> = (0..140)
+        .map(|_| begin_poll_after(&root, next(&now)))
+        .collect();
     root.send(put("other")).ok();
     root.send(put("in/file")).ok();
     for mut poll in polls {
