@@ -27,10 +27,10 @@ const STEPS_MAX: usize = 256;
 /// Maximum number of concurrent steps of failing consumers, which therefore cannot crowd out the others.
 const RETRIES_MAX: usize = 64;
 
-/// Pause before the metadata is asked again after an error, or about something that no long poll reports.
+/// Pause between queries after an error, or for a state that no long poll reports.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a process needs to run consumers.
+/// Services with which a process runs consumers.
 pub struct Runner {
     /// Client of the metadata.
     pub meta: MetaClient,

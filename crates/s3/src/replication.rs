@@ -63,14 +63,14 @@ pub struct Filter {
 pub enum FilterForm {
     /// The rule itself, as in the first version of the schema.
     Rule,
-    /// `Filter`.
+    /// Directly in the element `Filter`, without `And`.
     #[default]
     Filter,
     /// `And` within `Filter`.
     And,
 }
 
-/// Destination of a rule.
+/// Bucket that receives the replicas, and their settings there.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RuleDestination {
     /// ARN of the bucket, of at most 512 bytes.

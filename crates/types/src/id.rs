@@ -155,8 +155,8 @@ number_id!(
     "epoch"
 );
 number_id!(
-    /// Commit sequence number of a version, counted per key range of a bucket. Newer versions have larger
-    /// numbers.
+    /// Place of a version among those of its key; newer versions have larger numbers. It counts the commits of
+    /// a key range, and from apply version 8 on is a hybrid logical clock.
     Order,
     u64,
     "order"
@@ -254,7 +254,7 @@ impl fmt::Debug for BlobId {
     }
 }
 
-/// Version id, as shown to clients. It contains the version's commit sequence number ([`Order`]), so a
+/// Version id, as shown to clients. It contains the version's place among the versions of its key ([`Order`]), so a
 /// look-up reads only one row. It also contains 64 random bits, so nobody can guess it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VersionId {
@@ -268,7 +268,7 @@ impl VersionId {
         Self { order, random }
     }
 
-    /// Returns the version's commit sequence number.
+    /// Returns the version's place among the versions of its key.
     pub const fn order(self) -> Order {
         self.order
     }

@@ -15,7 +15,7 @@ use crate::time::Timestamp;
 /// `InvalidBucketState` unless versioning is enabled, and with `ReplicaConflict` or `ReplicaFromFuture`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replica {
-    /// Id of the version.
+    /// Id that the source assigned.
     pub version: VersionId,
     /// Commit time at the source.
     pub last_modified: Timestamp,
@@ -102,7 +102,7 @@ pub enum ReplicationMutation {
         bucket: BucketId,
         /// Key of the version.
         key: ObjectKey,
-        /// Id of the version.
+        /// Id that the source assigned.
         version: VersionId,
         /// Change to apply.
         change: ReplicatedChange,

@@ -3,13 +3,11 @@
 //! A listing needs one seek to find its first row, and one more to skip past each common prefix.
 
 use bytes::Bytes;
-use cairn_schema::proto;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::DataView;
 use cairn_types::namespace::data::{ListVersions, ListedContent, ListedVersion};
 use cairn_types::version::NamedVersion;
-use prost::Message;
 
 use super::listing::{KeyFilter, MAX_PAGE_LEN, PageBuilder};
 use super::{bucket, check_limit};
@@ -56,13 +54,7 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
             next_version = None;
         } else {
             let row: VersionRow = record::decode(Bytes::copy_from_slice(value))?;
-            let copies = row
-                .replication()
-                .into_iter()
-                .flat_map(|state| &state.copies);
-            copies_len += copies
-                .map(|copy| proto::CopyState::from(copy).encoded_len())
-                .sum::<usize>();
+            copies_len += row.copies_len();
             let listed = listed(key.clone(), order, &row, newest.matches(&key, order));
             next_version = Some(NamedVersion::of(listed.version, listed.is_null));
             page.add(key.as_str(), listed);

@@ -18,6 +18,7 @@ use cairn_types::replication::ReplicationState;
 use cairn_types::settings::ObjectSettings;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
+use prost::Message as _;
 
 use super::Record;
 
@@ -148,6 +149,17 @@ pub(crate) struct DeleteMarkerRow {
 }
 
 impl VersionRow {
+    /// Returns the encoded length of the states of the version's copies.
+    pub(crate) fn copies_len(&self) -> usize {
+        let copies = self
+            .replication()
+            .into_iter()
+            .flat_map(|state| &state.copies);
+        copies
+            .map(|copy| proto::CopyState::from(copy).encoded_len())
+            .sum()
+    }
+
     pub(crate) fn random(&self) -> u64 {
         match self {
             Self::Object(object) => object.random,

@@ -82,7 +82,7 @@ pub struct Origin {
     pub created_by: Option<ChangeKind>,
 }
 
-/// What happened to a version.
+/// Operation on a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangeKind {
     /// It was uploaded in one request.
@@ -124,7 +124,7 @@ pub enum ChangeKind {
     },
     /// The temporary copy was removed.
     RestoreExpired,
-    /// It was read. Appended by a gateway after the response, if a notification asks for it.
+    /// It was read. Appended by a gateway after the response, if a notification selects reads.
     Get,
     /// Its headers were read; appended like `Get`.
     Head,
@@ -135,7 +135,7 @@ pub enum ChangeKind {
 /// Change of one version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// What happened.
+    /// Operation that was applied.
     pub kind: ChangeKind,
     /// Key of the version.
     pub key: ObjectKey,
@@ -222,7 +222,7 @@ pub struct Subscription {
     pub kind: ConsumerKind,
     /// See [`ConsumerId::name`].
     pub name: String,
-    /// All that the consumer needs to know, also after the bucket is gone. Opaque to the metadata.
+    /// Complete configuration, which is also used after the bucket is gone. Opaque to the metadata.
     pub rules: Bytes,
 }
 
@@ -374,7 +374,7 @@ pub struct ConsumerPage {
 /// Next work of a consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
-    /// The consumer.
+    /// Cursor and backlog at the time of the read.
     pub consumer: Consumer,
     /// Its periods, oldest first; at least one. Replication has only the newest.
     pub periods: Vec<Period>,
@@ -387,7 +387,7 @@ pub struct Batch {
 pub enum FeedView {
     /// Entries; the default for a feed that was never on.
     Entries(FeedPage),
-    /// Consumers.
+    /// One page of the list.
     Consumers(ConsumerPage),
     /// Work of a consumer; `None` if it does not exist.
     Batch(Option<Box<Batch>>),

@@ -226,7 +226,7 @@ pub struct UploadInfo {
     pub initiator: Option<CanonicalId>,
     /// Condition that the upload was created with.
     pub condition: WriteCondition,
-    /// Commit sequence number of the version that was the key's newest when the upload was created, or 0 if
+    /// Order of the version that was the key's newest when the upload was created, or 0 if
     /// the key had no version. `None` for uploads created under apply version 1.
     pub newest_at_creation: Option<Order>,
 }
