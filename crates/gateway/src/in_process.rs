@@ -78,7 +78,8 @@ impl Gateway {
         let service = &self.identities.service;
         let root = &service.config().root.identity;
         if owner == root.id.as_str() {
-            return Ok(Arc::clone(root));
+            // The root also owns the buckets of its IAM users, whose rules must end with the destination's grant.
+            return Ok(Arc::new(root.without_cluster_access()));
         }
         let directory = service.current().await.map_err(io::Error::other)?;
         let owner = CanonicalId::parse(owner).map_err(io::Error::other)?;

@@ -61,6 +61,22 @@ pub struct Request<'a> {
     pub context: &'a Context,
 }
 
+impl Request<'_> {
+    /// Returns the patterns of the object keys that the bucket policy or `own_policies`, those of the requester,
+    /// deny or except, such as `secret/*`. A permission on `*` does not cover all objects unless it also holds
+    /// for these.
+    pub fn withheld_keys<'p>(&self, own_policies: impl Iterator<Item = &'p Policy>) -> Vec<String> {
+        let keys = RequestKeys::for_iam(self);
+        let mut withheld: Vec<_> = own_policies
+            .flat_map(|policy| policy.withheld_keys(&keys))
+            .collect();
+        if let Some(policy) = self.bucket.and_then(|bucket| bucket.policy) {
+            withheld.extend(policy.withheld_keys(&RequestKeys::for_bucket_policy(self)));
+        }
+        withheld
+    }
+}
+
 /// Properties of a bucket that affect authorization.
 #[derive(Debug, Clone, Copy)]
 pub struct BucketFacts<'a> {

@@ -111,6 +111,22 @@ impl Identity {
         identity
     }
 
+    /// Returns the cluster's root user as the root of an ordinary account, who needs a grant for the buckets of
+    /// others. Policies match it by the same names. Other identities stay as they are.
+    #[must_use]
+    pub fn without_cluster_access(&self) -> Self {
+        let mut identity = self.clone();
+        if self.acts_for_cluster_root() {
+            identity.is_root = false;
+            identity.subject = Subject::AccountRoot(AccountFacts {
+                number: self.account().clone(),
+                owner: self.id.clone(),
+                display_name: self.display_name.clone(),
+            });
+        }
+        identity
+    }
+
     /// Returns the root, user or role whose permissions apply.
     pub const fn subject(&self) -> &Subject {
         &self.subject

@@ -277,10 +277,11 @@ impl Policy {
         result
     }
 
-    /// Returns the patterns of the object keys that statements deny or except, such as `secret/*`. A permission
-    /// on `*` does not cover all objects unless it also holds for these.
-    pub fn withheld_keys(&self) -> impl Iterator<Item = &str> {
-        self.statements.iter().flat_map(Statement::withheld_keys)
+    /// Returns the patterns of the object keys that statements deny or except, with the values of variables.
+    pub(crate) fn withheld_keys(&self, context: &dyn KeySource) -> impl Iterator<Item = String> {
+        self.statements
+            .iter()
+            .flat_map(move |statement| statement.withheld_keys(context))
     }
 
     /// Whether the policy grants public access. It does if a statement allows everyone and has no condition

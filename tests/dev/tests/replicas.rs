@@ -192,17 +192,44 @@ fn rules_need_suitable_buckets_and_keep_versioning_enabled() {
 }
 
 #[test]
+fn permission_for_notifications_does_not_shrink_the_feed_of_a_replicated_bucket() {
+    let (_scratch, server) = one_disk_server("replicas-feed", &[]);
+    let root = server.root();
+    create_versioned(&root, "source");
+    create_versioned(&root, "copy");
+    root.send(put_rule("source", "", "copy")).ok();
+    let raised = server.admin(&["bucket", "feed", "source", "--max-bytes", "8GiB"]);
+    assert!(raised.status.success(), "{}", raised.stderr);
+    let user = root.create_user("user");
+    let grant = statement("Allow", "s3:PutBucketNotification", "*");
+    root.put_policy("User", "user", &document(&[grant]));
+
+    let feed = |method: &'static str| Request::new(method, "/source").query("change-feed", "");
+    for request in [feed("PUT").body(r#"{"max_bytes": 65536}"#), feed("DELETE")] {
+        user.send(request).assert_error(403, "AccessDenied");
+    }
+    user.send(feed("PUT").body(r#"{"retention_seconds": 60}"#))
+        .ok();
+    root.send(feed("DELETE")).ok();
+}
+
+#[test]
 fn rule_cannot_do_what_its_author_is_denied() {
     let (_scratch, server) = one_disk_server("replicas-author", &[]);
     let root = server.root();
     create_versioned(&root, "source");
-    create_versioned(&root, "copy");
+    create_locked(&root, "copy");
     let author = root.create_user("author");
     for (action, bucket) in [
         ("s3:GetObject", "source"),
         ("s3:PutObject", "copy"),
         ("s3:ReplicateObject", "copy"),
         ("s3:ReplicateDelete", "copy"),
+        ("s3:PutObjectTagging", "copy"),
+        ("s3:PutObjectVersionTagging", "copy"),
+        ("s3:PutObjectLegalHold", "copy"),
+        ("s3:PutObjectRetention", "copy"),
+        ("s3:BypassGovernanceRetention", "copy"),
     ] {
         let denial = statement("Deny", action, &format!("arn:aws:s3:::{bucket}/secret/*"));
         root.put_policy(
@@ -215,6 +242,23 @@ fn rule_cannot_do_what_its_author_is_denied() {
             .assert_error(403, "AccessDenied");
         author.send(put_rule("source", "public/", "copy")).ok();
     }
+    let denial = statement(
+        "Deny",
+        "s3:GetObject",
+        "arn:aws:s3:::source/reviews/${aws:username}/*",
+    );
+    root.put_policy(
+        "User",
+        "author",
+        &document(&[statement("Allow", "s3:*", "*"), denial]),
+    );
+    author
+        .send(put_rule("source", "reviews/", "copy"))
+        .assert_error(403, "AccessDenied");
+    author
+        .send(put_rule("source", "reviews/other/", "copy"))
+        .ok();
+
     let stranger = server.add_standalone_user("stranger");
     create_versioned(&stranger, "foreign");
     stranger

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_iam::Action;
+use cairn_iam::{Action, Subject};
 use cairn_replication::Destination;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -18,7 +18,9 @@ use cairn_types::version::Versioning;
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::api_error::ApiError;
-use crate::authorize::action::{REPLICATE_DELETE, REPLICATE_OBJECT, REPLICATE_TAGS};
+use crate::authorize::action::{
+    BYPASS_GOVERNANCE, REPLICATE_DELETE, REPLICATE_OBJECT, REPLICATE_TAGS,
+};
 use crate::encryption::authorize_key_replication;
 use crate::request_body::RequestBody;
 use crate::rules::BucketRules;
@@ -27,6 +29,15 @@ const KIND: DocumentKind = DocumentKind::Replication;
 const READ_ACTIONS: [Action; 2] = [
     Action::new("s3:GetObject"),
     Action::new("s3:GetObjectVersion"),
+];
+const TAG_ACTIONS: [Action; 2] = [
+    Action::new("s3:PutObjectTagging"),
+    Action::new("s3:PutObjectVersionTagging"),
+];
+const LOCK_ACTIONS: [Action; 3] = [
+    Action::new("s3:PutObjectLegalHold"),
+    Action::new("s3:PutObjectRetention"),
+    BYPASS_GOVERNANCE,
 ];
 
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
@@ -143,6 +154,18 @@ async fn check_destination(
         REPLICATE_OBJECT,
         REPLICATE_TAGS,
     ];
+    // The owner's permissions are checked at each copy, so its rules may go to a bucket that denies it these.
+    let is_by_owner = context.verified.caller().identity().is_some_and(|author| {
+        author.id == source.rules().owner
+            && author.session().is_none()
+            && !matches!(author.subject(), Subject::User(_) | Subject::Role(_))
+    });
+    if !is_by_owner {
+        actions.extend(TAG_ACTIONS);
+        if destination.settings.lock.is_some() {
+            actions.extend(LOCK_ACTIONS);
+        }
+    }
     if rules.iter().any(|rule| rule.replicates_markers()) {
         actions.extend([Action::new("s3:DeleteObject"), REPLICATE_DELETE]);
     }

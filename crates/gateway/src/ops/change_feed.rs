@@ -7,14 +7,15 @@ use cairn_client::Awaited;
 use cairn_engine::Engine;
 use cairn_s3::change_feed::{ChangesStart, ListChangesInput, feed_status, parse_feed_limits};
 use cairn_s3::code::Code;
+use cairn_s3::operations::Operation;
 use cairn_s3::output::{bucket_configured, setting_removed};
-use cairn_types::namespace::feed::{FeedId, FeedPage, Stream};
+use cairn_types::namespace::feed::{FeedId, FeedLimits, FeedPage, Stream};
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::settings::SettingChange;
+use cairn_types::settings::{DocumentKind, SettingChange};
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::api_error::ApiError;
-use crate::authorize::BucketAccess;
+use crate::authorize::{BucketAccess, PermissionCheck};
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 
@@ -85,8 +86,15 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let document = context
         .read_document(body, declaration, |document| Ok(document.to_vec()))
         .await?;
-    context.bucket_access()?.fresh_rules().await?;
+    let access = context.bucket_access()?;
+    let current = access
+        .fresh_rules()
+        .await?
+        .settings
+        .feed
+        .unwrap_or_default();
     context.require_feeds().await?;
+    authorize_limits(access, parse_feed_limits(&document, current)?).await?;
     let index = bucket_settings::change(context, |rules| {
         let limits = parse_feed_limits(&document, rules.settings.feed.unwrap_or_default())?;
         Ok(SettingChange::Feed(Some(limits)))
@@ -97,8 +105,28 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
 /// Removes the limits. The feed stays on while it has consumers.
 pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
     context.require_feeds().await?;
+    authorize_limits(context.bucket_access()?, FeedLimits::default()).await?;
     let index = bucket_settings::change(context, |_| Ok(SettingChange::Feed(None)));
     Ok(with_index(index.await?, setting_removed()))
+}
+
+/// A smaller feed drops changes that the journal or the replication has not handled, so it needs the permissions
+/// to turn these off.
+async fn authorize_limits(access: &BucketAccess, new: FeedLimits) -> Result<(), ApiError> {
+    let rules = access.fresh_rules().await?;
+    if new.max_bytes >= rules.settings.feed.unwrap_or_default().max_bytes {
+        return Ok(());
+    }
+    for (kind, operation) in [
+        (DocumentKind::Logging, Operation::PutBucketLogging),
+        (DocumentKind::Replication, Operation::PutBucketReplication),
+    ] {
+        if rules.settings.documents.contains_key(&kind) {
+            let check = PermissionCheck::on_bucket(operation.row().action);
+            access.authorize(check).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Reads entries under the settings guard. Fails with `NoSuchChangeFeed` unless changes are recorded, because

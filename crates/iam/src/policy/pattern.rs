@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::context::{KeySource, normalize_key};
+use crate::context::{KeySource, Value, normalize_key};
 
 /// Element of a pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +21,18 @@ enum Token {
 struct Variable {
     key: String,
     default: Option<String>,
+}
+
+impl Variable {
+    /// Returns the text that replaces the variable if its key has these values.
+    fn text<'a>(&'a self, values: &'a [Value]) -> Option<Cow<'a, str>> {
+        match values {
+            [] => self.default.as_deref().map(Cow::Borrowed),
+            [value] => value.text(),
+            // AWS only supports single-valued keys as variables.
+            _ => None,
+        }
+    }
 }
 
 /// Number of bytes whose comparison counts as one step.
@@ -94,6 +106,23 @@ impl Pattern {
         })
     }
 
+    /// Returns a text that the pattern matches: each wildcard stands for itself, and each variable for its value.
+    /// Returns `None` if a variable cannot be substituted.
+    pub(super) fn example(&self, context: &dyn KeySource) -> Option<String> {
+        let mut text = String::new();
+        for token in &self.tokens {
+            match token {
+                Token::Literal(literal) => text.push_str(literal),
+                Token::AnyChar => text.push('?'),
+                Token::AnyText => text.push('*'),
+                Token::Variable(variable) => {
+                    text.push_str(&variable.text(&context.values(&variable.key))?);
+                }
+            }
+        }
+        Some(text)
+    }
+
     /// Returns the key of the variable, if the pattern consists of nothing else.
     pub(super) fn sole_variable(&self) -> Option<&str> {
         self.variables().next().filter(|_| self.tokens.len() == 1)
@@ -131,12 +160,7 @@ impl Pattern {
                 continue;
             };
             let values = context.values(&variable.key);
-            let value = match &*values {
-                [] => Cow::Borrowed(variable.default.as_deref()?),
-                [value] => value.text()?,
-                // AWS only supports single-valued keys as variables.
-                _ => return None,
-            };
+            let value = variable.text(&values)?;
             // Values that are longer than the text cannot match, so they are not copied.
             values_len += value.len();
             if values_len <= text.len() {

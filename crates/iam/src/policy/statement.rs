@@ -1,5 +1,6 @@
 //! Policy statements.
 
+use crate::context::KeySource;
 use crate::requester::{PrincipalMatch, Requester};
 use crate::resource::ResourceKind;
 
@@ -232,7 +233,7 @@ impl Statement {
     }
 
     /// Returns the part after the first slash of each resource that the statement denies or excepts.
-    pub(super) fn withheld_keys(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn withheld_keys(&self, context: &dyn KeySource) -> impl Iterator<Item = String> {
         let withheld = match (&self.resources, self.effect) {
             (Selection::Only(listed), Effect::Deny)
             | (Selection::AllExcept(listed), Effect::Allow) => listed.as_slice(),
@@ -242,8 +243,12 @@ impl Statement {
             .iter()
             .filter_map(|resource| resource.patterns().last());
         paths
-            .map(Pattern::source)
-            .map(|path| path.split_once('/').map_or(path, |(_, key)| key))
+            .filter_map(move |path| path.example(context))
+            .map(|path| {
+                path.split_once('/')
+                    .map_or(&*path, |(_, key)| key)
+                    .to_owned()
+            })
     }
 
     /// Returns `None` if the statement does not apply to the request. Otherwise returns how its principal

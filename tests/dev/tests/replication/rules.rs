@@ -185,6 +185,24 @@ fn nothing_leaks_to_a_namesake_or_past_the_acl_of_a_version() {
     assert_eq!(site.listed("copy", "Key"), [""; 0]);
 }
 
+#[test]
+fn bucket_of_the_root_needs_the_grant_of_another_account() {
+    let site = Site::new("root-grant");
+    let own_address = site.options.s3;
+    let site = site.start(own_address);
+    let other = site.server().add_account("other", "444455556666");
+    create_locked(&other, "copy");
+    share(&other, "copy", &site.server().root());
+    site.ok(configuration(BUCKET, &[rule(1, "", "copy", "")]));
+    site.put("granted", "");
+    site.catch_up();
+
+    other.send(subresource("DELETE", "copy", "policy")).ok();
+    site.put("revoked", "");
+    site.await_status(|status| status["error"].to_string().contains("AccessDenied"));
+    assert_eq!(site.listed("copy", "Key"), ["granted"]);
+}
+
 /// Grants all actions on a bucket and its objects.
 fn share(owner: &Caller, bucket: &str, guest: &Caller) {
     let resources = ["", "/*"].map(|keys| format!("arn:aws:s3:::{bucket}{keys}"));

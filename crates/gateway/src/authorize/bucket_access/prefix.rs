@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use cairn_iam::Action;
 use cairn_iam::authorization::Decision;
-use cairn_iam::policy::Policy;
 use cairn_types::name::ObjectKey;
 
 use super::BucketAccess;
@@ -22,11 +21,16 @@ impl BucketAccess {
         actions: &[Action],
         prefix: &str,
     ) -> Result<(), ApiError> {
-        let rules = self.fresh_rules().await?;
-        let keys: BTreeSet<ObjectKey> = (self.caller.identity.iter())
-            .flat_map(|identity| identity.all_policies())
-            .chain(rules.as_iam_bucket().policy)
-            .flat_map(Policy::withheld_keys)
+        self.fresh_rules().await?;
+        // The values of policy variables do not depend on the action.
+        let any_check = PermissionCheck::on_bucket(Action::new("s3:ListBucket"));
+        let withheld = self.with_request(&any_check, |request, _| {
+            let identity = self.caller.identity.iter();
+            request.withheld_keys(identity.flat_map(|identity| identity.all_policies()))
+        });
+        let keys: BTreeSet<ObjectKey> = withheld
+            .iter()
+            .map(String::as_str)
             .chain(["*"])
             .filter_map(|pattern| key_below(prefix, pattern))
             .collect();
