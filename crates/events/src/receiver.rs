@@ -57,16 +57,18 @@ pub(crate) fn is_topic(consumer: &str) -> bool {
 }
 
 impl Notifier {
-    /// Returns the name of the consumer for an ARN. An ARN of SNS means a target only if no such topic exists.
+    /// Returns the name of the consumer for an ARN. Only a topic of the bucket's own account takes precedence over
+    /// a target, so that no other account can divert events by creating one.
     pub(crate) fn consumer_name(&self, directory: &Directory, account: &str, arn: &str) -> String {
         let target = target_name(arn);
+        let has_target = self.open_target(&target, account).is_some();
         match (directory.topic(arn), Topic::parse_arn(arn)) {
-            (Some(topic), _) => topic.arn(),
+            (Some(topic), _) if !has_target || topic.entity.account == account => topic.arn(),
             // Policies must see the ARN that the topic will have.
-            (None, Some((owner, name))) if self.open_target(&target, account).is_none() => {
+            (None, Some((owner, name))) if !has_target => {
                 Topic::format_arn(&self.config.region, owner, name)
             }
-            (None, _) => target,
+            _ => target,
         }
     }
 

@@ -93,6 +93,16 @@ fn topic_delivers_to_its_current_endpoint_and_keeps_the_url_secret() {
 }
 
 #[test]
+fn topic_of_another_account_does_not_replace_a_target() {
+    let fixture = Fixture::start(&[]);
+    let create = query_request("sns", "CreateTopic", &[("Name", "hook")]);
+    let arn = fixture.add_guest().send(create).field("TopicArn");
+    fixture.configure(&[rule(&arn, CREATED, "")]);
+    fixture.put("a");
+    assert_eq!(fixture.hook.events(1), ["ObjectCreated:Put a"]);
+}
+
+#[test]
 fn topic_reaches_no_internal_address() {
     let fixture = Fixture::start(&[]);
     for host in ["127.0.0.1", "localhost"] {
