@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_remote::{Bucket, Rejection, encode, xml};
@@ -17,6 +18,10 @@ use crate::error::{CopyError, if_present};
 use crate::rules::RuleSet;
 use crate::source::{Source, Version};
 use crate::{Dependencies, Destination};
+
+/// Maximum wait for a setting of the destination. The client's own timeouts suit transfers, and would hide a
+/// silent server for minutes.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Source bucket and a destination that has just responded.
 pub(crate) struct Link {
@@ -42,12 +47,7 @@ pub(crate) struct Capabilities {
 impl Capabilities {
     /// Queries a destination. The error is `Refused` if the server works, but the bucket cannot take replicas.
     pub(crate) async fn probe(client: &Bucket, has_lock: bool) -> Result<Self, CopyError> {
-        let get = |name| {
-            client.call(
-                Request::get(format!("{}?{name}", client.root())),
-                Bytes::new(),
-            )
-        };
+        let get = |name| get_setting(client, name);
         let refused = |reason: &str| Err(CopyError::Refused(reason.to_owned()));
         let versioning = get("versioning").await.map_err(probe_error)?;
         if field(&versioning, "Status").as_deref() != Some("Enabled") {
@@ -198,6 +198,13 @@ impl Link {
 /// Returns the text of an element in the body of a response.
 pub(crate) fn field(response: &Response<Bytes>, name: &str) -> Option<String> {
     xml::text(&String::from_utf8_lossy(response.body()), name)
+}
+
+async fn get_setting(client: &Bucket, name: &str) -> io::Result<Response<Bytes>> {
+    let request = Request::get(format!("{}?{name}", client.root()));
+    tokio::time::timeout(PROBE_TIMEOUT, client.call(request, Bytes::new()))
+        .await
+        .unwrap_or_else(|_| Err(io::Error::other("no response in time")))
 }
 
 fn probe_error(error: io::Error) -> CopyError {

@@ -191,7 +191,31 @@ fn unusable(destination: &Destination, error: &CopyError) -> S3Error {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+    use tokio::io::DuplexStream;
+
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_destination_is_unavailable_within_half_a_minute() {
+        let ignore = |connection: DuplexStream| {
+            std::future::pending::<()>()
+                .map(move |()| drop(connection))
+                .boxed()
+        };
+        let remote = Remote {
+            http: HttpClient::in_process(Arc::new(ignore)),
+            region: "us-east-1".to_owned(),
+            access_key: "key".to_owned(),
+            secret_key: SecretKey::new("secret"),
+            owners: Vec::new(),
+        };
+        let client = remote.client("copy");
+        let probe = Capabilities::probe(&client, false);
+        let result = tokio::time::timeout(Duration::from_secs(30), probe).await;
+        let reason = "the destination is unavailable: no response in time".to_owned();
+        assert_eq!(result.unwrap(), Err(CopyError::Unavailable(reason)));
+    }
 
     #[test]
     fn all_forms_of_a_destination_have_one_name() {
