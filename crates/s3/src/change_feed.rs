@@ -185,6 +185,8 @@ impl ChangeList {
 /// # Errors
 /// `InvalidArgument` for malformed JSON, an unknown field or a value out of range.
 pub fn parse_feed_limits(document: &[u8], current: FeedLimits) -> Result<FeedLimits, S3Error> {
+    let byte_order_mark = "\u{feff}".as_bytes();
+    let document = document.strip_prefix(byte_order_mark).unwrap_or(document);
     let fields: Map<String, Value> = match document.trim_ascii() {
         [] => Map::new(),
         text => serde_json::from_slice(text)

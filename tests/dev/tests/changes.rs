@@ -156,6 +156,16 @@ fn position_is_refused_whenever_changes_after_it_are_missing() {
 }
 
 #[test]
+fn limits_may_start_with_a_byte_order_mark() {
+    let (_scratch, server) = one_disk_server("changes-mark", &[]);
+    let root = server.root();
+    create_bucket(&root);
+    let limits = "\u{feff}{\"retention_seconds\": 7200}\r\n";
+    root.send(feed("PUT").body(limits)).ok();
+    assert_eq!(json(&root.send(feed("GET")))["retention_seconds"], 7200);
+}
+
+#[test]
 fn long_poll_ends_with_a_matching_change_its_time_or_the_server() {
     let (_scratch, server) = one_disk_server("changes-poll", &[]);
     let root = server.root();
