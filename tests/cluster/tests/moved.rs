@@ -83,10 +83,13 @@ fn change_ports(cluster: &Cluster) {
 /// Writes a script for `CLUSTER_EXEC` (see `deploy/local/cluster`) and returns its path. For all processes
 /// except the metadata nodes, the script sets `cluster.members` to the addresses of the proxies. These
 /// addresses never change, like host names in DNS.
+///
+/// The first metadata node starts last and wins the elections. It then has to reach itself as the leader, while
+/// the others report its former address.
 fn write_exec_wrapper(scratch: &Path, members: &str) -> PathBuf {
     let wrapper = scratch.join("with-proxies");
     let text = format!(
-        "#!/bin/sh\nname=$1\nshift\ncase $name in\n  meta-*) ;;\n  *) export CAIRN_CLUSTER_MEMBERS={members} ;;\nesac\nexec \"$@\"\n"
+        "#!/bin/sh\nname=$1\nshift\ncase $name in\n  meta-1) sleep 1 ;;\n  meta-*) export CAIRN_META_ELECTION_TIMEOUT_MS=4000 ;;\n  *) export CAIRN_CLUSTER_MEMBERS={members} ;;\nesac\nexec \"$@\"\n"
     );
     fs::write(&wrapper, text).unwrap();
     fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();

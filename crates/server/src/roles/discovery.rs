@@ -243,6 +243,12 @@ impl Rediscovery {
 }
 
 impl DiscoveredCluster {
+    /// Adds a metadata node, or replaces its address.
+    pub(super) fn set_address(&mut self, node: NodeId, address: String) {
+        self.nodes.retain(|(known, _)| *known != node);
+        self.nodes.push((node, address));
+    }
+
     /// Adds metadata nodes that are not in the list yet.
     pub(super) fn add(&mut self, nodes: impl IntoIterator<Item = (NodeId, String)>) {
         for (node, address) in nodes {

@@ -463,8 +463,9 @@ impl<'a> JoiningNode<'a> {
 
     /// Adds this node to the nodes of `cluster`, together with the members that its Raft log lists.
     fn with_self(&self, mut cluster: DiscoveredCluster) -> DiscoveredCluster {
-        let me = (self.meta.node(), self.process.config.node.advertised());
-        cluster.add([me]);
+        // The others report the former address of a node that has moved. If this node leads the root group, its
+        // own requests would never arrive there, and it could not register the new address.
+        cluster.set_address(self.meta.node(), self.process.config.node.advertised());
         cluster.add(self.meta.members());
         cluster
     }
