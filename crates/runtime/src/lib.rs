@@ -16,6 +16,7 @@ pub mod secret;
 pub mod tasks;
 pub mod text;
 pub mod trace;
+pub mod warnings;
 
 pub use clock::{Clock, ManualClock, SharedClock, SystemClock, millis, timer_now};
 pub use cpu::CpuPool;

@@ -3,6 +3,11 @@
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::time::SystemTime;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+use crate::clock::SystemClock;
+use crate::warnings::WarningRing;
 
 /// Format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -61,9 +66,10 @@ pub fn start(format: LogFormat, output: LogOutput, filter: &str) -> Result<(), T
         .log_internal_errors(false)
         .with_timer(SystemTime)
         .with_writer(writer);
+    let warnings = WarningRing::new(SystemClock::shared());
     match format {
-        LogFormat::Text => builder.with_ansi(false).try_init(),
-        LogFormat::Json => builder.json().try_init(),
+        LogFormat::Text => builder.with_ansi(false).finish().with(warnings).try_init(),
+        LogFormat::Json => builder.json().finish().with(warnings).try_init(),
     }
     .map_err(|_| TraceError::Started)
 }
