@@ -1,0 +1,223 @@
+//! Frame around the content of every page. Its navigation offers only the pages that the person may use.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use askama::Template;
+use cairn_iam::Resource;
+use cairn_types::name::BucketName;
+use http::StatusCode;
+
+use crate::cluster::{self, Headline};
+use crate::{
+    Context, Link, PageError, Response, access, assets, format, people, response, settings, text,
+};
+
+/// Cookie that theme.js sets.
+const THEME_COOKIE: &str = "cairn-theme";
+
+/// Entry of the main navigation that a page belongs to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    Buckets,
+    People,
+    MyKeys,
+    Health,
+    Nodes,
+    Activity,
+    /// No entry: signing in, and errors.
+    Elsewhere,
+}
+
+/// Part of a bucket's navigation that a page belongs to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BucketTab {
+    Objects,
+    Uploads,
+    Access,
+    Settings,
+    Usage,
+}
+
+/// Rows of a navigation: identifier, route, icon, label.
+type Menu<T> = &'static [(T, &'static str, &'static str, &'static str)];
+
+#[rustfmt::skip]
+const PLACES: Menu<Place> = &[
+    (Place::Buckets, "", "bucket", text::layout::buckets()),
+    (Place::People, "people", "users", text::layout::people()),
+    (Place::MyKeys, "my-keys", "key", text::layout::my_keys()),
+    (Place::Health, "cluster", "health", text::layout::health()),
+    (Place::Nodes, "nodes", "server", text::layout::nodes()),
+    (Place::Activity, "activity", "activity", text::layout::activity()),
+];
+
+#[rustfmt::skip]
+const TABS: Menu<BucketTab> = &[
+    (BucketTab::Objects, "objects", "folder", text::layout::objects()),
+    (BucketTab::Uploads, "uploads", "upload", text::layout::uploads()),
+    (BucketTab::Access, "access", "lock", text::layout::access()),
+    (BucketTab::Settings, "settings", "edit", text::layout::settings()),
+    (BucketTab::Usage, "usage", "disk", text::layout::usage()),
+];
+
+/// Title, status and position of a page.
+pub(crate) struct Layout {
+    place: Place,
+    bucket: Option<(String, BucketTab)>,
+    title: String,
+    status: StatusCode,
+}
+
+impl Layout {
+    pub(crate) fn new(place: Place, title: impl Display) -> Self {
+        Self {
+            place,
+            bucket: None,
+            title: format::name(title),
+            status: StatusCode::OK,
+        }
+    }
+
+    /// Starts a page below the tabs of a bucket.
+    pub(crate) fn bucket(bucket: impl Display, tab: BucketTab, title: impl Display) -> Self {
+        Self {
+            bucket: Some((bucket.to_string(), tab)),
+            ..Self::new(Place::Buckets, title)
+        }
+    }
+
+    pub(crate) fn status(self, status: StatusCode) -> Self {
+        Self { status, ..self }
+    }
+
+    /// Returns the whole document, with `page` in its `<main>`.
+    pub(crate) async fn render(
+        self,
+        context: &Context,
+        page: &(impl Template + Sync),
+    ) -> Result<Response, PageError> {
+        // Rendered first, because the frame shows a form's error only if the content has not.
+        let main = page.render()?;
+        let (places, panel) = if context.is_signed_in() {
+            let person = context.person_name();
+            (self.places(context).await, Panel { person }.render()?)
+        } else {
+            (Vec::new(), String::new())
+        };
+        let tabs = self.tabs(context).await;
+        let theme = context.cookie(THEME_COOKIE);
+        let theme = theme.filter(|theme| ["light", "dark"].contains(theme));
+        let mut response = response::html(&Frame {
+            context,
+            layout: &self,
+            theme: theme.unwrap_or_default(),
+            modules: modules(&main).chain(modules(&panel)).collect(),
+            places,
+            tabs,
+            headline: cluster::headline(context),
+            content: &main,
+            panel: &panel,
+        })?;
+        *response.status_mut() = self.status;
+        Ok(response)
+    }
+
+    async fn places(&self, context: &Context) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        for &(place, route, icon, label) in PLACES {
+            let is_current = place == self.place;
+            if is_current || place.is_offered(context).await {
+                entries.push(Entry {
+                    link: Link::to(route),
+                    icon,
+                    label,
+                    is_current,
+                });
+            }
+        }
+        entries
+    }
+
+    async fn tabs(&self, context: &Context) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        if let Some((name, current)) = &self.bucket
+            && let Ok(bucket) = BucketName::parse(name)
+        {
+            for &(tab, route, icon, label) in TABS {
+                let is_current = tab == *current;
+                if is_current || tab.is_offered(context, &bucket).await {
+                    entries.push(Entry {
+                        link: Link::to(route).with("bucket", name),
+                        icon,
+                        label,
+                        is_current,
+                    });
+                }
+            }
+        }
+        entries
+    }
+}
+
+impl Place {
+    async fn is_offered(self, context: &Context) -> bool {
+        match self {
+            Self::Buckets | Self::Elsewhere => true,
+            Self::People => people::is_offered(context).await,
+            Self::MyKeys => people::offers_own_keys(context).await,
+            Self::Health | Self::Nodes | Self::Activity => context.is_operator(),
+        }
+    }
+}
+
+impl BucketTab {
+    async fn is_offered(self, context: &Context, bucket: &BucketName) -> bool {
+        let may = |action| context.may(action, Resource::Bucket(bucket));
+        match self {
+            Self::Objects => context.may_list(bucket, "").await,
+            Self::Uploads => may("s3:ListBucketMultipartUploads").await,
+            Self::Access => access::is_offered(context, bucket.as_str()).await,
+            Self::Settings => settings::is_offered(context, bucket.as_str()).await,
+            Self::Usage => may("s3:ListBucket").await,
+        }
+    }
+}
+
+/// Link of a navigation.
+struct Entry {
+    link: Link,
+    icon: &'static str,
+    label: &'static str,
+    is_current: bool,
+}
+
+#[derive(Template)]
+#[template(path = "layout.html")]
+struct Frame<'a> {
+    context: &'a Context,
+    layout: &'a Layout,
+    /// Empty to follow the system.
+    theme: &'a str,
+    modules: BTreeSet<&'static str>,
+    places: Vec<Entry>,
+    tabs: Vec<Entry>,
+    headline: Option<Headline>,
+    content: &'a str,
+    panel: &'a str,
+}
+
+/// List of transfers, which stays while the pages change.
+#[derive(Template)]
+#[template(path = "uploads/panel.html")]
+struct Panel<'a> {
+    person: &'a str,
+}
+
+/// Returns the URL of `NAME.js` for each `<cairn-NAME>`. Only templates can produce one: data is escaped.
+fn modules(html: &str) -> impl Iterator<Item = &'static str> {
+    html.split("<cairn-")
+        .skip(1)
+        .filter_map(|rest| rest.split([' ', '\n', '>']).next())
+        .map(|name| assets::url(&format!("{name}.js")))
+}
