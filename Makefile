@@ -22,7 +22,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
-.PHONY: active-storage faults profile vault-test targets-test
+.PHONY: active-storage faults profile vault-test targets-test console-test
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -30,7 +30,7 @@ help: ## list the targets
 setup: ## install what the build needs: packages, Rust, a prebuilt RocksDB
 	@.ci/setup
 
-setup-test: ## also install what the tests need: AWS CLI, rclone, boto3, NumPy, ruff
+setup-test: ## also install what the tests need: AWS CLI, rclone, boto3, NumPy, ruff, Chromium, Node.js
 	@.ci/setup test
 
 build: setup ## build the server: target/release/cairn
@@ -146,13 +146,19 @@ targets-test: $(BUILD_UNLESS_GIVEN) ## test notifications against real brokers a
 	@.ci/setup targets-test
 	tests/targets/run $(ARGS)
 
+console-test: $(BUILD_UNLESS_GIVEN) ## test the web console in Chromium (ARGS='-k test name', --short, screenshots or measure)
+	@.ci/setup console-test
+	tests/console/run $(ARGS)
+
 fmt: setup-test ## format the code
 	$(CARGO) fmt --all
 	. .ci/environment && "$$RUFF" format
+	tests/console/lint --write
 
 lint: setup-test ## check formatting, lints and the architecture rules
 	$(CARGO) fmt --all --check
 	. .ci/environment && "$$RUFF" check && "$$RUFF" format --check
+	tests/console/lint
 	$(CARGO) clippy --release $$LOCKED --workspace --all-targets -- -D warnings
 	$(CARGO) run --release --quiet $$LOCKED -p cairn-xtask -- tidy
 
