@@ -6,6 +6,7 @@ use cairn_s3::input::PutObjectLockInput;
 use cairn_s3::output::{bucket_configured, setting};
 use cairn_s3::xml::lock::{parse_object_lock, write_object_lock};
 use cairn_types::settings::SettingChange;
+use cairn_types::version::Versioning;
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::request_body::RequestBody;
@@ -27,7 +28,15 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         .read_document(body, declaration, parse_object_lock)
         .await?;
     let input = PutObjectLockInput::parse(&context.request(), default)?;
-    match bucket_settings::change(context, |_| Ok(SettingChange::Lock(input.lock))).await {
+    let changed = bucket_settings::change(context, |rules| {
+        // The metadata refuses a real change for the same reason.
+        let is_versioned = rules.settings.versioning == Some(Versioning::Enabled);
+        if bucket_settings::is_check(context) && !is_versioned {
+            return Err(Code::InvalidBucketState.into());
+        }
+        Ok(SettingChange::Lock(input.lock))
+    });
+    match changed.await {
         Ok(index) => Ok(with_index(index, bucket_configured())),
         Err(error) if error.code() == Code::InvalidBucketState => Err(S3Error::with_message(
             Code::InvalidBucketState,

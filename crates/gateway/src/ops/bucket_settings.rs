@@ -9,6 +9,7 @@ use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::output::{bucket_configured, setting, setting_removed};
+use cairn_types::id::Epoch;
 use cairn_types::namespace::feed::Subscription;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
@@ -16,6 +17,34 @@ use cairn_types::settings::{Document, DocumentKind, SettingChange};
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
 use crate::rules::BucketRules;
+
+/// Extension of a request within the process that puts or deletes a bucket's versioning, Object Lock, lifecycle,
+/// encryption, notifications, CORS rules, tags, public access block or policy. No request from the network has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SettingMode {
+    /// The request is authorized and validated, and nothing is stored.
+    Check,
+    /// The request fails with `PreconditionFailed` if the bucket's settings have a later epoch.
+    StoreIfUnchanged(Epoch),
+}
+
+/// Whether the request must store nothing.
+pub(super) fn is_check(context: OperationContext<'_>) -> bool {
+    context.parts.extensions.get() == Some(&SettingMode::Check)
+}
+
+/// Enforces `SettingMode::StoreIfUnchanged`. If `rules` are outdated, the settings guard rejects the change.
+pub(super) fn require_unchanged(
+    context: OperationContext<'_>,
+    rules: &BucketRules,
+) -> Result<(), ApiError> {
+    match context.parts.extensions.get() {
+        Some(SettingMode::StoreIfUnchanged(epoch)) if rules.epoch() > *epoch => {
+            Err(Code::PreconditionFailed.into())
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Reads the bucket's current settings. Afterwards, `BucketAccess::rules` is up to date with these settings.
 pub(super) async fn read(
@@ -40,8 +69,13 @@ pub(super) async fn change(
     new_setting: impl Fn(&BucketRules) -> Result<SettingChange, ApiError>,
 ) -> Result<u64, ApiError> {
     let access = context.bucket_access()?;
+    if is_check(context) {
+        let index = read(context).await?.index;
+        return new_setting(&access.rules()).map(|_| index);
+    }
     let store = |engine: Engine, bucket: Arc<BucketEntry>| {
-        let change = new_setting(&access.rules());
+        let rules = access.rules();
+        let change = require_unchanged(context, &rules).and_then(|()| new_setting(&rules));
         async move { Ok(engine.buckets().change_settings(&bucket, &change?).await?) }
     };
     Ok(access.retry_on_settings_change(store).await?.index)
@@ -99,7 +133,10 @@ pub(super) async fn subscribe(
     text: Option<String>,
     subscriptions: Vec<Subscription>,
 ) -> Result<u64, ApiError> {
+    let access = context.bucket_access()?;
+    let bucket = access.entry().bucket;
     let document = text.map(document).transpose()?;
+    let is_removal = document.is_none();
     if document.is_some() {
         context.require_feeds().await?;
     } else if !context.has_feeds().await? {
@@ -111,7 +148,14 @@ pub(super) async fn subscribe(
         document,
         subscriptions,
     };
-    change(context, |_| Ok(setting.clone())).await
+    change(context, |_| {
+        // The document was checked for the owner of this bucket, not for that of a namesake.
+        if !is_removal && access.entry().bucket != bucket {
+            return Err(Code::OperationAborted.into());
+        }
+        Ok(setting.clone())
+    })
+    .await
 }
 
 /// Creates a document from its text.

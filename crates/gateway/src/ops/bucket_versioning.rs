@@ -12,7 +12,7 @@ use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::DocumentKind;
 use cairn_types::version::Versioning;
 
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::request_body::RequestBody;
 
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
@@ -50,10 +50,19 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
             return Err(Code::InvalidBucketState.into());
         }
         let buckets = engine.buckets();
-        Ok(buckets.set_versioning(&bucket, versioning).await?)
+        if bucket_settings::is_check(context) {
+            let current = buckets.settings(&bucket).await?;
+            // The metadata refuses a real change for the same reason.
+            if versioning == Versioning::Suspended && current.value.settings.lock.is_some() {
+                return Err(Code::InvalidBucketState.into());
+            }
+            return Ok(current.index);
+        }
+        bucket_settings::require_unchanged(context, &access.rules())?;
+        Ok(buckets.set_versioning(&bucket, versioning).await?.index)
     };
     match access.retry_on_settings_change(put).await {
-        Ok(changed) => Ok(with_index(changed.index, bucket_configured())),
+        Ok(index) => Ok(with_index(index, bucket_configured())),
         Err(error) if error.code() == Code::InvalidBucketState => {
             let obstacle = if replicates() {
                 "A replication"
