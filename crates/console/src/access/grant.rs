@@ -1,0 +1,114 @@
+//! Statements that open a prefix to a principal.
+
+use cairn_types::name::BucketName;
+use serde_json::{Value, json};
+
+use super::policy::{escape, statements};
+use crate::settings::json::{at, set};
+use crate::{PageError, text};
+
+/// Version of the policy language that has variables, and so can escape wildcards.
+const VERSION: &str = "2012-10-17";
+
+const WRITE_ACTIONS: [&str; 5] = [
+    "s3:GetObject",
+    "s3:PutObject",
+    "s3:DeleteObject",
+    "s3:AbortMultipartUpload",
+    "s3:ListMultipartUploadParts",
+];
+
+pub(super) struct Grant {
+    statements: Vec<Value>,
+}
+
+impl Grant {
+    /// Lets a user or role list and read the objects under a prefix, and change them if `may_write`.
+    pub(super) fn personal(bucket: &BucketName, prefix: &str, arn: &str, may_write: bool) -> Self {
+        let principal = json!({"AWS": arn});
+        let mut listing = allow(&principal, &json!("s3:ListBucket"), bucket.as_str());
+        let pattern = escape(prefix) + "*";
+        if !prefix.is_empty() {
+            set(
+                &mut listing,
+                "/Condition/StringLike/s3:prefix",
+                json!(pattern),
+            );
+        }
+        let actions = if may_write {
+            json!(WRITE_ACTIONS)
+        } else {
+            json!("s3:GetObject")
+        };
+        Self {
+            statements: vec![
+                listing,
+                allow(&principal, &actions, &format!("{bucket}/{pattern}")),
+            ],
+        }
+    }
+
+    /// Lets everybody read the objects under a prefix, but not list them.
+    pub(super) fn public(bucket: &BucketName, prefix: &str) -> Self {
+        let path = format!("{bucket}/{}*", escape(prefix));
+        Self {
+            statements: vec![allow(&json!("*"), &json!("s3:GetObject"), &path)],
+        }
+    }
+
+    pub(super) fn is_in(&self, policy: &Value) -> bool {
+        self.statements
+            .iter()
+            .all(|statement| statements(policy).contains(statement))
+    }
+
+    /// Returns the policy with the statements that it lacks. Fails if that would change the meaning of others.
+    pub(super) fn added_to(&self, policy: &Value) -> Result<Value, PageError> {
+        if at(policy, "/Version") != VERSION && policy.to_string().contains("${") {
+            return Err(PageError::conflict(text::give::old_version(VERSION)));
+        }
+        let present = statements(policy);
+        let missing = self
+            .statements
+            .iter()
+            .filter(|statement| !present.contains(statement));
+        let mut extended = policy.clone();
+        set(&mut extended, "/Version", json!(VERSION));
+        set(
+            &mut extended,
+            "/Statement",
+            present.iter().chain(missing).cloned().collect(),
+        );
+        Ok(extended)
+    }
+}
+
+fn allow(principal: &Value, actions: &Value, path: &str) -> Value {
+    json!({"Effect": "Allow", "Principal": principal, "Action": actions, "Resource": format!("arn:aws:s3:::{path}")})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn grant() -> Grant {
+        Grant::public(&BucketName::parse("photos").unwrap(), "a/")
+    }
+
+    #[test]
+    fn grant_is_added_once_and_keeps_the_rest() {
+        let once = grant()
+            .added_to(&json!({"Id": "mine", "Statement": {"Sid": "old"}}))
+            .unwrap();
+        assert_eq!(once["Id"], "mine");
+        assert_eq!(once["Statement"][0]["Sid"], "old");
+        assert!(grant().is_in(&once));
+        assert_eq!(grant().added_to(&once).unwrap(), once);
+    }
+
+    #[test]
+    fn plain_text_of_an_old_policy_does_not_become_a_variable() {
+        let policy = json!({"Statement": {"Resource": "arn:aws:s3:::photos/${aws:username}"}});
+        assert!(grant().added_to(&policy).is_err());
+    }
+}

@@ -1,0 +1,77 @@
+//! The bucket policy as a setting.
+
+use cairn_iam::policy::{Attachment, Policy};
+use cairn_s3::operations::Operation;
+use cairn_types::name::BucketName;
+use serde_json::Value;
+
+use super::meaning;
+use crate::settings::form::Form;
+use crate::settings::json;
+use crate::settings::sections::{RuleLists, Section};
+use crate::settings::store::{Store, Subresource};
+use crate::{Context, PageError, text};
+
+pub(super) static POLICY: Section = Section {
+    name: "",
+    title: text::access::policy(),
+    about: text::access::about(),
+    unset: text::access::no_policy(),
+    store: Store::S3(Subresource {
+        parameter: "policy",
+        root: None,
+        option: "--policy",
+        get: Operation::GetBucketPolicy,
+        put: Operation::PutBucketPolicy,
+        delete: Some(Operation::DeleteBucketPolicy),
+    }),
+    rules: Some(RuleLists {
+        lists: &[("/Statement", "")],
+        add: None,
+    }),
+    form: Form::new(&[]),
+    describe: meaning::describe,
+    warning: |stored, proposed| {
+        is_public(&stored.bucket, proposed).then_some(text::access::public_warning())
+    },
+};
+
+/// Adds the reason to the refusal of a public policy, for which S3 has only "Access Denied".
+pub(crate) async fn explain(
+    context: &Context,
+    bucket: &BucketName,
+    proposed: &Value,
+    error: PageError,
+) -> PageError {
+    let rights = context.bucket_rights(bucket).await;
+    let is_blocked =
+        rights.is_ok_and(|rights| rights.iam_facts().public_access.block_public_policy);
+    if error.is_denied() && is_blocked && is_public(bucket, proposed) {
+        return error.with_message(text::access::public_blocked());
+    }
+    error
+}
+
+pub(super) fn statements(policy: &Value) -> &[Value] {
+    json::elements(json::at(policy, "/Statement"))
+}
+
+/// Returns a pattern that matches only `text`.
+pub(super) fn escape(text: &str) -> String {
+    text.replace('$', "${$}")
+        .replace('*', "${*}")
+        .replace('?', "${?}")
+}
+
+/// Undoes `escape`.
+pub(super) fn unescape(pattern: &str) -> String {
+    pattern
+        .replace("${?}", "?")
+        .replace("${*}", "*")
+        .replace("${$}", "$")
+}
+
+fn is_public(name: &BucketName, policy: &Value) -> bool {
+    let attachment = Attachment::Bucket { name, is_lax: true };
+    Policy::parse(policy.to_string().as_bytes(), attachment).is_ok_and(|policy| policy.is_public())
+}

@@ -1,0 +1,155 @@
+//! Users and roles of the directory, and the person's right to see their names.
+
+use cairn_iam::user_names::split_tenant;
+use cairn_iam::{Identity, Resource};
+use cairn_identity::{
+    DEFAULT_ACCOUNT, Directory, Entity, Group, ManagedPolicy, Role, User, UserKind,
+};
+
+use crate::{Context, PageError, text};
+
+/// User, root of an account, or role.
+#[derive(Clone, Copy)]
+pub(super) enum Principal<'a> {
+    User(&'a User),
+    Role(&'a Role),
+}
+
+/// Rights of the person to list principals.
+pub(super) struct Visibility {
+    is_operator: bool,
+    account: String,
+    lists_users: bool,
+    lists_roles: bool,
+}
+
+impl<'a> Principal<'a> {
+    /// Returns all principals that are not suspended, but not the cluster's root user.
+    pub(super) fn all(directory: &'a Directory) -> Vec<Self> {
+        let owners = directory
+            .accounts()
+            .entries()
+            .iter()
+            .filter_map(|entry| directory.stored_user(&entry.account.id));
+        let roots = owners.filter(|user| user.kind() == UserKind::AccountRoot);
+        let users = directory.all::<User>().chain(roots).map(Self::User);
+        let all = users.chain(directory.all().map(Self::Role));
+        all.filter(|principal| principal.is_active(directory))
+            .collect()
+    }
+
+    /// Finds a user or role by its ARN, or a user of `account` by name.
+    pub(super) fn find(directory: &'a Directory, account: &str, typed: &str) -> Option<Self> {
+        let user = directory
+            .by_arn(typed)
+            .or_else(|| directory.find(account, typed));
+        user.map(Self::User)
+            .or_else(|| directory.by_arn(typed).map(Self::Role))
+    }
+
+    pub(super) const fn entity(self) -> &'a Entity {
+        match self {
+            Self::User(user) => &user.entity,
+            Self::Role(role) => &role.entity,
+        }
+    }
+
+    pub(super) fn is_account_root(self) -> bool {
+        matches!(self, Self::User(user) if user.kind() == UserKind::AccountRoot)
+    }
+
+    pub(super) fn is_active(self, directory: &Directory) -> bool {
+        let root = directory.account_root(&self.entity().account);
+        root.is_none_or(|root| !root.is_suspended)
+            && !matches!(self, Self::User(user) if user.is_suspended)
+    }
+
+    pub(super) fn label(self) -> String {
+        let Entity { name, account, .. } = self.entity();
+        let name = match self {
+            _ if self.is_account_root() => return text::readers::account_root(account),
+            Self::User(_) => name.clone(),
+            Self::Role(_) => text::readers::role(name),
+        };
+        if account == DEFAULT_ACCOUNT {
+            name
+        } else {
+            text::meaning::of_account(name, account)
+        }
+    }
+
+    /// Returns the ARN for a bucket policy.
+    pub(super) fn arn(self, directory: &Directory) -> String {
+        match self {
+            // Gateways of all releases match this spelling.
+            Self::User(user) if user.kind() == UserKind::Standalone => {
+                let (tenant, name) = split_tenant(&user.entity.name);
+                format!("arn:aws:iam::{tenant}:user/{name}")
+            }
+            Self::User(user) => directory.arn(user),
+            Self::Role(role) => directory.arn(role),
+        }
+    }
+
+    pub(super) fn identity(
+        self,
+        context: &Context,
+        directory: &Directory,
+    ) -> Result<Identity, PageError> {
+        let service = &context.services().identities;
+        Ok(match self {
+            Self::User(user) => service.user_identity(directory, user)?,
+            Self::Role(role) => service.role_identity(directory, role)?,
+        })
+    }
+
+    /// Returns the documents of the identity policies, also those of groups, and of the boundary.
+    pub(super) fn policies(self, directory: &Directory) -> Vec<String> {
+        let (own, groups) = match self {
+            Self::User(user) => (&user.permissions, user.groups.as_slice()),
+            Self::Role(role) => (&role.permissions, [].as_slice()),
+        };
+        let groups = groups.iter().filter_map(|id| directory.get::<Group>(id));
+        let mut documents = Vec::new();
+        for permissions in groups.map(|group| &group.permissions).chain([own]) {
+            documents.extend(permissions.inline().into_values());
+            documents.extend(
+                permissions
+                    .attached
+                    .iter()
+                    .chain(&permissions.boundary)
+                    .filter_map(|id| {
+                        let policy = directory.get::<ManagedPolicy>(id)?;
+                        Some(policy.version(policy.default_version)?.document.clone())
+                    }),
+            );
+        }
+        documents
+    }
+}
+
+impl Visibility {
+    pub(super) async fn of(context: &Context, directory: &Directory) -> Result<Self, PageError> {
+        let account = context.identity()?.account().as_str();
+        let [users, roles] = ["user", "role"].map(|kind| {
+            format!(
+                "arn:aws:iam::{}:{kind}/",
+                directory.printed_account(account)
+            )
+        });
+        Ok(Self {
+            is_operator: context.is_operator(),
+            account: account.to_owned(),
+            lists_users: context.may("iam:ListUsers", Resource::Arn(&users)).await,
+            lists_roles: context.may("iam:ListRoles", Resource::Arn(&roles)).await,
+        })
+    }
+
+    pub(super) fn includes(&self, principal: Principal<'_>) -> bool {
+        let lists_kind = match principal {
+            Principal::User(_) => self.lists_users,
+            Principal::Role(_) => self.lists_roles,
+        };
+        self.is_operator || (lists_kind && principal.entity().account == self.account)
+    }
+}

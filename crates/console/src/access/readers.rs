@@ -1,0 +1,290 @@
+//! The principals that can read objects of a bucket now.
+//!
+//! The gateway's decision function gives every answer. The text of the policies only selects the keys that are
+//! tried: each pattern of a resource serves as a key, because it matches itself.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use askama::Template;
+use cairn_gateway::BucketRights;
+use cairn_iam::authorization::{AllowReason, Decision};
+use cairn_iam::context::Context as Conditions;
+use cairn_iam::{Action, Identity};
+use cairn_identity::DEFAULT_ACCOUNT;
+use cairn_runtime::timer_now;
+use cairn_types::name::{BucketName, ObjectKey};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::policy::{statements, unescape};
+use super::principals::{Principal, Visibility};
+use crate::settings::json::texts;
+use crate::settings::sections::all_of;
+use crate::settings::store::Stored;
+use crate::{Context, PageError, text};
+
+/// Time after which the search ends with an incomplete list.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+const ROWS_MAX: usize = 200;
+
+/// Maximum number of patterns for one principal.
+const PATTERNS_MAX: usize = 1000;
+
+/// Key that stands for the keys that no policy mentions.
+const ANY_KEY: &str = "*";
+
+#[derive(Template)]
+#[template(path = "access/readers.html")]
+pub(super) struct Readers {
+    rows: Vec<Reader>,
+    /// Whether there are further readers, whose names the person may not list.
+    has_unnamed: bool,
+    is_incomplete: bool,
+    has_acls: bool,
+}
+
+struct Reader {
+    name: String,
+    objects: String,
+    reasons: BTreeSet<&'static str>,
+}
+
+/// Results for the tried keys of one principal.
+#[derive(Default)]
+struct Reach {
+    allowed: BTreeSet<String>,
+    denied: BTreeSet<String>,
+    reasons: BTreeSet<&'static str>,
+}
+
+struct Search<'a> {
+    rights: &'a BucketRights,
+    /// Patterns in the bucket policy, and `ANY_KEY`.
+    patterns: BTreeSet<String>,
+    deadline: Instant,
+}
+
+impl Readers {
+    pub(super) async fn find(context: &Context, policy: &Stored) -> Result<Self, PageError> {
+        let service = &context.services().identities;
+        let directory = service.current().await?;
+        let rights = context.bucket_rights(&policy.bucket).await?;
+        let visibility = Visibility::of(context, &directory).await?;
+        // The names in the policy and that of the owner are no secret to a reader of the policy.
+        let known: BTreeSet<&str> = named_in(&policy.document)
+            .iter()
+            .filter_map(|name| Principal::find(&directory, DEFAULT_ACCOUNT, name))
+            .chain(
+                directory
+                    .stored_user(rights.iam_facts().owner)
+                    .map(Principal::User),
+            )
+            .map(|principal| principal.entity().id.as_str())
+            .collect();
+        let mut principals = Principal::all(&directory);
+        principals.sort_by_key(|principal| !known.contains(principal.entity().id.as_str()));
+
+        let mut patterns = key_patterns(&policy.document, &policy.bucket);
+        patterns.insert(ANY_KEY.to_owned());
+        let search = Search {
+            rights: &rights,
+            patterns,
+            deadline: timer_now() + SEARCH_TIMEOUT,
+        };
+        let mut readers = Self {
+            rows: Vec::new(),
+            has_unnamed: false,
+            is_incomplete: true,
+            has_acls: rights.iam_facts().ownership.has_acls(),
+        };
+        let public = search.reach(None, "", &[]).await;
+        let root = search
+            .reach(Some(&service.config().root.identity), "", &[])
+            .await;
+        let (Some(public), Some(root)) = (public, root) else {
+            return Ok(readers);
+        };
+        readers
+            .rows
+            .extend(public.reader(text::readers::everybody()));
+        readers.rows.extend(root.reader(text::readers::root()));
+        for principal in principals {
+            let entity = principal.entity();
+            let Ok(identity) = principal.identity(context, &directory) else {
+                return Ok(readers);
+            };
+            let reach = search
+                .reach(
+                    Some(&identity),
+                    &entity.name,
+                    &principal.policies(&directory),
+                )
+                .await;
+            let Some(reach) = reach.filter(|_| readers.rows.len() < ROWS_MAX) else {
+                return Ok(readers);
+            };
+            let is_known = known.contains(entity.id.as_str());
+            let exceeds_public = !reach.allowed.is_subset(&public.allowed);
+            if is_known || (exceeds_public && visibility.includes(principal)) {
+                readers.rows.extend(reach.reader(&principal.label()));
+            } else {
+                readers.has_unnamed |= exceeds_public;
+            }
+        }
+        readers.is_incomplete = false;
+        Ok(readers)
+    }
+}
+
+impl Search<'_> {
+    /// Tries the patterns of the bucket policy and of `policies`. Returns `None` at a limit.
+    async fn reach(
+        &self,
+        identity: Option<&Identity>,
+        name: &str,
+        policies: &[String],
+    ) -> Option<Reach> {
+        let mut patterns = self.patterns.clone();
+        for policy in policies {
+            patterns.extend(key_patterns(
+                &policy.parse().unwrap_or_default(),
+                &self.rights.entry().name,
+            ));
+        }
+        if patterns.len() > PATTERNS_MAX {
+            return None;
+        }
+        let mut reach = Reach::default();
+        for pattern in patterns {
+            tokio::task::yield_now().await;
+            if timer_now() > self.deadline {
+                return None;
+            }
+            for key in keys_for(&pattern, identity, name) {
+                match decide_read(self.rights, identity, &key) {
+                    Some(Decision::Allow(reason)) => {
+                        reach.reasons.insert(reason_in_words(&reason));
+                        reach.allowed.insert(key);
+                    }
+                    Some(Decision::Deny(_)) => reach.denied.extend([key]),
+                    None => {}
+                }
+            }
+        }
+        Some(reach)
+    }
+}
+
+impl Reach {
+    /// Returns `None` if no key is readable.
+    fn reader(&self, name: &str) -> Option<Reader> {
+        // A key is worth a mention if its result differs from that of the narrowest prefix around it.
+        let is_within_allowed = |key: &&String| {
+            let around = self.allowed.iter().chain(&self.denied).filter(|other| {
+                other != key
+                    && other
+                        .strip_suffix('*')
+                        .is_some_and(|prefix| key.starts_with(prefix))
+            });
+            around
+                .max_by_key(|other| other.len())
+                .is_some_and(|other| self.allowed.contains(other))
+        };
+        let allowed = self.allowed.iter().filter(|key| !is_within_allowed(key));
+        let allowed = all_of(allowed.map(|key| {
+            if key == ANY_KEY {
+                text::settings::all_objects()
+            } else {
+                key
+            }
+        }));
+        let exceptions = all_of(self.denied.iter().filter(is_within_allowed));
+        (!self.allowed.is_empty()).then(|| Reader {
+            name: name.to_owned(),
+            objects: if exceptions.is_empty() {
+                allowed
+            } else {
+                text::readers::except(allowed, exceptions)
+            },
+            reasons: self.reasons.clone(),
+        })
+    }
+}
+
+/// Decides a download. Returns `None` if no object can have the key.
+pub(super) fn decide_read(
+    rights: &BucketRights,
+    identity: Option<&Identity>,
+    key: &str,
+) -> Option<Decision> {
+    let key = ObjectKey::parse(key).ok()?;
+    Some(rights.decide(
+        identity,
+        Action::new("s3:GetObject"),
+        Some(&key),
+        &Conditions::new(),
+    ))
+}
+
+/// Returns keys that a pattern can match. The variables of a standalone user depend on the kind of the policy, so
+/// both values are tried.
+fn keys_for(pattern: &str, identity: Option<&Identity>, name: &str) -> BTreeSet<String> {
+    let Some(identity) = identity else {
+        return [unescape(pattern)].into();
+    };
+    let values = [
+        (name, identity.user_id()),
+        (&identity.display_name, identity.id.as_str()),
+    ];
+    let key = |(name, id)| {
+        unescape(
+            &pattern
+                .replace("${aws:username}", name)
+                .replace("${aws:userid}", id),
+        )
+    };
+    values.map(key).into()
+}
+
+/// Returns the keys in those resources of a policy that can be in the bucket.
+fn key_patterns(policy: &Value, bucket: &BucketName) -> BTreeSet<String> {
+    let resources = statements(policy).iter().flat_map(|statement| {
+        [
+            texts(statement, "/Resource"),
+            texts(statement, "/NotResource"),
+        ]
+        .concat()
+    });
+    let key_of = |arn: String| {
+        let path = arn.splitn(6, ':').last()?;
+        let (name, key) = path
+            .split_once('/')
+            .or_else(|| Some((path, path.get(path.find('*')?..)?)))?;
+        (name == bucket.as_str() || name.contains(['*', '?', '$'])).then(|| key.to_owned())
+    };
+    resources.filter_map(key_of).collect()
+}
+
+/// Returns the ARNs and canonical ids of a policy's principals.
+fn named_in(policy: &Value) -> Vec<String> {
+    let names = |statement| {
+        [
+            texts(statement, "/Principal/AWS"),
+            texts(statement, "/Principal/CanonicalUser"),
+        ]
+        .concat()
+    };
+    statements(policy).iter().flat_map(names).collect()
+}
+
+const fn reason_in_words(reason: &AllowReason) -> &'static str {
+    match reason {
+        AllowReason::ClusterRoot => text::readers::by_root(),
+        AllowReason::Owner => text::readers::by_ownership(),
+        AllowReason::BucketPolicy(_) => text::access::policy(),
+        AllowReason::Acl(_) => text::readers::by_acl(),
+        _ => text::readers::by_identity_policy(),
+    }
+}

@@ -1,0 +1,106 @@
+//! The part of a page that shows one setting and proposes changes to it.
+
+use askama::Template;
+
+use super::change::Review;
+use super::form::{FilledField, Input};
+use super::json;
+use super::sections::{NEW_RULE, Section, Sentence, events};
+use super::store::Stored;
+use crate::{Context, Link, text};
+
+#[derive(Template)]
+#[template(path = "settings/editor.html")]
+pub(crate) struct Editor<'a> {
+    context: &'a Context,
+    section: &'static Section,
+    link: Link,
+    /// Fingerprint of the stored document.
+    base: String,
+    may_change: bool,
+    sentences: Vec<Sentence>,
+    /// Whether each of `sentences` stands for a rule that the person may edit or remove.
+    offers_rules: bool,
+    /// Fields of the open form; empty if none is open.
+    rows: Vec<Vec<FilledField>>,
+    receivers: Vec<String>,
+    document: String,
+    /// Whether `document` comes from the request, and is not saved.
+    is_document_typed: bool,
+    review: Option<Review>,
+}
+
+impl<'a> Editor<'a> {
+    pub(crate) async fn new(
+        context: &'a Context,
+        section: &'static Section,
+        stored: &Stored,
+        review: Option<Review>,
+    ) -> Self {
+        let may_change = section.store.may_change(context, &stored.bucket).await;
+        let step = context.field("step");
+        let rule = section
+            .rule(&stored.document, context.query("rule"))
+            .filter(|_| may_change);
+        let mut rows = rule
+            .map(|(_, rule)| section.form.fill(rule))
+            .unwrap_or_default();
+        if step == "form" {
+            for filled in rows.iter_mut().flatten() {
+                filled.values = context
+                    .fields(filled.field.pointer)
+                    .into_iter()
+                    .map(str::to_owned)
+                    .collect();
+            }
+        }
+        let has_receiver = rows
+            .iter()
+            .flatten()
+            .any(|filled| matches!(filled.field.input, Input::Receiver));
+        let receivers = if has_receiver {
+            events::receivers(context).await
+        } else {
+            Vec::new()
+        };
+        let is_document_typed = may_change && matches!(step, "document" | "save");
+        let sentences = section.sentences(&stored.document);
+        let has_rules = section.rules.is_some() && !stored.document.is_null();
+        let may_remove =
+            sentences.len() > 1 || section.store.may_remove(context, &stored.bucket).await;
+        Self {
+            context,
+            section,
+            link: section.link(&stored.bucket),
+            base: stored.fingerprint(),
+            may_change,
+            sentences,
+            offers_rules: has_rules && may_change && may_remove,
+            rows,
+            receivers,
+            document: if is_document_typed {
+                context.field("document").to_owned()
+            } else {
+                json::pretty(&stored.document)
+            },
+            is_document_typed,
+            review,
+        }
+    }
+
+    fn rule_link(&self, rule: impl std::fmt::Display) -> Link {
+        self.link.clone().with("rule", rule)
+    }
+
+    /// Returns `None` unless the person can add and edit rules in a form.
+    fn add_label(&self) -> Option<&'static str> {
+        self.section.rules.as_ref()?.add.filter(|_| self.may_change)
+    }
+
+    fn form_title(&self) -> &'static str {
+        let is_new = self.context.query("rule") == NEW_RULE;
+        self.add_label()
+            .filter(|_| is_new)
+            .unwrap_or(text::settings::edit())
+    }
+}

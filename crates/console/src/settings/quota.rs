@@ -1,0 +1,88 @@
+//! The quota of a bucket as a document.
+
+use std::num::NonZeroU32;
+
+use cairn_admin::buckets::{Bucket, Limit, QuotaEdit};
+use cairn_admin::console::api::EDIT_QUOTA;
+use cairn_types::settings::Quota;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::store::Stored;
+use crate::{Command, Context, PageError, text};
+
+/// Typed limits. A misspelled name is an error, because it would remove its limit.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TypedLimits {
+    bytes: Option<u64>,
+    objects: Option<u64>,
+    requests_per_second: Option<NonZeroU32>,
+}
+
+/// Returns the limits that are set; `null` if there are none.
+pub(super) fn document(quota: Quota) -> Value {
+    let mut document = json!({
+        "bytes": quota.bytes,
+        "objects": quota.objects,
+        "requests_per_second": quota.requests_per_second,
+    });
+    super::json::prune(&mut document);
+    document
+}
+
+pub(super) fn check(typed: &Value) -> Result<Value, PageError> {
+    parse(typed).map(document)
+}
+
+/// Sends only the limits that differ from `stored`, so that concurrent changes of the others stay.
+pub(super) async fn save(
+    context: &Context,
+    stored: &Stored,
+    document: &Value,
+) -> Result<Command, PageError> {
+    let (before, after) = (parse(&stored.document)?, parse(document)?);
+    let edit = QuotaEdit {
+        bucket: stored.bucket.to_string(),
+        bytes: changed(before.bytes, after.bytes),
+        objects: changed(before.objects, after.objects),
+        requests_per_second: changed(before.requests_per_second, after.requests_per_second),
+    };
+    context.admin::<Bucket>(EDIT_QUOTA, &edit).await?;
+    let command = Command::admin("bucket quota").arg(&stored.bucket);
+    let command = with_limit(command, "--bytes", edit.bytes);
+    let command = with_limit(command, "--objects", edit.objects);
+    Ok(with_limit(
+        command,
+        "--requests-per-second",
+        edit.requests_per_second,
+    ))
+}
+
+fn parse(document: &Value) -> Result<Quota, PageError> {
+    let limits = Option::<TypedLimits>::deserialize(document);
+    let limits = limits
+        .map_err(|error| PageError::invalid(text::quota::invalid(error)))?
+        .unwrap_or_default();
+    Ok(Quota {
+        bytes: limits.bytes,
+        objects: limits.objects,
+        requests_per_second: limits.requests_per_second,
+    })
+}
+
+fn changed<T: Copy + PartialEq>(before: Option<T>, after: Option<T>) -> Option<Limit<T>> {
+    (before != after).then_some(Limit { max: after })
+}
+
+fn with_limit(
+    command: Command,
+    option: &str,
+    limit: Option<Limit<impl std::fmt::Display>>,
+) -> Command {
+    match limit {
+        Some(Limit { max: Some(max) }) => command.option(option, max),
+        Some(Limit { max: None }) => command.option(option, "none"),
+        None => command,
+    }
+}

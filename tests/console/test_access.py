@@ -1,0 +1,175 @@
+"""Giving access, the policy editor, and the list of a bucket's readers."""
+
+import json
+from typing import Any
+from urllib.parse import quote
+
+import pytest
+from botocore.exceptions import ClientError
+from browsing import Browsers, check_page, notice, press, refusal, shown_command, sign_in
+from editing import fill, propose, review, save
+from playwright.sync_api import Locator, Page, expect
+from servers import DevServer, unique
+
+SUBMIT_AT_ONCE = """(button, prefixes) => Promise.all(prefixes.map(async (prefix) => {
+    const body = new URLSearchParams(new FormData(button.form));
+    body.set("prefix", prefix);
+    return (await fetch(button.form.action, {method: "POST", body})).status;
+}))"""
+
+
+def reading(path: str, **members: Any) -> dict[str, Any]:
+    return {"Effect": "Allow", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{path}", **members}
+
+
+def policy_of(*statements: dict[str, Any]) -> str:
+    return json.dumps({"Version": "2012-10-17", "Statement": statements})
+
+
+def stored_statements(s3: Any, bucket: str) -> list[dict[str, Any]]:
+    return json.loads(s3.get_bucket_policy(Bucket=bucket)["Policy"])["Statement"]
+
+
+def readable_by(page: Page, name: str) -> Locator:
+    rows = page.get_by_role("table", name="Who can read now").get_by_role("row")
+    return rows.filter(has=page.get_by_role("cell", name=name, exact=True)).get_by_role("cell").nth(1)
+
+
+def assert_denied(call: Any, **arguments: str) -> None:
+    with pytest.raises(ClientError, match="AccessDenied"):
+        call(**arguments)
+
+
+def test_colleague_gets_a_prefix_in_three_clicks(
+    page: Page, browsers: Browsers, server: DevServer, s3: Any, bucket: str
+) -> None:
+    colleague = server.user(unique("anna"))
+    for key in ("reports/q3.txt", "salaries/all.txt"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"figures")
+    page.goto(f"objects?bucket={bucket}&prefix=reports/")
+
+    page.get_by_role("link", name="Give access", exact=True).click()
+    page.get_by_role("radio", name=colleague.name).click()
+    press(page, "Save")
+
+    expect(
+        page.get_by_text(f"Lets the user {colleague.name} read objects under s3://{bucket}/reports/.")
+    ).to_be_visible()
+    expect(page.get_by_text("still cannot read")).to_have_count(0)
+    client = server.client("s3", colleague)
+    assert client.get_object(Bucket=bucket, Key="reports/q3.txt")["Body"].read() == b"figures"
+    assert_denied(client.get_object, Bucket=bucket, Key="salaries/all.txt")
+    assert_denied(client.list_objects_v2, Bucket=bucket)
+    assert_denied(client.put_object, Bucket=bucket, Key="reports/new")
+    theirs = browsers.open(server)
+    theirs.goto(page.get_by_role("region", name="Link to send").get_by_role("code").inner_text())
+    sign_in(theirs, colleague)
+    expect(theirs.get_by_role("link", name="q3.txt", exact=True)).to_be_visible()
+
+
+@pytest.mark.full
+def test_wildcards_in_a_prefix_open_nothing_else(page: Page, server: DevServer, s3: Any, bucket: str) -> None:
+    person, prefix = server.iam_user(), "*?${aws:username}'\n<b>/"
+    page.goto(f"give-access?bucket={bucket}&prefix={quote(prefix)}")
+    fill(page, {"Name or ARN": person.arn, "Read and write": True})
+    press(page, "Save")
+    saved = stored_statements(s3, bucket)
+    s3.delete_bucket_policy(Bucket=bucket)
+    server.shell(shown_command(page))
+    assert stored_statements(s3, bucket) == saved
+    client = server.client("s3", person)
+    client.put_object(Bucket=bucket, Key=f"{prefix}new")
+    assert client.list_objects_v2(Bucket=bucket, Prefix=prefix)["KeyCount"] == 1
+    for special in ("*", "?"):
+        assert_denied(client.put_object, Bucket=bucket, Key=prefix.replace(special, "x"))
+        assert_denied(client.list_objects_v2, Bucket=bucket, Prefix=prefix.replace(special, "x"))
+    check_page(page)
+
+
+def test_concurrent_grants_are_stored_or_refused(page: Page, server: DevServer, s3: Any, bucket: str) -> None:
+    page.goto(f"give-access?bucket={bucket}")
+    fill(page, {"Name or ARN": server.iam_user().name})
+    prefixes = [f"{number}/" for number in range(12)]
+    statuses = page.get_by_role("button", name="Save").evaluate(SUBMIT_AT_ONCE, prefixes)
+    assert set(statuses) <= {200, 409}
+    accepted = [prefix for prefix, status in zip(prefixes, statuses, strict=True) if status == 200]
+    granted = {one["Resource"] for one in stored_statements(s3, bucket) if one["Action"] == "s3:GetObject"}
+    assert granted == {f"arn:aws:s3:::{bucket}/{prefix}*" for prefix in accepted}
+
+
+@pytest.mark.full
+def test_grant_that_a_denial_overrides_is_reported(page: Page, server: DevServer, bucket: str) -> None:
+    person = server.iam_user([reading("*", Effect="Deny")])
+    page.goto(f"give-access?bucket={bucket}")
+    fill(page, {"Name or ARN": "nobody-here"})
+    press(page, "Save")
+    expect(refusal(page)).to_contain_text("no user or role “nobody-here”")
+    fill(page, {"Name or ARN": person.name})
+    press(page, "Save")
+    expect(notice(page)).to_contain_text(person.name)
+    expect(page.get_by_text("still cannot read")).to_be_visible()
+
+
+def test_readers_follow_from_all_policies(page: Page, server: DevServer, s3: Any, bucket: str) -> None:
+    named, stranger = server.iam_user(), server.iam_user()
+    at_home = server.iam_user([reading(f"{bucket}/home/${{aws:username}}/*")])
+    grant = reading(f"{bucket}/*", Principal={"AWS": named.arn})
+    s3.put_bucket_policy(
+        Bucket=bucket, Policy=policy_of(grant, reading(f"{bucket}/secret/*", Effect="Deny", Principal="*"))
+    )
+    page.goto(f"access?bucket={bucket}")
+    expect(readable_by(page, named.name)).to_have_text("All objects, except secret/*")
+    expect(readable_by(page, at_home.name)).to_have_text(f"home/{at_home.name}/*")
+    expect(readable_by(page, stranger.name)).to_have_count(0)
+    expect(readable_by(page, "Everybody, without signing in")).to_have_count(0)
+
+
+@pytest.mark.full
+def test_owner_learns_no_names_without_the_right_to_list_users(browsers: Browsers, server: DevServer) -> None:
+    owner, bucket = server.user(), unique("bucket")
+    server.client("s3", owner).create_bucket(Bucket=bucket)
+    reader = server.iam_user([reading(f"{bucket}/*")])
+    page = browsers.open(server, owner)
+    page.goto(f"access?bucket={bucket}")
+    expect(readable_by(page, owner.name)).to_have_text("All objects")
+    expect(page.get_by_text("Further users or roles can read")).to_be_visible()
+    assert reader.name not in page.content()
+    page.goto(f"give-access?bucket={bucket}")
+    expect(page.get_by_label("Name or ARN")).to_be_visible()
+    assert reader.name not in page.content()
+
+
+def test_public_access_needs_a_review_and_can_be_removed(page: Page, s3: Any, bucket: str) -> None:
+    page.goto(f"give-access?bucket={bucket}&prefix=site/")
+    press(page, "Let everybody read…")
+    expect(review(page)).to_contain_text("This policy is public")
+    with pytest.raises(ClientError, match="NoSuchBucketPolicy"):
+        stored_statements(s3, bucket)
+    save(page)
+    expect(readable_by(page, "Everybody, without signing in")).to_have_text("site/*")
+    press(page, "Remove")
+    assert stored_statements(s3, bucket) == [reading(f"{bucket}/site/*", Principal="*")]
+    save(page)
+    with pytest.raises(ClientError, match="NoSuchBucketPolicy"):
+        stored_statements(s3, bucket)
+
+
+@pytest.mark.full
+def test_editor_explains_or_refuses_a_policy(page: Page, s3: Any, bucket: str) -> None:
+    s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={"BlockPublicPolicy": True})
+    public = reading(f"{bucket}/*", Principal="*")
+    page.goto(f"access?bucket={bucket}")
+    for typed, message in [
+        (policy_of(public), "refuses public policies"),
+        (policy_of(public | {"Principal": {"AWS": "arn:aws:iam:::user/nobody-here"}}), "nobody-here"),
+        (policy_of(public | {"Condition": {"IpAddress": {"aws:SourceIps": "10.0.0.0/8"}}}), "SourceIps"),
+        (policy_of(public).replace('"Allow"', '"Allow", "Effect": "Deny"'), "invalid Json"),
+    ]:
+        propose(page, typed)
+        expect(refusal(page)).to_contain_text(message, ignore_case=True)
+    limited = public | {"Condition": {"IpAddress": {"aws:SourceIp": "10.0.0.0/8"}}}
+    propose(page, policy_of(limited))
+    expect(review(page)).to_contain_text(f"read objects under s3://{bucket}/ if the client's address is in 10.0.0.0/8.")
+    check_page(page)
+    save(page)
+    assert stored_statements(s3, bucket) == [limited]
