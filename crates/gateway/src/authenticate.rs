@@ -84,19 +84,48 @@ impl Gateway {
         note::access_key(access_key);
         let verified = verify(Some(signer.credential.clone()))?;
         note::caller(&verified);
-        if signer.federation().is_some() {
-            // Boxed, so that a call of the provider does not enlarge the future of every request.
-            let confirmed = Box::pin(self.identities.api.confirm_session(&signer)).await;
-            confirmed.map_err(|error| match error {
-                SessionCheckError::Ended => Code::InvalidToken.into(),
-                SessionCheckError::Unavailable => {
-                    let cause = "the directory cannot confirm the user of a session";
-                    ApiError::unavailable(UnavailableReason::IdentityProvider, &cause)
-                }
-            })?;
+        if !self.is_confirmed(&signer).await? {
+            return Err(Code::InvalidToken.into());
         }
         self.identities.service.record_use(&signer, service);
         self.charge_account(verified.identity()).await?;
         Ok((verified, Some(signer)))
+    }
+
+    /// Looks up an access key with its session token. Returns `None` if requests signed with them are rejected.
+    ///
+    /// # Errors
+    /// The identities are unavailable.
+    pub async fn signer(
+        &self,
+        access_key: &str,
+        token: Option<&str>,
+    ) -> Result<Option<Arc<Signer>>, ApiError> {
+        match self.identities.service.signer(access_key, token).await {
+            Ok(signer) => Ok(self.is_confirmed(&signer).await?.then_some(signer)),
+            Err(
+                LookupError::UnknownKey | LookupError::InvalidToken | LookupError::ExpiredToken,
+            ) => Ok(None),
+            Err(LookupError::Failed(error)) => Err(error.into()),
+        }
+    }
+
+    /// Returns `false` if the signer is a session whose identity provider no longer admits its user.
+    async fn is_confirmed(&self, signer: &Signer) -> Result<bool, ApiError> {
+        if signer.federation().is_none() {
+            return Ok(true);
+        }
+        // Boxed, so that a call of the provider does not enlarge the future of every request.
+        match Box::pin(self.identities.api.confirm_session(signer)).await {
+            Ok(()) => Ok(true),
+            Err(SessionCheckError::Ended) => Ok(false),
+            Err(SessionCheckError::Unavailable) => {
+                let cause = "the directory cannot confirm the user of a session";
+                Err(ApiError::unavailable(
+                    UnavailableReason::IdentityProvider,
+                    &cause,
+                ))
+            }
+        }
     }
 }

@@ -16,6 +16,7 @@ pub(crate) mod context;
 mod denial;
 mod explain;
 mod permission_check;
+mod rights;
 mod upload_conditions;
 
 use std::sync::Arc;
@@ -46,6 +47,7 @@ pub(crate) use bucket_access::{BucketAccess, SettingsRetries, upload_key};
 pub(crate) use caller::RequestCaller;
 pub use explain::explain;
 pub(crate) use permission_check::PermissionCheck;
+pub use rights::BucketRights;
 pub(crate) use upload_conditions::completed_version;
 
 /// Object ownership that applies if a bucket has no ownership controls. New buckets in the AWS dialect do not

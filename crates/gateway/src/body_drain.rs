@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use cairn_runtime::Tasks;
 use http_body::{Body, Frame, SizeHint};
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, Either, Full};
 use hyper::body::Incoming;
 
 use crate::listen::{DRAIN_IDLE_TIMEOUT, DRAIN_LEN_MAX, DRAIN_TIMEOUT};
@@ -19,8 +19,7 @@ use crate::listen::{DRAIN_IDLE_TIMEOUT, DRAIN_LEN_MAX, DRAIN_TIMEOUT};
 /// Request body that, when dropped, starts a background task to read and discard any remaining bytes.
 #[derive(Debug)]
 pub(crate) struct DrainedBody {
-    /// Wrapped body; `None` once `drop` has taken it.
-    body: Option<Incoming>,
+    body: Either<Incoming, Full<Bytes>>,
     /// Spawner for the draining task; `None` if the connection drains the body itself.
     tasks: Option<Tasks>,
 }
@@ -29,7 +28,7 @@ impl DrainedBody {
     /// Creates a body that is drained in the background (HTTP/2).
     pub(crate) const fn new(body: Incoming, tasks: Tasks) -> Self {
         Self {
-            body: Some(body),
+            body: Either::Left(body),
             tasks: Some(tasks),
         }
     }
@@ -37,15 +36,15 @@ impl DrainedBody {
     /// Creates a body for HTTP/1.1. It is not drained here, because the connection does that.
     pub(crate) const fn without_drain(body: Incoming) -> Self {
         Self {
-            body: Some(body),
+            body: Either::Left(body),
             tasks: None,
         }
     }
 
-    #[cfg(test)]
-    pub(crate) const fn empty() -> Self {
+    /// Creates a body that has no connection.
+    pub(crate) fn buffered(bytes: Bytes) -> Self {
         Self {
-            body: None,
+            body: Either::Right(Full::new(bytes)),
             tasks: None,
         }
     }
@@ -53,10 +52,10 @@ impl DrainedBody {
 
 impl Drop for DrainedBody {
     fn drop(&mut self) {
-        let Some((body, tasks)) = self.body.take().zip(self.tasks.take()) else {
-            return;
-        };
-        if !body.is_end_stream() {
+        let body = std::mem::replace(&mut self.body, Either::Right(Full::default()));
+        if let (Either::Left(body), Some(tasks)) = (body, &self.tasks)
+            && !body.is_end_stream()
+        {
             tasks.spawn_until_done("drain request body", drain(body));
         }
     }
@@ -81,25 +80,20 @@ async fn drain(mut body: Incoming) {
 
 impl Body for DrainedBody {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = Box<dyn std::error::Error + Send + Sync>;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        match &mut self.body {
-            Some(body) => Pin::new(body).poll_frame(cx),
-            None => Poll::Ready(None),
-        }
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        Pin::new(&mut self.body).poll_frame(cx)
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.as_ref().is_none_or(Body::is_end_stream)
+        self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body
-            .as_ref()
-            .map_or_else(SizeHint::default, Body::size_hint)
+        self.body.size_hint()
     }
 }

@@ -1,5 +1,7 @@
 //! Cross-origin resource sharing (CORS): applies a bucket's CORS rules to requests from web pages.
 
+pub(crate) mod console;
+
 use cairn_s3::code::Code;
 use cairn_s3::cors::{Rules, actual, preflight};
 use cairn_s3::output;
@@ -27,6 +29,9 @@ impl Gateway {
         route: &Route,
         engine: &RequestEngine,
     ) -> Result<Response<ResponseBody>, ApiError> {
+        if let Some(headers) = self.console_cors_headers(parts) {
+            return Ok(output::preflight(headers).map(ResponseBody::full));
+        }
         let (bucket, resource_type) = match &route.target {
             RequestTarget::Service => return Err(Code::MethodNotAllowed.into()),
             RequestTarget::Bucket(bucket) => (bucket, "BUCKET"),
@@ -58,10 +63,14 @@ impl Gateway {
         response: &mut Response<ResponseBody>,
     ) {
         let is_cross_origin = parts.headers.contains_key(header::ORIGIN);
-        if !is_cross_origin
-            || parts.method == Method::OPTIONS
-            || response.status().is_server_error()
-        {
+        if !is_cross_origin || parts.method == Method::OPTIONS {
+            return;
+        }
+        if let Some(headers) = self.console_cors_headers(parts) {
+            response.headers_mut().extend(headers);
+            return;
+        }
+        if response.status().is_server_error() {
             return;
         }
         let Ok(route) = self.addressing.route(parts) else {

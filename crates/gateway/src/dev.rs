@@ -19,6 +19,7 @@ use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::RequestCaller;
 use crate::faults::{Disconnect, Fault, Faults};
+use crate::local_call::is_local;
 use crate::pipeline::EFFECT_HEADER;
 use crate::request_body::RequestBody;
 use crate::request_engine::RequestEngine;
@@ -88,7 +89,7 @@ impl DevOptions {
 impl<'a> DevEndpoint<'a> {
     /// Returns the endpoint that a request addresses, or `None` for an S3 request.
     pub(crate) async fn of(gateway: &'a Gateway, parts: &Parts) -> Option<Self> {
-        let options = gateway.config.dev.as_ref()?;
+        let options = gateway.config.dev.as_ref().filter(|_| !is_local(parts))?;
         if controls::is_requested(gateway, parts) {
             return Some(Self::Controls(&options.controls));
         }
@@ -123,6 +124,7 @@ impl DevRequest {
     pub(crate) async fn prepare(
         &mut self,
         gateway: &Gateway,
+        parts: &Parts,
         (operation, route): (Operation, &Route),
         caller: &RequestCaller,
         engine: &RequestEngine,
@@ -136,7 +138,8 @@ impl DevRequest {
             fault.before_operation().await?;
             engine.restart_deadline();
         }
-        if options.creates_missing_buckets {
+        // Opening a page of the console must not create a bucket.
+        if options.creates_missing_buckets && !is_local(parts) {
             let creation = missing_bucket::create(gateway, route, caller, engine);
             self.has_created_bucket = Box::pin(creation).await?;
         }

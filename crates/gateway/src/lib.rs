@@ -6,6 +6,7 @@
 //! request.
 //!
 //! `active_storage` is a second API, which computes on the arrays in objects. `query_api` serves IAM and STS.
+//! `local_call` serves the console, on behalf of a `browser`.
 //!
 //! `dev` and `faults` contain the features that only `cairn dev` has.
 
@@ -15,6 +16,7 @@ mod api_error;
 mod authenticate;
 mod authorize;
 mod body_drain;
+mod browser;
 mod bucket_headers;
 mod cold_tier;
 mod copy_body;
@@ -31,6 +33,7 @@ mod identities;
 mod in_process;
 mod lifecycle_headers;
 pub mod listen;
+mod local_call;
 mod lookahead;
 mod ops;
 mod origin;
@@ -62,7 +65,7 @@ use cairn_engine::budget::Budget;
 use cairn_events::Notifier;
 use cairn_keys::Keys;
 use cairn_lifecycle::Day;
-use cairn_logging::{AccessLogConfig, AccessLogs, AuditLog};
+use cairn_logging::{AccessLogConfig, AccessLogs, AuditLog, RecentFailures};
 use cairn_quota::RateLimiter;
 use cairn_replication::Remotes;
 use cairn_runtime::metrics::{Counter, Gauge};
@@ -77,10 +80,14 @@ use tokio::time::Instant;
 pub use active_storage::{ActiveStorageConfig, Endpoint};
 pub use api_error::{ApiError, UnavailableReason};
 use authorize::Authorizer;
-pub use authorize::explain;
+pub use authorize::{BucketRights, explain};
 use body_drain::DrainedBody;
+pub use browser::Browser;
+pub use cors::console::{ConsoleOrigins, ORIGIN_PARAMETER};
 pub use dev::{ControlHandler, DevOptions, is_reserved_bucket_name};
 pub use identities::Identities;
+pub use local_call::{CallError, LOCAL_HOST};
+pub use ops::SettingMode;
 pub use proxies::TrustedProxies;
 use query_api::QueryAuthenticators;
 use request_body::{RequestBody, UnreadFlag};
@@ -118,6 +125,8 @@ pub struct GatewayConfig {
     pub lifecycle_day: Day,
     /// Settings of the active storage API.
     pub active_storage: ActiveStorageConfig,
+    /// Origins of the console's pages; `None` if the pages are off.
+    pub console: Option<ConsoleOrigins>,
     /// Features of `cairn dev`; `None` in a cluster.
     pub dev: Option<DevOptions>,
 }
@@ -203,6 +212,7 @@ impl Gateway {
                     &metrics,
                 ),
                 audit: AuditLog::default(),
+                failures: RecentFailures::default(),
                 clock: Arc::clone(&clock),
             }),
             authorizer: Authorizer::new(config.dialect, identities.service.clone(), limits.clone()),

@@ -91,6 +91,7 @@ use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
 use crate::response_body::ResponseBody;
 use crate::upload_body::UploadBody;
+pub use bucket_settings::SettingMode;
 
 /// Authorized request, with everything that an operation's handler needs to serve it.
 #[derive(Clone, Copy)]

@@ -32,6 +32,19 @@ impl Origin {
         }
     }
 
+    /// Returns the address of the peer, unless the peer is the client.
+    pub(crate) fn proxy(&self) -> Option<IpAddr> {
+        Some(self.peer.ip().to_canonical()).filter(|peer| self.client != Some(*peer))
+    }
+
+    /// Returns the TLS version of the client's connection, if it is known.
+    pub(crate) const fn tls_version(&self) -> Option<&'static str> {
+        match self.encryption {
+            Encryption::Plain => None,
+            Encryption::Tls(version) => version,
+        }
+    }
+
     /// Returns the client's address for the log, or `None` if the client is the peer.
     pub(crate) fn forwarded_client(&self) -> Option<String> {
         match self.client {

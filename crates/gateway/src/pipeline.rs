@@ -40,7 +40,7 @@ use crate::dev::{DevEndpoint, DevRequest};
 use crate::faults::Disconnect;
 use crate::header_case;
 use crate::listen::ListenerKind;
-use crate::ops::{self, OperationContext, post_object};
+use crate::ops::{self, OperationContext, SettingMode, post_object};
 use crate::origin::Origin;
 use crate::proxies::ConnectionSource;
 use crate::query_api::{QueryFailure, is_query_request, presumed_service};
@@ -162,6 +162,9 @@ impl Gateway {
         let mut route = self.route(parts).await?;
         let row = route.operation.row();
         note::route(&route);
+        if parts.extensions.get() == Some(&SettingMode::Check) {
+            note::setting_check();
+        }
         record.operation = row.name;
         Span::current().record("operation", display(row.name));
         if matches!(
@@ -196,7 +199,7 @@ impl Gateway {
         let caller = RequestCaller::new(&verified, parts, &route, self.environment(origin));
         let caller = caller.with_request(request_id, row.operation);
         let dev = &mut record.dev;
-        dev.prepare(self, (row.operation, &route), &caller, engine)
+        dev.prepare(self, parts, (row.operation, &route), &caller, engine)
             .await?;
         let authorized = self.authorizer.authorize(caller, parts, &route, engine);
         let authorized = authorized

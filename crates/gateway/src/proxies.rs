@@ -76,11 +76,24 @@ impl TrustedProxies {
         let is_proxy = origin.client.is_some_and(|client| self.contains(client));
         let forwards = is_proxy && header != Some(ProxyHeader::Local);
         ConnectionSource {
-            origin,
             proxies: forwards.then(|| self.clone()),
-            listener: ListenerKind::default(),
-            cipher_suite: None,
+            ..ConnectionSource::of_client(origin)
         }
+    }
+
+    /// Returns the source of a connection to a port that reads no PROXY header. A proxy that uses that protocol
+    /// may pass on forged `X-Forwarded-` headers, so its client is unknown.
+    pub(crate) fn source_without_header(
+        &self,
+        peer: SocketAddr,
+        encryption: Encryption,
+    ) -> ConnectionSource {
+        let unknown = ProxyHeader::Relayed {
+            client: None,
+            encryption: None,
+        };
+        let is_relayed = self.sends_header && self.contains(peer.ip());
+        self.connection_source(peer, is_relayed.then_some(unknown), encryption)
     }
 }
 
@@ -96,6 +109,16 @@ pub(crate) struct ConnectionSource {
 }
 
 impl ConnectionSource {
+    /// Describes a connection whose requests all have one origin, whatever their headers are.
+    pub(crate) fn of_client(origin: Origin) -> Self {
+        Self {
+            origin,
+            proxies: None,
+            listener: ListenerKind::default(),
+            cipher_suite: None,
+        }
+    }
+
     /// Records the listener that has accepted the connection.
     pub(crate) fn on_listener(self, listener: ListenerKind) -> Self {
         Self { listener, ..self }

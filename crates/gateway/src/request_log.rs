@@ -1,4 +1,4 @@
-//! Records requests for the access logs and the audit log.
+//! Records requests for the access logs, the audit log and the list of recent failures.
 //!
 //! Like a tracing span, the facts of a request are current while its future or its response body is polled. The
 //! steps of the request add to them through `note`. They are logged when the `Recording` is dropped, so a request
@@ -11,7 +11,7 @@ mod target;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_feed::Handler;
-use cairn_logging::{AccessLogConfig, AccessLogs, AuditLog, BucketLog};
+use cairn_logging::{AccessLogConfig, AccessLogs, AuditLog, BucketLog, RecentFailures};
 use cairn_runtime::{SharedClock, Tasks};
 use http::{Method, Request, Response};
 use http_body::Body;
@@ -33,6 +33,7 @@ tokio::task_local! {
 pub(crate) struct RequestLogs {
     pub(crate) access: Arc<AccessLogs>,
     pub(crate) audit: AuditLog,
+    pub(crate) failures: RecentFailures,
     pub(crate) clock: SharedClock,
 }
 
@@ -54,9 +55,15 @@ impl Gateway {
                 &self.metrics,
             ),
             audit,
+            failures: self.recent_failures(),
             clock: Arc::clone(&self.clock),
         });
         self
+    }
+
+    /// Returns the list to which the gateway adds its failed requests.
+    pub fn recent_failures(&self) -> RecentFailures {
+        self.logs.failures.clone()
     }
 
     /// Starts to append the lines of logged buckets to their feeds, and returns the handler for the consumers of
@@ -137,13 +144,16 @@ impl Drop for Recording {
     fn drop(&mut self) {
         let (logs, mut facts) = (&self.logs, self.facts());
         let (bucket, source) = (facts.logged_bucket(), facts.logged_copy_source());
-        if bucket.is_none() && source.is_none() && !logs.audit.is_on() {
+        if bucket.is_none() && source.is_none() && facts.failure.is_none() && !logs.audit.is_on() {
             return;
         }
         let Some(mut record) = facts.finish(logs.clock.monotonic()) else {
             return;
         };
         logs.audit.record(&record);
+        if let Some(cause) = facts.failure.take() {
+            logs.failures.record(&record, cause);
+        }
         if let Some(source) = source {
             record.needs_acl = facts
                 .source_access

@@ -89,6 +89,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         drain_delay: Duration::ZERO,
         lifecycle_day: Day::REAL,
         active_storage: ActiveStorageConfig::default(),
+        console: Some(crate::ConsoleOrigins::default()),
         dev: None,
     };
     let engine = Engine::new(parts, Config::default());

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -73,6 +74,19 @@ impl Tls {
         Ok(())
     }
 
+    /// Performs the handshake for a port that serves only HTTP/1.1. Also returns the version of TLS.
+    ///
+    /// # Errors
+    /// The handshake or the connection fails.
+    pub async fn accept_http_1(
+        &self,
+        stream: TcpStream,
+    ) -> std::io::Result<(TlsStream<TcpStream>, &'static str)> {
+        let stream = self.accept(stream, Protocols::Http1).await?;
+        let version = version(&stream);
+        Ok((stream, version))
+    }
+
     /// Performs the TLS handshake with a client.
     pub(crate) async fn accept<S>(
         &self,
@@ -121,11 +135,14 @@ impl ServerConfigs {
 
 /// Returns the encryption of a connection after its handshake.
 pub(crate) fn encryption<S>(stream: &TlsStream<S>) -> Encryption {
-    let version = match stream.get_ref().1.protocol_version() {
+    Encryption::Tls(Some(version(stream)))
+}
+
+fn version<S>(stream: &TlsStream<S>) -> &'static str {
+    match stream.get_ref().1.protocol_version() {
         Some(rustls::ProtocolVersion::TLSv1_3) => "1.3",
         _ => "1.2",
-    };
-    Encryption::Tls(Some(version))
+    }
 }
 
 /// Returns the name of the cipher suite that the handshake has selected.

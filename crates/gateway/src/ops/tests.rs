@@ -49,7 +49,7 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
             fault: None,
         };
         let body = RequestBody::new(
-            DrainedBody::empty(),
+            DrainedBody::buffered(bytes::Bytes::new()),
             Duration::from_secs(30),
             Counter::default(),
             UnreadFlag::default(),

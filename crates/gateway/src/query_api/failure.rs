@@ -37,7 +37,7 @@ impl QueryFailure {
             Self::Gateway(error) => &translate(error),
             Self::Action(error) => error,
         };
-        note::failure(error.code().name(), error.code().status().is_server_error());
+        note::query_error(error);
         let mut response = error.to_response(service, &request_id.to_string());
         if let Self::Gateway(error) = self {
             add_reason(response.headers_mut(), error);

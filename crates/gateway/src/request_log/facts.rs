@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_iam::{Identity, Subject};
-use cairn_logging::{LoggedBucket, RequestRecord};
+use cairn_logging::{FailureCause, LoggedBucket, RequestRecord};
 use cairn_runtime::Clock;
 use cairn_s3::code::Code;
 use cairn_s3::route::RequestTarget;
 use http::{HeaderValue, Method, Request, Uri, Version, header};
 
 use crate::authorize::BucketAccess;
-use crate::origin::{Encryption, Origin};
+use crate::origin::Origin;
 use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION};
 use crate::proxies::ConnectionSource;
 use crate::request_id::HttpRequestId;
@@ -34,6 +34,8 @@ pub(super) struct RequestFacts {
     pub(super) identity: Option<Arc<Identity>>,
     pub(super) access: Option<Arc<BucketAccess>>,
     pub(super) source_access: Option<Arc<BucketAccess>>,
+    /// Set if the request belongs in the list of recent failures.
+    pub(super) failure: Option<FailureCause>,
 }
 
 impl RequestFacts {
@@ -67,6 +69,7 @@ impl RequestFacts {
             identity: None,
             access: None,
             source_access: None,
+            failure: None,
         }
     }
 
@@ -110,12 +113,8 @@ impl RequestFacts {
             referer,
             user_agent,
             client: origin.client,
-            proxy: Some(origin.peer.ip().to_canonical())
-                .filter(|peer| origin.client != Some(*peer)),
-            tls_version: match origin.encryption {
-                Encryption::Plain => None,
-                Encryption::Tls(version) => version,
-            },
+            proxy: origin.proxy(),
+            tls_version: origin.tls_version(),
             principal: identity.map(|identity| identity.arn().to_owned()),
             requester: identity.map(|identity| requester(identity).to_owned()),
             bucket: self.target.bucket().map(|name| name.as_str().to_owned()),

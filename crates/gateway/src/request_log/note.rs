@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cairn_identity_api::{ApiAction, Params};
-use cairn_logging::ObjectRecord;
+use cairn_identity_api::{ApiAction, Params, QueryError};
+use cairn_logging::{FailureCause, ObjectRecord};
 use cairn_s3::auth::Verified;
 use cairn_s3::input::CopySource;
 use cairn_s3::output::DeletedEntry;
@@ -13,7 +13,7 @@ use cairn_types::outcome::Outcome;
 
 use super::CURRENT;
 use super::facts::RequestFacts;
-use crate::api_error::ApiError;
+use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::BucketAccess;
 use crate::origin::Origin;
 use crate::request_id::HttpRequestId;
@@ -64,6 +64,11 @@ pub(crate) fn route(route: &Route) {
         facts.record.s3_operation = Some(route.operation);
     });
     resource(route);
+}
+
+/// Notes that the request only checks a setting, so that no log shows it as a change.
+pub(crate) fn setting_check() {
+    update(|facts| (facts.operation, facts.record.s3_operation) = ("CheckBucketSetting", None));
 }
 
 /// Notes the bucket, the key and the version.
@@ -159,15 +164,30 @@ pub(crate) fn received(len: u64) {
 }
 
 pub(crate) fn error(error: &ApiError) {
-    if !error.code().status().is_redirection() {
-        failure(error.code().name(), error.outcome == Outcome::Unknown);
+    let (code, status) = (error.code().name(), error.code().status());
+    if !status.is_redirection() {
+        let cause = error.cause.as_deref().filter(|_| status.is_server_error());
+        let message = cause.unwrap_or(error.s3_error.message());
+        let denied_by = || error.denied_by.as_ref()?.to_str().ok();
+        let reason = error.reason.map(UnavailableReason::name).or_else(denied_by);
+        let cause = FailureCause::new(status.as_u16(), code, message, reason);
+        failure(code, error.outcome == Outcome::Unknown, cause);
     }
 }
 
-pub(crate) fn failure(code: &'static str, is_outcome_unknown: bool) {
+/// Notes an error of IAM, STS or SNS. Its message is left out, because it may repeat a parameter.
+pub(crate) fn query_error(error: &QueryError) {
+    let (code, status) = (error.code().name(), error.code().status());
+    let cause = FailureCause::new(status.as_u16(), code, "", error.denied_by());
+    failure(code, status.is_server_error(), cause);
+}
+
+/// Keeps an earlier cause, which has more details than its translation for another API.
+fn failure(code: &'static str, is_outcome_unknown: bool, cause: Option<FailureCause>) {
     update(|facts| {
         facts.record.error = Some(code);
         facts.record.is_outcome_unknown = is_outcome_unknown;
+        facts.failure = facts.failure.take().or(cause);
     });
 }
 

@@ -1,0 +1,150 @@
+//! Decisions about the requests that a browser could send, so that the console offers only allowed actions.
+
+use std::sync::Arc;
+
+use cairn_iam::authorization::{BucketFacts, Decision, decide};
+use cairn_iam::context::{Context, Value};
+use cairn_iam::policy::Policy;
+use cairn_iam::requester::Requester;
+use cairn_iam::{Action, Identity, Resource};
+use cairn_s3::auth::{SignatureLocation, SignatureVersion};
+use cairn_s3::operations::Operation;
+use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::namespace::root::BucketEntry;
+use cairn_types::settings::BucketSettings;
+
+use super::action::versioned_action;
+use super::context::environment_conditions;
+use super::{PermissionCheck, explain};
+use crate::request_engine::RequestEngine;
+use crate::rules::BucketRules;
+use crate::{ApiError, Browser, Gateway};
+
+/// Rules of a bucket at one moment, for any number of decisions about the requests of one browser.
+pub struct BucketRights {
+    entry: Arc<BucketEntry>,
+    rules: Arc<BucketRules>,
+    environment: Context,
+}
+
+impl Gateway {
+    /// Decides an action of S3, IAM or SNS with the current policies. `identity` is `None` for an anonymous
+    /// caller. `further` has the condition keys of the request itself, such as `s3:prefix`.
+    ///
+    /// # Errors
+    /// Those of [`explain`].
+    pub async fn decide(
+        &self,
+        browser: &Browser,
+        identity: Option<&Identity>,
+        action: Action,
+        resource: Resource<'_>,
+        further: &Context,
+    ) -> Result<Decision, ApiError> {
+        let service = &self.identities.service;
+        let mut context = self.browser_conditions(browser);
+        if let (Resource::Arn(arn), Some(identity)) = (resource, identity) {
+            context.overlay(further);
+            let directory = service.current().await?;
+            return Ok(cairn_identity_api::explain(
+                &directory, identity, action, arn, &context,
+            ));
+        }
+        let context = s3_conditions(context, identity, action, further);
+        explain(
+            self.engine.buckets(),
+            service,
+            identity,
+            action,
+            resource,
+            &context,
+        )
+        .await
+    }
+
+    /// Fetches the current rules of a bucket.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, or the metadata is unavailable.
+    pub async fn bucket_rights(
+        &self,
+        browser: &Browser,
+        name: &BucketName,
+    ) -> Result<BucketRights, ApiError> {
+        let engine = RequestEngine::new(&self.engine, &self.clock);
+        let (entry, rules) = self.authorizer.fetch_rules(name, &engine).await?;
+        Ok(BucketRights {
+            entry,
+            rules,
+            environment: self.browser_conditions(browser),
+        })
+    }
+
+    fn browser_conditions(&self, browser: &Browser) -> Context {
+        environment_conditions(&browser.headers, self.environment(browser.origin))
+    }
+}
+
+impl BucketRights {
+    /// Returns the bucket's entry in the cluster's directory of buckets.
+    pub const fn entry(&self) -> &Arc<BucketEntry> {
+        &self.entry
+    }
+
+    /// Whether the bucket's policy or ACL grants anything to everybody, and no block overrides that.
+    pub fn is_public(&self) -> bool {
+        let facts = self.iam_facts();
+        let block = facts.public_access;
+        (facts.policy.is_some_and(Policy::is_public) && !block.restrict_public_buckets)
+            || (facts.ownership.has_acls() && facts.acl.is_public() && !block.ignore_public_acls)
+    }
+
+    /// Returns the settings from which the rules were parsed.
+    pub fn settings(&self) -> &BucketSettings {
+        &self.rules.settings
+    }
+
+    /// Returns the bucket's owner, policy, ACL and block of public access.
+    pub fn iam_facts(&self) -> BucketFacts<'_> {
+        self.rules.as_iam_bucket()
+    }
+
+    /// Decides like `Gateway::decide`, but without the owner, the ACL and the tags of a stored object.
+    pub fn decide(
+        &self,
+        identity: Option<&Identity>,
+        action: Action,
+        key: Option<&ObjectKey>,
+        further: &Context,
+    ) -> Decision {
+        let names_version = !further.get("s3:VersionId").is_empty();
+        let check = PermissionCheck {
+            key: key.cloned(),
+            ..PermissionCheck::on_bucket(versioned_action(action, names_version))
+        };
+        let context = s3_conditions(self.environment.clone(), identity, action, further);
+        decide(&check.request(
+            &Requester::from(identity),
+            &self.entry.name,
+            &self.rules,
+            &context,
+        ))
+    }
+}
+
+/// Adds the condition keys of an ordinary S3 request, and then `further`.
+fn s3_conditions(
+    mut context: Context,
+    identity: Option<&Identity>,
+    action: Action,
+    further: &Context,
+) -> Context {
+    let creates_object = action == Operation::PutObject.row().action;
+    context.add("s3:ObjectCreationOperation", Value::Flag(creates_object));
+    if identity.is_some() {
+        context.add_text("s3:authType", SignatureLocation::Header.name());
+        context.add_text("s3:signatureversion", SignatureVersion::Four.name());
+    }
+    context.overlay(further);
+    context
+}
