@@ -1,56 +1,44 @@
-//! HTTP server of the console: health checks, metrics and the admin API.
+//! HTTP server of the console: health checks, metrics, the admin API, and a place for web pages.
 
-pub(crate) mod api;
+pub mod api;
 mod audit;
+mod connection;
 mod controls;
+mod local;
+mod pages;
 mod routes;
 pub(crate) mod stop;
-pub(crate) mod users;
+pub mod users;
 
-use std::convert::Infallible;
-use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_keys::Keys;
-use cairn_logging::AuditLog;
+use cairn_logging::RecentFailures;
 use cairn_replication::Replication;
-use cairn_runtime::{Metrics, Tasks};
+use cairn_runtime::Metrics;
 use cairn_targets::Targets;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use tokio_io_timeout::TimeoutStream;
 
 pub use api::{signed_query, status_of};
+pub use connection::MAX_CONNECTIONS;
 pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
+pub use local::LocalCall;
+pub use pages::{Pages, Peer, Transport, is_reserved_path};
 pub use stop::{StopControl, StopState, StopStatus};
 
+use crate::activity;
 use crate::buckets::BucketAdmin;
 use crate::explain::Explainer;
 use crate::manage::{ChangeError, ClusterManager};
 use crate::master_key::MasterKeys;
 use crate::monitor::Monitor;
 use crate::users::Users;
-use audit::AuditedCall;
+use pages::MountedPages;
 use stop::StopApi;
-
-/// Maximum number of connections, for metrics scrapers, health probes and operators.
-pub const MAX_CONNECTIONS: usize = 64;
-
-/// Timeout for receiving the head of a request. Also closes idle connections.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Timeout for writing to a client that does not read its response. Without it, such a client would hold one
-/// of the few connection slots forever.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Health paths of other products that `cairn dev` also serves on its console. Callers wait for any of them
 /// before they send their first request, so all of them report readiness, even those named `live`.
@@ -70,9 +58,9 @@ const HEALTH_ALIASES: [&str; 13] = [
     "/status",
 ];
 
-/// Text of the page `/`, for people who open the console in a browser.
+/// Text of `/` for clients other than browsers, and in processes without pages.
 const WELCOME: &str = "\
-This is the console of Cairn, an S3-compatible object store. It has no web interface.
+This is the console of Cairn, an S3-compatible object store.
 
   /-/ready    reports whether the server is ready
   /metrics    returns metrics for Prometheus
@@ -109,6 +97,7 @@ pub struct Console {
     dev_s3_port: Option<u16>,
     controls: OnceLock<ControlHandler>,
     stop: OnceLock<StopApi>,
+    pages: OnceLock<MountedPages>,
 }
 
 /// Components that implement the admin API.
@@ -134,12 +123,14 @@ pub struct Admin {
     pub outbound: Arc<OnceLock<Outbound>>,
 }
 
-/// A gateway's clients of the receivers of events and replicas.
+/// A gateway's clients of the receivers of events and replicas, and its failed requests.
 pub struct Outbound {
     /// Targets of events.
     pub targets: Targets,
     /// Access to the destinations of replication.
     pub replication: Replication,
+    /// Latest failed requests.
+    pub failures: RecentFailures,
 }
 
 impl Admin {
@@ -170,6 +161,7 @@ impl Console {
             dev_s3_port,
             controls: OnceLock::new(),
             stop: OnceLock::new(),
+            pages: OnceLock::new(),
         }
     }
 
@@ -197,55 +189,14 @@ impl Console {
         let _ = self.admin.set(admin);
     }
 
-    /// Serves connections until `tasks` is stopped. Admin calls are recorded in `audit`.
-    pub async fn serve(self: Arc<Self>, listener: TcpListener, audit: AuditLog, tasks: Tasks) {
-        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        loop {
-            let permit = Arc::clone(&permits)
-                .acquire_owned()
-                .await
-                .expect("the semaphore is never closed");
-            let (stream, client) = match listener.accept().await {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    tracing::warn!(%error, "failed to accept a console connection");
-                    tokio::time::sleep(Duration::from_millis(50)).await;
-                    continue;
-                }
-            };
-            let (console, audit) = (Arc::clone(&self), audit.clone());
-            tasks.spawn("console connection", async move {
-                console.serve_connection(stream, client.ip(), &audit).await;
-                drop(permit);
-            });
-        }
-    }
-
-    /// Serves requests until the client closes the connection, or stalls.
-    async fn serve_connection(
-        &self,
-        stream: impl AsyncRead + AsyncWrite,
-        client: IpAddr,
-        audit: &AuditLog,
-    ) {
-        let service = service_fn(|mut request| async move {
-            let call = AuditedCall::begin(audit, &mut request, client);
-            let response = self.respond(request).await;
-            if let Some(call) = call {
-                call.end(&response);
-            }
-            Ok::<_, Infallible>(response)
+    /// Serves `pages` on all paths that are not reserved, to at most `slot_count` connections besides
+    /// `MAX_CONNECTIONS`. Later calls have no effect.
+    pub fn mount(&self, pages: Arc<dyn Pages>, slot_count: usize) {
+        self.pages.get_or_init(|| MountedPages {
+            pages,
+            slots: Arc::new(Semaphore::new(slot_count)),
+            slot_count,
         });
-        let mut stream = TimeoutStream::new(stream);
-        stream.set_write_timeout(Some(WRITE_TIMEOUT));
-        let served = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_TIMEOUT)
-            .serve_connection(TokioIo::new(Box::pin(stream)), service)
-            .await;
-        if let Err(error) = served {
-            tracing::debug!(%error, "failed to serve a console connection");
-        }
     }
 
     async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
@@ -256,9 +207,12 @@ impl Console {
                 None => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
             };
         }
-        if api::is_admin_path(path) {
+        if path == activity::PROCESS_PATH {
+            return self.own_activity(&request.into_parts().0);
+        }
+        if let Some(method) = api::method_of(path) {
             return match self.admin.get() {
-                Some(admin) => Box::pin(admin.respond(request)).await,
+                Some(admin) => api::response(admin.respond(&method, request).await),
                 None => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
             };
         }
@@ -297,13 +251,28 @@ impl Console {
         }
     }
 
+    /// Reports the activity of this process. Storage nodes have no `Admin`, so the stop API checks the signature.
+    fn own_activity(&self, parts: &http::request::Parts) -> Response<Full<Bytes>> {
+        let Some(stop) = self.stop.get() else {
+            return text(StatusCode::SERVICE_UNAVAILABLE, "starting\n");
+        };
+        let admitted = api::admit(parts, &Method::GET, &stop.authenticate);
+        api::response(admitted.map(|()| api::json_of(&activity::own(self.admin.get()))))
+    }
+
     fn welcome(&self) -> String {
+        let pages = match self.pages.get() {
+            Some(_) => "Or open this address in a browser.",
+            None => {
+                "This process has no web pages. Gateways and `cairn dev` have them, unless console.pages is off."
+            }
+        };
         match self.dev_s3_port {
             Some(port) => format!(
-                "{WELCOME}\nS3 clients must use port {port} instead of this port. If the server runs in a container,\n\
+                "{WELCOME}{pages}\n\nS3 clients must use port {port} instead of this port. If the server runs in a container,\n\
                  they must use the port to which {port} is mapped.\n"
             ),
-            None => WELCOME.to_owned(),
+            None => format!("{WELCOME}{pages}\n"),
         }
     }
 
@@ -327,7 +296,8 @@ fn readiness(yes: &'static str, readiness: Readiness) -> Response<Full<Bytes>> {
     }
 }
 
-fn text(status: StatusCode, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
+/// Creates a response in plain text.
+pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
     with_type(status, "text/plain; charset=utf-8", body)
 }
 
@@ -344,25 +314,9 @@ fn with_type(
         header::X_CONTENT_TYPE_OPTIONS,
         HeaderValue::from_static("nosniff"),
     );
+    headers.insert(
+        header::CONTENT_SECURITY_POLICY,
+        HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'"),
+    );
     response
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::io::AsyncWriteExt;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn client_that_does_not_read_is_disconnected() {
-        let console = Console::new(Metrics::new(), Arc::new(|| Readiness::Ready));
-        let request = b"GET /metrics HTTP/1.1\r\nhost: h\r\n\r\n";
-        // The request fits into the buffer, but the response does not.
-        let (mut client, stream) = tokio::io::duplex(request.len());
-        client.write_all(request).await.unwrap();
-        let audit = AuditLog::default();
-        let serving = console.serve_connection(stream, [127, 0, 0, 1].into(), &audit);
-        let served = tokio::time::timeout(2 * WRITE_TIMEOUT, serving);
-        assert!(served.await.is_ok(), "the connection is still open");
-    }
 }

@@ -6,6 +6,7 @@
 use std::error::Error;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
@@ -17,21 +18,27 @@ use sha2::{Digest, Sha256};
 use super::{Admin, Authenticate, audit, routes, text, users, with_type};
 use crate::manage::ChangeError;
 
-pub(crate) const STATUS: &str = "/admin/v1/status";
+/// Path that returns the `ClusterStatus`.
+pub const STATUS: &str = "/admin/v1/status";
 
 /// Path of an endpoint that only checks the request's signature and returns an empty JSON object.
 pub(crate) const PING: &str = "/admin/v1/ping";
 
-pub(crate) const ADD_NODE: &str = "/admin/v1/add-node";
-pub(crate) const REMOVE_NODE: &str = "/admin/v1/remove-node";
-pub(crate) const TRANSFER_LEADER: &str = "/admin/v1/transfer-leader";
+/// Path that adds a node to the cluster.
+pub const ADD_NODE: &str = "/admin/v1/add-node";
+/// Path that removes a node from the cluster.
+pub const REMOVE_NODE: &str = "/admin/v1/remove-node";
+/// Path that moves the leadership of a metadata group.
+pub const TRANSFER_LEADER: &str = "/admin/v1/transfer-leader";
 pub(crate) const UPGRADE_WITHOUT: &str = "/admin/v1/upgrade-without";
 
 /// Paths that accept changes by POST.
 pub(crate) const CHANGES: [&str; 4] = [ADD_NODE, REMOVE_NODE, TRANSFER_LEADER, UPGRADE_WITHOUT];
 
-pub(crate) const BUCKETS: &str = "/admin/v1/buckets";
-pub(crate) const EDIT_QUOTA: &str = "/admin/v1/edit-quota";
+/// Path that lists the buckets of all owners.
+pub const BUCKETS: &str = "/admin/v1/buckets";
+/// Path that changes a bucket's quota.
+pub const EDIT_QUOTA: &str = "/admin/v1/edit-quota";
 
 /// Path of the endpoint that checks all entries of a provisioning file. It changes nothing, but requires POST
 /// because the entries are in the body.
@@ -73,81 +80,68 @@ struct LeaderTransfer {
 pub(super) type ErrorResponse = (StatusCode, String);
 
 impl Admin {
-    /// Processes a request for a path of the admin API.
-    pub(super) async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
-        if let Some(method) = routes::method_of(request.uri().path()) {
-            return response(self.route(&method, request).await);
-        }
-        response(match request.uri().path() {
-            STATUS | PING | BUCKETS | users::USERS => self.state(request).await,
-            _ => self.change(request).await,
-        })
-    }
-
-    async fn route(
+    /// Processes a request for a path for which `method_of` has returned `method`.
+    pub(super) async fn respond(
         &self,
         method: &Method,
         request: Request<Incoming>,
     ) -> Result<String, ErrorResponse> {
         let (parts, body) = request.into_parts();
         admit(&parts, method, &self.authenticate)?;
+        let path = parts.uri.path();
         let body = if method == Method::POST {
-            read_signed_body(&parts, body, ROUTE_BODY_LIMIT).await?
+            read_signed_body(&parts, body, body_limit(path)).await?
         } else {
             Bytes::new()
         };
-        routes::dispatch(self, parts.uri.path(), &body).await
+        self.execute(path, &body).await
     }
 
-    async fn state(&self, request: Request<Incoming>) -> Result<String, ErrorResponse> {
-        let (parts, _) = request.into_parts();
-        admit(&parts, &Method::GET, &self.authenticate)?;
-        if parts.uri.path() == PING {
-            return Ok("{}".to_owned());
-        }
-        if parts.uri.path() == users::USERS {
-            return reply(self.users.list().await);
-        }
-        if parts.uri.path() == BUCKETS {
-            return reply(self.buckets.list().await);
-        }
-        Ok(json_of(&self.monitor.status().await))
+    /// Runs an authenticated call of a path for which `method_of` has returned a method. The future is boxed,
+    /// because it holds the state of the largest call.
+    pub(super) fn execute<'a>(
+        &'a self,
+        path: &'a str,
+        body: &'a [u8],
+    ) -> BoxFuture<'a, Result<String, ErrorResponse>> {
+        Box::pin(async move {
+            match path {
+                PING => Ok("{}".to_owned()),
+                STATUS => Ok(json_of(&self.monitor.status().await)),
+                BUCKETS => reply(self.buckets.list().await),
+                users::USERS => reply(self.users.list().await),
+                _ if routes::method_of(path).is_some() => routes::dispatch(self, path, body).await,
+                _ => self.change(path, body).await,
+            }
+        })
     }
 
-    async fn change(&self, request: Request<Incoming>) -> Result<String, ErrorResponse> {
-        let (parts, body) = request.into_parts();
-        admit(&parts, &Method::POST, &self.authenticate)?;
-        let path = parts.uri.path();
-        let limit = match path {
-            CHECK_PROVISIONING | PROVISION => PROVISIONING_BODY_LIMIT,
-            _ => BODY_LIMIT,
-        };
-        let body = read_signed_body(&parts, body, limit).await?;
+    async fn change(&self, path: &str, body: &[u8]) -> Result<String, ErrorResponse> {
         if users::CHANGES.contains(&path) {
-            let done = Box::pin(users::change(self, path, &body)).await?;
+            let done = Box::pin(users::change(self, path, body)).await?;
             // The result's text (`done.done`) may contain a secret, so it is not logged.
             let (id, changed) = (&done.id, done.changed);
             tracing::info!(path, id, changed, "applied a user change");
             return Ok(json_of(&done));
         }
         let done = match path {
-            CHECK_PROVISIONING => return reply(self.check(&read::<Vec<_>>(&body)?).await),
-            PROVISION => return reply(self.provision(&read(&body)?).await),
-            EDIT_QUOTA => return reply(self.buckets.edit_quota(&read(&body)?).await),
+            CHECK_PROVISIONING => return reply(self.check(&read::<Vec<_>>(body)?).await),
+            PROVISION => return reply(self.provision(&read(body)?).await),
+            EDIT_QUOTA => return reply(self.buckets.edit_quota(&read(body)?).await),
             ADD_NODE => {
-                let NodeReference { node } = read(&body)?;
+                let NodeReference { node } = read(body)?;
                 self.manager.add_node(&node).await
             }
             REMOVE_NODE => {
-                let NodeReference { node } = read(&body)?;
+                let NodeReference { node } = read(body)?;
                 self.manager.remove_node(&node).await
             }
             UPGRADE_WITHOUT => {
-                let NodeReference { node } = read(&body)?;
+                let NodeReference { node } = read(body)?;
                 self.monitor.upgrade_without(&node).await
             }
             _ => {
-                let LeaderTransfer { group, node } = read(&body)?;
+                let LeaderTransfer { group, node } = read(body)?;
                 self.manager.transfer_leader(group, node.as_deref()).await
             }
         };
@@ -157,13 +151,23 @@ impl Admin {
     }
 }
 
-/// Returns whether a path belongs to the admin API.
-pub(super) fn is_admin_path(path: &str) -> bool {
-    [STATUS, PING, BUCKETS, users::USERS].contains(&path)
-        || [EDIT_QUOTA, CHECK_PROVISIONING, PROVISION].contains(&path)
-        || CHANGES.contains(&path)
-        || users::CHANGES.contains(&path)
-        || routes::method_of(path).is_some()
+/// Returns the method of an endpoint; `None` if the path does not belong to the admin API.
+pub(super) fn method_of(path: &str) -> Option<Method> {
+    match path {
+        STATUS | PING | BUCKETS | users::USERS => Some(Method::GET),
+        EDIT_QUOTA | CHECK_PROVISIONING | PROVISION => Some(Method::POST),
+        _ if CHANGES.contains(&path) || users::CHANGES.contains(&path) => Some(Method::POST),
+        _ => routes::method_of(path),
+    }
+}
+
+/// Returns the maximum length of an endpoint's request body, in bytes.
+pub(super) fn body_limit(path: &str) -> usize {
+    match path {
+        CHECK_PROVISIONING | PROVISION => PROVISIONING_BODY_LIMIT,
+        _ if routes::method_of(path).is_some() => ROUTE_BODY_LIMIT,
+        _ => BODY_LIMIT,
+    }
 }
 
 /// Checks the method and the signature of a request. HEAD counts as GET.
@@ -221,11 +225,15 @@ pub(super) async fn read_body(body: Incoming, limit: usize) -> Result<Bytes, Err
 
 fn body_error(error: &(dyn Error + Send + Sync + 'static), limit: usize) -> ErrorResponse {
     if error.is::<LengthLimitError>() {
-        let reason = format!("the body must not have more than {limit} bytes");
-        (StatusCode::PAYLOAD_TOO_LARGE, reason)
+        too_long(limit)
     } else {
         (StatusCode::BAD_REQUEST, format!("read the body: {error}"))
     }
+}
+
+pub(super) fn too_long(limit: usize) -> ErrorResponse {
+    let reason = format!("the body must not have more than {limit} bytes");
+    (StatusCode::PAYLOAD_TOO_LARGE, reason)
 }
 
 pub(super) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {

@@ -4,13 +4,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use cairn_logging::{AuditLog, RequestRecord};
 use cairn_runtime::{SharedClock, SystemClock};
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, Request, Response, StatusCode, header};
-use http_body_util::Full;
-use hyper::body::{Body, Incoming};
+use http::{HeaderMap, HeaderName, Method, Request, StatusCode, header};
+use hyper::body::Incoming;
 use serde_json::{Map, Value};
 
 use super::{api, controls};
@@ -35,27 +33,50 @@ struct SharedRecord(Arc<Mutex<RequestRecord>>);
 
 impl<'a> AuditedCall<'a> {
     /// Returns `None` if the log is off, and for health checks and metrics.
-    pub(super) fn begin(
+    pub(super) fn of_request(
         log: &'a AuditLog,
         request: &mut Request<Incoming>,
         client: IpAddr,
     ) -> Option<Self> {
         let path = request.uri().path();
-        if !log.is_on() || !(path.starts_with("/admin/") || path.starts_with(controls::PREFIX)) {
+        if !(path.starts_with("/admin/") || path.starts_with(controls::PREFIX)) {
             return None;
         }
-        let clock = SystemClock::shared();
+        let caller = RequestRecord {
+            client: Some(client.to_canonical()),
+            user_agent: header_text(request.headers(), header::USER_AGENT).map(str::to_owned),
+            ..RequestRecord::default()
+        };
+        let call = Self::begin(log, (request.method(), path), caller)?;
+        request.extensions_mut().insert(call.record.clone());
+        Some(call)
+    }
+
+    /// Begins the record of a call by an authenticated operator. Returns `None` if the log is off.
+    pub(super) fn of_operator(
+        log: &'a AuditLog,
+        endpoint: (&Method, &str),
+        mut caller: RequestRecord,
+        body: &[u8],
+    ) -> Option<Self> {
+        caller.principal = Some(ROOT.to_owned());
+        Self::begin(log, endpoint, caller).inspect(|call| call.record.add_body(body))
+    }
+
+    fn begin(
+        log: &'a AuditLog,
+        (method, path): (&Method, &str),
+        caller: RequestRecord,
+    ) -> Option<Self> {
+        let clock = log.is_on().then(SystemClock::shared)?;
         let record = SharedRecord(Arc::new(Mutex::new(RequestRecord {
             time: clock.now(),
             api: "admin",
             operation: path.rsplit('/').find(|part| !part.is_empty())?.to_owned(),
-            method: request.method().to_string(),
+            method: method.to_string(),
             path: path.to_owned(),
-            client: Some(client.to_canonical()),
-            user_agent: header_text(request.headers(), header::USER_AGENT).map(str::to_owned),
-            ..RequestRecord::default()
+            ..caller
         })));
-        request.extensions_mut().insert(record.clone());
         Some(Self {
             log,
             start: clock.monotonic(),
@@ -64,10 +85,10 @@ impl<'a> AuditedCall<'a> {
         })
     }
 
-    pub(super) fn end(self, response: &Response<Full<Bytes>>) {
-        let (mut record, status) = (self.record.lock(), response.status());
+    pub(super) fn end(self, status: StatusCode, sent_bytes: u64) {
+        let mut record = self.record.lock();
         record.status = Some(status.as_u16());
-        record.sent_bytes = response.body().size_hint().lower();
+        record.sent_bytes = sent_bytes;
         if status.is_success() {
             // The test controls authenticate their callers themselves.
             record.principal = Some(ROOT.to_owned());
@@ -93,6 +114,15 @@ impl Drop for AuditedCall<'_> {
 }
 
 impl SharedRecord {
+    fn add_body(&self, body: &[u8]) {
+        let mut record = self.lock();
+        record.received_bytes = body.len() as u64;
+        if body.len() <= PARAMETERS_LEN_MAX {
+            record.parameters = serde_json::from_slice(body).unwrap_or_default();
+            remove_secrets(&mut record.parameters);
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, RequestRecord> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -113,13 +143,8 @@ pub(super) fn add_caller(parts: &Parts) {
 
 /// Adds the fields of a request's body.
 pub(super) fn add_body(parts: &Parts, body: &[u8]) {
-    let Some(mut record) = parts.extensions.get().map(SharedRecord::lock) else {
-        return;
-    };
-    record.received_bytes = body.len() as u64;
-    if body.len() <= PARAMETERS_LEN_MAX {
-        record.parameters = serde_json::from_slice(body).unwrap_or_default();
-        remove_secrets(&mut record.parameters);
+    if let Some(record) = parts.extensions.get::<SharedRecord>() {
+        record.add_body(body);
     }
 }
 

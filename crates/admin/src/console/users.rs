@@ -7,14 +7,20 @@ use super::api::{ErrorResponse, read, status_of};
 use crate::users::{Subject, UserChangeResult, UserEdit, UserSpec};
 use crate::{Admin, accounts};
 
-pub(crate) const USERS: &str = "/admin/v1/users";
+/// Path that lists the users.
+pub const USERS: &str = "/admin/v1/users";
 
-pub(crate) const ADD_USER: &str = "/admin/v1/add-user";
-pub(crate) const EDIT_USER: &str = "/admin/v1/edit-user";
+/// Path that creates a standalone user.
+pub const ADD_USER: &str = "/admin/v1/add-user";
+/// Path that changes, suspends or resumes a user.
+pub const EDIT_USER: &str = "/admin/v1/edit-user";
 pub(crate) const PROVISION_USER: &str = "/admin/v1/provision-user";
-pub(crate) const REMOVE_USER: &str = "/admin/v1/remove-user";
-pub(crate) const ADD_KEY: &str = "/admin/v1/add-key";
-pub(crate) const REMOVE_KEY: &str = "/admin/v1/remove-key";
+/// Path that removes a user with all access keys.
+pub const REMOVE_USER: &str = "/admin/v1/remove-user";
+/// Path that gives a user another access key.
+pub const ADD_KEY: &str = "/admin/v1/add-key";
+/// Path that revokes an access key.
+pub const REMOVE_KEY: &str = "/admin/v1/remove-key";
 
 pub(crate) const ADD_ACCOUNT: &str = "/admin/v1/add-account";
 pub(crate) const EDIT_ACCOUNT: &str = "/admin/v1/edit-account";
