@@ -85,6 +85,9 @@ pub(crate) enum Command {
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
+    /// Decode the first rows of a Parquet file for the console, which starts this command itself.
+    #[command(hide = true, name = cairn_console::PARQUET_COMMAND)]
+    ParquetHead,
 }
 
 /// Arguments of `cairn dev`.
@@ -101,7 +104,7 @@ pub(crate) struct DevArguments {
     /// Port of the S3 API. Changes only the port of the configured address [default: 9000].
     #[arg(long, conflicts_with = "address")]
     pub(crate) port: Option<u16>,
-    /// Address of the console (health checks, metrics, admin API), as HOST:PORT or :PORT [default:
+    /// Address of the console (web pages, health checks, metrics, admin API), as HOST:PORT or :PORT [default:
     /// 127.0.0.1:9001].
     #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
     pub(crate) console_address: Option<SocketAddr>,
@@ -205,6 +208,12 @@ pub(crate) enum AdminCommand {
     Disks,
     /// Show the metadata groups: leader, voters, progress of each replica, and pending removal of data.
     Groups,
+    /// Show the placement groups with their disks.
+    PlacementGroups,
+    /// Show the used space of the disks over time, and when they will be full.
+    Capacity,
+    /// Show the requests of the last day, and the newest warnings and failed requests of all processes.
+    Activity,
     /// Make a running metadata node a voter, and wait until it is a voter in every group. Storage nodes do
     /// not need to be added.
     AddNode {
@@ -278,7 +287,7 @@ pub(crate) enum AdminCommand {
     /// Show or choose where the objects of each storage class are stored.
     #[command(subcommand)]
     StorageClass(crate::operator::StorageClassCommand),
-    /// Show the buckets, and show or set their quotas and the limits of their change feeds.
+    /// Show the buckets and their usage, and show or set their quotas and the limits of their change feeds.
     #[command(subcommand)]
     Bucket(crate::operator::BucketCommand),
     /// Show the backlog of notifications and logs, test a target, and replay or skip events.

@@ -9,6 +9,7 @@ mod active_storage;
 mod aliases;
 mod backup;
 mod cluster;
+mod console;
 mod dev;
 mod disk_classes;
 mod encryption;
@@ -45,12 +46,12 @@ pub(crate) use aliases::{Aliases, FlagValue, ForeignCommand, foreign_flag};
 pub(crate) use backup::{BackupLocation, BackupSection};
 pub(crate) use cluster::Member;
 use cluster::{ClusterSection, NodeSection, PoolSection};
+use console::ConsoleSection;
 use dev::DevSection;
 pub(crate) use disk_classes::DiskClasses;
 use encryption::{EncryptionSection, VaultSection};
 pub(crate) use environment::Environment;
 use federation::{LdapSection, OutboundSection};
-use frontend::ConsoleSection;
 pub(crate) use frontend::S3Section;
 use iam::IamSection;
 pub(crate) use keys::{RootCredentials, RootKeys};
@@ -79,7 +80,7 @@ pub(crate) struct Config {
     pub(crate) s3: S3Section,
     /// The active storage API, and the reductions that it computes.
     pub(crate) active_storage: ActiveStorageSection,
-    /// Console: health checks, metrics and the admin API.
+    /// Console: web pages, health checks, metrics and the admin API.
     pub(crate) console: ConsoleSection,
     /// Metadata nodes.
     pub(crate) meta: MetaSection,

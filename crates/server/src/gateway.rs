@@ -1,4 +1,4 @@
-//! Start of the S3 gateway and of the consumers of feeds, for `cairn gateway` and `cairn dev`.
+//! Start of the S3 gateway, of the web pages and of the consumers of feeds, for `cairn gateway` and `cairn dev`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_admin::{Admin, Outbound};
+use cairn_console::Pages;
 use cairn_engine::Engine;
 use cairn_events::Notifier;
 use cairn_federation::Federation;
@@ -19,6 +20,7 @@ use cairn_types::namespace::feed::ConsumerKind;
 use crate::clients::{Clients, ProcessContext};
 use crate::config::Config;
 use crate::remotes::Remotes;
+use crate::web_pages::WebPages;
 
 /// Parts of a process on which its gateway builds.
 pub(crate) struct GatewayParts<'a> {
@@ -29,11 +31,13 @@ pub(crate) struct GatewayParts<'a> {
     pub(crate) admin: &'a Admin,
     pub(crate) remotes: &'a Remotes,
     pub(crate) audit: &'a AuditLog,
+    /// `None` if the pages are off.
+    pub(crate) pages: Option<&'a WebPages>,
 }
 
 impl GatewayParts<'_> {
     /// Creates the gateway and starts its background work, without waiting for any request. `s3_addresses` are the
-    /// bound addresses of the S3 API. `dev` is `None` in a cluster.
+    /// bound addresses of the S3 API, the main one last. `dev` is `None` in a cluster.
     ///
     /// `tasks` must stop after the listeners and before the clients, because they store the last log lines and
     /// cursors at their stop.
@@ -50,13 +54,16 @@ impl GatewayParts<'_> {
         let meta = self.clients.meta.clone();
         let notifier = Notifier::new(notifier_config, meta, identities.clone(), metrics.clone());
         let services = Services {
-            identities: self
-                .clients
-                .gateway_identities(config, identities.clone(), federation),
+            identities: self.clients.gateway_identities(
+                config,
+                identities.clone(),
+                federation.clone(),
+            ),
             keys: self.admin.keys.clone(),
             remotes: self.remotes.replication.clone(),
             notifier: notifier.clone(),
         };
+        let s3_port = s3_addresses.last().unwrap_or(&config.s3.address).port();
         let gateway_config = GatewayConfig {
             region: config.s3.region.clone(),
             dialect: config.s3.dialect.into(),
@@ -67,6 +74,7 @@ impl GatewayParts<'_> {
             drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
             active_storage: config.active_storage.for_gateway(s3_addresses),
             lifecycle_day: config.lifecycle.day(),
+            console: config.console.origins(),
             dev,
         };
         let (engine, clock) = (self.engine.clone(), Arc::clone(&self.context.clock));
@@ -75,7 +83,44 @@ impl GatewayParts<'_> {
             Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
         gateway.watch_limits(tasks);
         self.start_consumers(&gateway, notifier, tasks);
+        if let Some(pages) = self.pages {
+            pages.open(self.create_pages(&gateway, s3_port, federation));
+        }
         gateway
+    }
+
+    fn create_pages(
+        &self,
+        gateway: &Arc<Gateway>,
+        s3_port: u16,
+        federation: Federation,
+    ) -> Arc<Pages> {
+        let Config { console, s3, .. } = self.config;
+        let config = cairn_console::Config {
+            public_url: console.public_url(),
+            s3_url: console.s3_url(),
+            s3_port,
+            s3_has_tls: !s3.tls_certificate_file.as_os_str().is_empty(),
+            region: s3.region.clone(),
+            cluster_id: self
+                .clients
+                .topology
+                .current()
+                .topology()
+                .cluster
+                .to_string(),
+        };
+        let services = cairn_console::Services {
+            gateway: Arc::clone(gateway),
+            admin: self.admin.clone(),
+            audit: self.audit.clone(),
+            identities: self.admin.users.service().clone(),
+            federation,
+            buckets: self.engine.buckets().clone(),
+            meta: self.clients.meta.clone(),
+            clock: Arc::clone(&self.context.clock),
+        };
+        Pages::new(config, services)
     }
 
     fn start_consumers(&self, gateway: &Arc<Gateway>, notifier: Notifier, tasks: &Tasks) {
@@ -91,6 +136,7 @@ impl GatewayParts<'_> {
         self.admin.outbound.get_or_init(|| Outbound {
             targets: self.remotes.targets.clone(),
             replication: replication.clone(),
+            failures: gateway.recent_failures(),
         });
         notifier.start(tasks);
         let logs = gateway.start_access_logs(tasks);

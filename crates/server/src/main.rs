@@ -29,6 +29,7 @@ mod salvage;
 mod signals;
 mod testing;
 mod toml_file;
+mod web_pages;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -54,6 +55,7 @@ fn main() -> ExitCode {
         Command::Admin(admin) => operator::admin(admin),
         Command::Completions { shell } => manual::print_completions(*shell),
         Command::Manpage { directory } => manual::write_pages(directory),
+        Command::ParquetHead => Ok(cairn_console::decode_parquet()),
     };
     done.unwrap_or_else(|error| ExitCode::from(print_error(&error)))
 }

@@ -63,7 +63,10 @@ pub(crate) fn connections(
     wanted: usize,
 ) -> Result<usize, TooFewFiles> {
     check(limit, reserved, CONNECTIONS_MIN.min(count(wanted)))?;
-    let available = limit.saturating_sub(total(reserved));
+    let unreserved = limit.saturating_sub(total(reserved));
+    // If only the minimum is left, browsers use the spare descriptors of `PER_PROCESS`.
+    let available = unreserved.saturating_sub(count(browser_connections(limit)));
+    let available = available.max(unreserved.min(CONNECTIONS_MIN));
     let available = usize::try_from(available).unwrap_or(usize::MAX);
     if available < wanted {
         tracing::warn!(
@@ -74,6 +77,13 @@ pub(crate) fn connections(
         );
     }
     Ok(available.min(wanted))
+}
+
+/// Returns the number of connections to the console's pages that `limit` allows.
+pub(crate) fn browser_connections(limit: u64) -> usize {
+    usize::try_from(limit / 64)
+        .unwrap_or(usize::MAX)
+        .clamp(16, 512)
 }
 
 /// Checks that `limit` leaves room for a number of connections.
@@ -109,14 +119,18 @@ mod tests {
         };
         let reserved = PER_PROCESS + PER_DISK + PER_REPLICA;
         assert_eq!(connections(1_048_576, one, 10_000), Ok(10_000));
-        assert_eq!(connections(reserved + 100, one, 10_000), Ok(100));
+        assert_eq!(connections(reserved + 16 + 100, one, 10_000), Ok(100));
+        assert_eq!(connections(reserved + 64, one, 10_000), Ok(64));
         assert_eq!(connections(reserved + 1, one, 1), Ok(1));
         assert_eq!(connections(u64::MAX, one, 10_000), Ok(10_000));
         let with_roles = |role_connections| ReservedFiles {
             role_connections,
             ..one
         };
-        assert_eq!(connections(reserved + 100, with_roles(30), 10_000), Ok(70));
+        assert_eq!(
+            connections(reserved + 16 + 100, with_roles(30), 10_000),
+            Ok(70)
+        );
         assert!(connections(reserved + 100, with_roles(40), 10_000).is_err());
         let refused = connections(256, one, 10_000).unwrap_err();
         assert!(refused.to_string().contains("256"), "{refused}");

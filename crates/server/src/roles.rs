@@ -40,6 +40,7 @@ use crate::master_key::Secrets;
 use crate::monitoring::MonitoredProcess;
 use crate::remotes::Remotes;
 use crate::signals::Signals;
+use crate::web_pages::WebPages;
 use discovery::DiscoveredCluster;
 pub(crate) use registration::wait_for_class_support;
 pub(crate) use restore::check_nobody_runs;
@@ -111,6 +112,10 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
     console.open_stop(authenticate, Arc::new(stop.clone()));
     let (audit, audit_tasks) =
         MonitoredProcess::new(role, &config).start_audit(&config, &remotes, &context)?;
+    let pages = match role {
+        Role::Gateway => WebPages::mount(&config, &console),
+        Role::Meta | Role::Storage => None,
+    };
     let console_tasks = context.tasks.child();
     let serving =
         Arc::clone(&console).serve(console_listener, audit.clone(), console_tasks.clone());
@@ -128,7 +133,7 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
         stop,
     };
     let served = match role {
-        Role::Gateway => Box::pin(gateway::serve(process, &mut signals)).await,
+        Role::Gateway => Box::pin(gateway::serve(process, pages.as_deref(), &mut signals)).await,
         Role::Meta => Box::pin(meta::serve(process, &mut signals)).await,
         Role::Storage => Box::pin(storage::serve(process, &mut signals)).await,
     };

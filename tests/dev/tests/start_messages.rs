@@ -79,7 +79,7 @@ fn foreign_files_and_the_console_are_explained_without_changing_stdout() {
     let read = |name| fs::read_to_string(options.home.join(name)).unwrap();
     let log = read("stderr.log");
     assert_eq!(log.matches("photo.jpg").count(), 1, "{log}");
-    assert!(log.contains("no web interface"), "{log}");
+    assert!(log.contains("web_pages=true"), "{log}");
     let lines = format!(
         "API: http://{}\nConsole: http://{}\nStatus:         1 Online, 0 Offline.\nReady.\n",
         options.s3, options.console

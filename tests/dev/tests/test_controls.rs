@@ -214,7 +214,7 @@ fn console_serves_the_health_paths_of_compose_files_and_a_page_for_browsers() {
     let page = exchange(options.console, Request::new("GET", "/"));
     assert_eq!(page.status, 200);
     let port = format!("port {}", options.s3.port());
-    assert_contains(&page.text(), &["no web interface", &port]);
+    assert_contains(&page.text(), &["open this address in a browser", &port]);
 }
 
 #[test]

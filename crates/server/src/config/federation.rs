@@ -27,19 +27,26 @@ pub(super) const OIDC: Family = Family {
         "ca_file",
         "token_file",
         "jwks_file",
+        "client_id",
+        "client_secret_file",
+        "scopes",
+        "roles",
     ],
-    lists: &["audiences"],
+    lists: &["audiences", "scopes", "roles"],
     set: |config, name, key, typed| {
         let provider = config.oidc.entry(name.to_owned()).or_default();
+        let list = || values::list(typed).into_iter().map(str::to_owned).collect();
         match key {
             "issuer" => provider.issuer = plain(typed),
-            "audiences" => {
-                provider.audiences = values::list(typed).into_iter().map(str::to_owned).collect();
-            }
+            "audiences" => provider.audiences = list(),
             "address" => provider.address = plain(typed),
             "ca_file" => provider.ca_file = values::path(typed).into(),
             "token_file" => provider.token_file = values::path(typed).into(),
             "jwks_file" => provider.jwks_file = values::path(typed).into(),
+            "client_id" => provider.client_id = plain(typed),
+            "client_secret_file" => provider.client_secret_file = values::path(typed).into(),
+            "scopes" => provider.scopes = list(),
+            "roles" => provider.roles = list(),
             _ => unreachable!("the key is one of the family's"),
         }
     },

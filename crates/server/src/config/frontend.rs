@@ -1,12 +1,11 @@
-//! Settings of the two ports that clients connect to: the sections `[s3]` and `[console]`.
+//! Settings of the S3 API: the section `[s3]`.
 
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use cairn_gateway::Signatures;
+use cairn_gateway::{Signatures, TrustedProxies};
 use cairn_s3::dialect::Dialect;
-use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigError, Switch, values};
@@ -90,11 +89,12 @@ impl S3Section {
         Ok(())
     }
 
-    /// Returns the networks of `s3.trusted_proxies`. A single address is a network of one.
-    pub(crate) fn trusted_proxies(&self) -> Vec<IpNet> {
+    /// Returns the proxies of `s3.trusted_proxies`.
+    pub(crate) fn proxies(&self) -> TrustedProxies {
         let networks = self.trusted_proxies.iter();
         // Invalid entries were refused when the setting was read.
-        networks.flat_map(|text| values::network(text)).collect()
+        let networks = networks.flat_map(|text| values::network(text));
+        TrustedProxies::new(networks.collect(), self.proxy_protocol)
     }
 
     /// Returns the URL of the S3 API at `address`, which has the form `host:port`.
@@ -112,13 +112,6 @@ impl S3Section {
             expires_code: dialect.presigned_expiry_out_of_range(),
         }
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct ConsoleSection {
-    /// Address on which health checks, metrics and the admin API listen.
-    pub(crate) address: SocketAddr,
 }
 
 impl Default for S3Section {
@@ -139,14 +132,6 @@ impl Default for S3Section {
             drain_delay_ms: 0,
             trusted_proxies: Vec::new(),
             proxy_protocol: false,
-        }
-    }
-}
-
-impl Default for ConsoleSection {
-    fn default() -> Self {
-        Self {
-            address: SocketAddr::from(([127, 0, 0, 1], 9001)),
         }
     }
 }

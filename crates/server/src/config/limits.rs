@@ -104,6 +104,7 @@ impl Config {
         self.profile()?;
         self.s3.check_tls()?;
         self.s3.check_proxies()?;
+        self.console.check()?;
         self.active_storage.check()?;
         self.tls.check()?;
         self.backup.check()?;

@@ -11,7 +11,7 @@ use cairn_admin::{Admin, Console, Readiness};
 use cairn_federation::Federation;
 use cairn_gateway::faults::Faults;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener};
-use cairn_gateway::{DevOptions, Gateway, TrustedProxies};
+use cairn_gateway::{DevOptions, Gateway};
 use cairn_logging::AuditLog;
 use cairn_runtime::{SystemClock, Tasks};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -28,6 +28,7 @@ use crate::gateway::GatewayParts;
 use crate::open_files::{self, ReservedFiles};
 use crate::replicas::Replicas;
 use crate::signals::Signals;
+use crate::web_pages::WebPages;
 use crate::{certificate, monitoring, testing};
 
 /// Timeout for requests in flight to finish after a stop signal.
@@ -41,6 +42,7 @@ struct Frontend {
     s3_address: SocketAddr,
     console_address: SocketAddr,
     console: Arc<Console>,
+    pages: Option<Arc<WebPages>>,
     probe: Probe,
     /// Metadata replicas that the probe checks. They are set when the start is complete.
     replicas: Arc<OnceLock<Replicas>>,
@@ -80,6 +82,9 @@ async fn serve_until_stopped(
     let extra_ports = ReservedPort::extra(&plan.config)?;
     let frontend = Frontend::open_console(&plan.config, main_port.address, audit, context).await?;
     let tls = certificate::load(&plan.config.s3, &context.metrics, &frontend.s3_tasks).await?;
+    if let (Some(pages), Some(tls)) = (&frontend.pages, &tls) {
+        pages.use_certificate(tls);
+    }
     let directories = Directories {
         memory: plan.memory.clone(),
         ..prepare_directories(&plan.config)?
@@ -95,9 +100,7 @@ async fn serve_until_stopped(
     let opening = async {
         let gateway = frontend.create_gateway(&plan, &roles, &admin, federation, context);
         for port in [main_port].into_iter().chain(extra_ports) {
-            let s3 = &plan.config.s3;
-            let proxies = TrustedProxies::new(s3.trusted_proxies(), s3.proxy_protocol);
-            let kind = port.kind;
+            let (proxies, kind) = (plan.config.s3.proxies(), port.kind);
             let listener = Listener::new(port.listen()?, tls.clone());
             let listener = listener.with_proxies(proxies).with_kind(kind);
             let tasks = frontend.s3_tasks.clone();
@@ -152,12 +155,14 @@ impl Frontend {
             Arc::clone(&probe),
             s3_address.port(),
         );
+        let pages = WebPages::mount(config, &console);
         let serving = Arc::clone(&console).serve(listener, audit.clone(), console_tasks.clone());
         console_tasks.spawn_essential("console listener", serving);
         Ok(Self {
             s3_address,
             console_address,
             console,
+            pages,
             probe,
             replicas,
             faults: Faults::default(),
@@ -214,6 +219,7 @@ impl Frontend {
             admin,
             remotes: &plan.remotes,
             audit: &self.audit,
+            pages: self.pages.as_deref(),
         };
         parts.start(addresses, federation, Some(options), &roles.consumer_tasks)
     }
@@ -242,7 +248,7 @@ impl Frontend {
             self.faults.replace(faults.clone());
         }
         reaper::start(&self.console_tasks).context("install the handler of SIGCHLD")?;
-        tracing::info!(address = %console, "the console serves health checks (/-/ready), metrics (/metrics) and `cairn admin`; it has no web interface");
+        tracing::info!(address = %console, web_pages = config.console.pages, "the console serves health checks (/-/ready), metrics (/metrics) and `cairn admin`");
         // Cannot fail, because the replicas are set only here.
         let _ = self.replicas.set(roles.replicas.clone());
         banner::print(config, self.s3_address, console, plan.expects_rustfs);

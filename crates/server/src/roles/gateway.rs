@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::{Admin, Readiness};
+use cairn_gateway::Gateway;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
-use cairn_gateway::{Gateway, TrustedProxies};
 use cairn_identity::IdentityService;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::{Tasks, random};
@@ -22,6 +22,7 @@ use crate::master_key::Secrets;
 use crate::open_files::{self, ReservedFiles, TooFewFiles};
 use crate::provisioning::WatchedFile;
 use crate::signals::Signals;
+use crate::web_pages::WebPages;
 
 /// Timeout for requests in flight to finish after a stop signal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,7 +44,11 @@ struct ConnectionLimit {
 }
 
 /// Runs the gateway until a stop signal.
-pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()> {
+pub(super) async fn serve(
+    process: Process,
+    pages: Option<&WebPages>,
+    signals: &mut Signals,
+) -> Result<()> {
     let context = &process.context;
     let config = &process.config;
     let own_address = config.active_storage.address()?;
@@ -59,10 +64,12 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     }
     let [frontend, consumers, clients] = [(); 3].map(|()| context.tasks.child());
     let tls = certificate::load(&config.s3, &context.metrics, &frontend).await?;
-    let proxies = TrustedProxies::new(config.s3.trusted_proxies(), config.s3.proxy_protocol);
+    if let (Some(pages), Some(tls)) = (pages, &tls) {
+        pages.use_certificate(tls);
+    }
     let listeners = sockets.into_iter().map(|(socket, kind)| {
         let listener = Listener::new(socket, tls.clone());
-        listener.with_proxies(proxies.clone()).with_kind(kind)
+        listener.with_proxies(config.s3.proxies()).with_kind(kind)
     });
     let listeners: Vec<Listener> = listeners.collect();
     let opening = async {
@@ -70,7 +77,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
             .iter()
             .map(|listener| Box::pin(listen::reject_all(listener, &limit.slots)));
         tokio::select! {
-            gateway = open(&process, s3_address, &limit, &consumers, &clients) => gateway,
+            gateway = open(&process, pages, s3_address, &limit, &consumers, &clients) => gateway,
             // Until the gateway is open, requests get a 503 response.
             (never, ..) = futures::future::select_all(rejecting) => match never {},
         }
@@ -100,6 +107,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
 /// Finds the cluster and creates the gateway, with its readiness probe.
 async fn open(
     process: &Process,
+    pages: Option<&WebPages>,
     s3_address: SocketAddr,
     limit: &ConnectionLimit,
     consumers: &Tasks,
@@ -146,6 +154,7 @@ async fn open(
         admin: &admin,
         remotes: &process.remotes,
         audit: &process.audit,
+        pages,
     };
     let gateway = parts.start(vec![s3_address], federation, None, consumers);
     start_provisioning(process, admin, tasks);
