@@ -117,6 +117,11 @@ oidc: {}
 #    caEntry: ""
 #    tokenEntry: ""
 #    jwksEntry: ""
+#    # Sign-in to the web console: its client, the entry with that client's secret, and the ARNs of its roles.
+#    clientId: ""
+#    clientSecretEntry: ""
+#    roles: []
+#    scopes: []
 
 # Directory for logins with a password. Its further settings, such as filters, go under common.settings.ldap.
 ldap:
@@ -365,7 +370,10 @@ ingress:
     className: ""
     hosts: []
     tlsSecret: ""
-    annotations: {}
+    # Room for a form with a thousand selected keys, and for the cookies of single sign-on.
+    annotations:
+      nginx.ingress.kubernetes.io/proxy-body-size: 2m
+      nginx.ingress.kubernetes.io/proxy-buffer-size: 8k
 
 # Routes of the Gateway API.
 httpRoute:
@@ -384,7 +392,14 @@ httpRoute:
     annotations: {}
 
 console:
-  # Path prefixes that the console's Ingress and HTTPRoute expose. The admin API requires the root keys.
+  # Whether the gateways serve the web pages.
+  pages: true
+  # URL of the pages, such as https://cairn.example.com/console/. The console's Ingress and HTTPRoute expose its
+  # path. While it is "", use `kubectl port-forward`.
+  publicUrl: ""
+  # URL at which browsers reach the S3 API, such as https://s3.example.com. Required with publicUrl.
+  s3Url: ""
+  # Further path prefixes that the console's Ingress and HTTPRoute expose. The admin API requires the root keys.
   # /metrics requires none and shows the names of buckets, so add it only behind authentication.
   exposedPaths: [/admin/v1, /-/writable]
 

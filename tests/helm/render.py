@@ -158,6 +158,15 @@ class Objects(Case):
             paths = re.findall(r'"(/[^"]*)"', json.dumps(release.get(kind, "cairn-console")["spec"]))
             self.assertEqual(paths, ["/admin/v1", "/-/writable"])
 
+    def test_public_url_of_the_console_exposes_only_its_path(self) -> None:
+        urls = {"publicUrl": "https://example.com/console/", "s3Url": "https://s3.example.com"}
+        release = render({"console": urls, "ingress": {"console": {"enabled": True, "hosts": ["example.com"]}}})
+        [gateway] = pod_of(release.get("Deployment", "cairn-gateway"))["spec"]["containers"]
+        settings = {"CAIRN_CONSOLE_PUBLIC_URL": urls["publicUrl"], "CAIRN_CONSOLE_S3_URL": urls["s3Url"]}
+        self.assertLessEqual(settings.items(), variables(gateway).items())
+        [rule] = release.get("Ingress", "cairn-console")["spec"]["rules"]
+        self.assertEqual([path["path"] for path in rule["http"]["paths"]], ["/admin/v1", "/-/writable", "/console"])
+
     def test_only_the_roles_that_call_vault_and_the_tiers_get_their_secrets_and_ports(self) -> None:
         release = matrix()["remotes"]
         gateway = {"CAIRN_VAULT_TOKEN_FILE": "/etc/cairn/vault/token", "CAIRN_ENCRYPTION_ENABLED": "false"}
@@ -182,6 +191,8 @@ class Objects(Case):
             "CAIRN_OIDC_KUBERNETES_ISSUER": "https://kubernetes.default.svc.cluster.local",
             "CAIRN_OIDC_PUBLIC_AUDIENCES": "cairn,other",
             "CAIRN_OIDC_IN_HOUSE_CA_FILE": "/etc/cairn/oidc-in-house/tls.crt",
+            "CAIRN_OIDC_IN_HOUSE_CLIENT_ID": "cairn",
+            "CAIRN_OIDC_IN_HOUSE_CLIENT_SECRET_FILE": "/etc/cairn/oidc-in-house/password",
             "CAIRN_LDAP_BIND_PASSWORD_FILE": "/etc/cairn/ldap/password",
         }
         self.assertLessEqual(settings.items(), variables(spec["containers"][0]).items())
@@ -218,6 +229,7 @@ class Objects(Case):
     def test_values_of_earlier_charts_render_the_defaults(self) -> None:
         newer = dict.fromkeys(("encryption", "vault", "tiers", "podIdentity", "oidc", "ldap"))
         newer |= dict.fromkeys(("events", "replication", "audit"))
+        newer |= {"console": dict.fromkeys(("pages", "publicUrl", "s3Url"))}
         reused = render(newer | {"provisioning": {"accounts": None}})
         self.assertCountEqual(reused.objects, matrix()["defaults"].objects)
 
@@ -270,6 +282,14 @@ class Refusals(Case):
             ({"s3": {"tls": {"existingSecret": "s", "issuerRef": {"name": "i"}}}}, "not both"),
             ({"s3": {"tls": {"dnsNames": ["s3.example.com"]}}}, "without s3.tls.issuerRef"),
             ({"s3": {"proxyProtocol": True}}, "s3.trustedProxies"),
+            ({"console": {"publicUrl": "https://example.com/console/"}}, "console.s3Url"),
+            (
+                {
+                    "console": {"publicUrl": "https://example.com", "s3Url": "https://s3.example.com"},
+                    "ingress": {"console": {"enabled": True, "hosts": ["example.com"]}},
+                },
+                "also exposes /metrics",
+            ),
             ({"ingress": {"s3": {"enabled": True}}}, "ingress.s3.hosts"),
             ({"httpRoute": {"s3": {"enabled": True, "hosts": ["s3.example.com"]}}}, "must name a Gateway"),
             ({"service": {"nodePort": 30000}}, "need service.type NodePort"),
@@ -545,7 +565,7 @@ class Servers(Case):
         api.put_secret("own-hook", files_in(https) | {"token": b"a-token"})
         api.put_secret("own-broker", {"password": b"a-long-secret"})
         api.put_secret("own-site", {"secret-key": b"a-long-secret"})
-        api.put_secret("own-provider", files_in(https))
+        api.put_secret("own-provider", files_in(https) | {"password": b"a-long-secret"})
         api.put_secret("own-directory", files_in(https) | {"password": b"a-long-secret"})
         api.put_secret("own-root", {"user": b"admin", "password": b"a-long-secret"})
         api.put_secret("own-master-key", {"master.key": b"0123456789abcdef" * 4})

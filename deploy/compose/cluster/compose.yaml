@@ -137,6 +137,8 @@ services:
     ports:
       # Plain HTTP. To serve other machines, add a certificate to haproxy.cfg and remove the address here.
       - 127.0.0.1:9000:9000
+      # The web console.
+      - 127.0.0.1:9001:9001
     networks:
       default:
         # The address is fixed, because the gateways accept forwarding headers from it alone.

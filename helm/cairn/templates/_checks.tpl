@@ -120,8 +120,8 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
   {{- fail "podIdentity adds the provider kubernetes: give the entry of oidc another name." -}}
 {{- end -}}
 {{- range $name, $_ := .Values.oidc -}}
-  {{- if ne (empty .existingSecret) (empty (or .caEntry .tokenEntry .jwksEntry)) -}}
-    {{- fail (printf "Set oidc.%s.existingSecret together with caEntry, tokenEntry or jwksEntry." $name) -}}
+  {{- if ne (empty .existingSecret) (empty (or .caEntry .tokenEntry .jwksEntry .clientSecretEntry)) -}}
+    {{- fail (printf "Set oidc.%s.existingSecret together with caEntry, tokenEntry, jwksEntry or clientSecretEntry." $name) -}}
   {{- end -}}
 {{- end -}}
 {{- with .Values.ldap -}}
@@ -133,6 +133,15 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- end }}
 
 {{- define "cairn.checkExposure" -}}
+{{- with .Values.console.publicUrl -}}
+  {{- if not $.Values.console.s3Url -}}
+    {{- fail "Set console.s3Url together with console.publicUrl: browsers exchange objects directly with the S3 API." -}}
+  {{- end -}}
+  {{- $isRouted := or $.Values.ingress.console.enabled $.Values.httpRoute.console.enabled -}}
+  {{- if and $isRouted (has (urlParse .).path (list "" "/")) (not (has "/" $.Values.console.exposedPaths)) -}}
+    {{- fail "Give console.publicUrl a path such as /console/. Or add / to console.exposedPaths, which also exposes /metrics." -}}
+  {{- end -}}
+{{- end -}}
 {{- range $kind := list "ingress" "httpRoute" -}}
   {{- $both := get $.Values $kind -}}
   {{- range $name, $route := $both -}}

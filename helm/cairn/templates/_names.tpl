@@ -57,6 +57,12 @@ a StatefulSet. A name that has to be changed to fit gets a hash, so that it stay
 {{ include "cairn.name" . }}-console.{{ include "cairn.domain" . }}:9001
 {{- end }}
 
+{{/* Path prefixes that the console's Ingress and HTTPRoute expose, as JSON. */}}
+{{- define "cairn.consolePaths" -}}
+{{- $pages := (urlParse (.Values.console.publicUrl | default "")).path | trimSuffix "/" -}}
+{{ append .Values.console.exposedPaths $pages | compact | uniq | toJson }}
+{{- end }}
+
 {{/* Issuer of the certificates between the roles. */}}
 {{- define "cairn.issuerRef" -}}
 {{- $own := .Values.tls.certManager.issuerRef | default (dict "name" (printf "%s-ca" (include "cairn.name" .))) -}}

@@ -101,7 +101,7 @@ oidc_kubernetes:
 {{- end }}
 {{- range $name, $_ := .oidc }}
 oidc_{{ replace "-" "_" $name }}:
-  {{- if not .jwksEntry }}
+  {{- if or .clientId (not .jwksEntry) }}
   url: {{ .address | default .issuer | quote }}
   {{- end }}
   secret: {{ quote .existingSecret }}
@@ -109,10 +109,12 @@ oidc_{{ replace "-" "_" $name }}:
   settings:
     issuer: {{ quote .issuer }}
     audiences: {{ join "," .audiences | quote }}
-    {{- with .address }}
-    address: {{ quote . }}
+    {{- range $key, $value := pick . "address" "clientId" "roles" "scopes" }}
+    {{- with $value }}
+    {{ snakecase $key }}: {{ join "," . | quote }}
     {{- end }}
-    {{- range $setting, $entry := dict "ca_file" .caEntry "token_file" .tokenEntry "jwks_file" .jwksEntry }}
+    {{- end }}
+    {{- range $setting, $entry := dict "ca_file" .caEntry "token_file" .tokenEntry "jwks_file" .jwksEntry "client_secret_file" .clientSecretEntry }}
     {{- with $entry }}
     {{ $setting }}: /etc/cairn/oidc-{{ $name }}/{{ . }}
     {{- end }}

@@ -38,6 +38,17 @@ tls_key_file: /etc/cairn/s3-tls/tls.key
 {{- $provisioning := printf "/etc/cairn/provisioning/%s" (ternary "provisioning.json" $values.provisioning.entry (empty $values.provisioning.existingSecret)) -}}
 console:
   address: "{{ $any }}:9001"
+  {{- if has $role (list "gateway" "dev") }}
+  {{- if eq (toString $values.console.pages) "false" }}
+  pages: false
+  {{- end }}
+  {{- with $values.console.publicUrl }}
+  public_url: {{ quote . }}
+  {{- end }}
+  {{- with $values.console.s3Url }}
+  s3_url: {{ quote . }}
+  {{- end }}
+  {{- end }}
 s3:
   region: {{ quote $values.s3.region }}
 {{- if has $role (list "gateway" "dev") }}

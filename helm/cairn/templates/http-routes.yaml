@@ -17,7 +17,7 @@ spec:
   hostnames: {{ toJson .hosts }}
   rules:
     - matches:
-        {{- range ternary (list "/") $.Values.console.exposedPaths $isS3 }}
+        {{- range ternary (list "/") (include "cairn.consolePaths" $ | fromJsonArray) $isS3 }}
         - path: {type: PathPrefix, value: {{ quote . }}}
         {{- end }}
       backendRefs:

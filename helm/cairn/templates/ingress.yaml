@@ -29,7 +29,7 @@ spec:
     - host: {{ quote . }}
       http:
         paths:
-          {{- range ternary (list "/") $.Values.console.exposedPaths $isS3 }}
+          {{- range ternary (list "/") (include "cairn.consolePaths" $ | fromJsonArray) $isS3 }}
           - path: {{ quote . }}
             pathType: Prefix
             backend:

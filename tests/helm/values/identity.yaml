@@ -7,6 +7,9 @@ oidc:
     audiences: [cairn]
     existingSecret: own-provider
     caEntry: tls.crt
+    clientId: cairn
+    clientSecretEntry: password
+    roles: ["arn:aws:iam::000000000000:role/staff"]
 ldap:
   url: ldaps://directory.invalid
   userBase: ou=people,dc=example,dc=com
