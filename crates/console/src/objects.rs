@@ -1,0 +1,43 @@
+//! The contents of a bucket: folders, objects and versions.
+
+mod attributes;
+mod compare;
+mod delete;
+mod folder;
+mod go;
+mod head;
+mod item;
+mod links;
+mod listing;
+mod location;
+mod lock;
+mod object;
+mod restore;
+mod rights;
+
+pub(crate) use item::Item;
+pub(crate) use location::Folder;
+pub(crate) use rights::Rights;
+
+use crate::{Route, routes};
+
+pub(crate) const ROUTES: &[Route] = routes![
+    GET "go" SignedIn => go::open,
+    GET "objects" SignedIn => folder::show,
+    GET "object-rows" SignedIn => folder::further_rows,
+    GET "find-objects" SignedIn => folder::find,
+    POST "create-folder" SignedIn => folder::create | folder::show,
+    POST "review-deletion" SignedIn => delete::review | folder::show,
+    POST "delete-objects" SignedIn => delete::run | delete::review,
+    GET "object" SignedIn => object::show,
+    GET "compare" SignedIn => compare::show,
+    GET "download" SignedIn => links::download,
+    POST "share" SignedIn => links::share | object::show,
+    POST "restore-version" SignedIn => restore::version | object::show,
+    POST "undelete" SignedIn => restore::undelete | object::show,
+    POST "retrieve" SignedIn => restore::retrieve | object::show,
+    POST "object-tags" SignedIn => attributes::save_tags | object::show,
+    POST "object-metadata" SignedIn => attributes::save_metadata | object::show,
+    POST "retention" SignedIn => lock::save_retention | object::show,
+    POST "legal-hold" SignedIn => lock::save_legal_hold | object::show,
+];

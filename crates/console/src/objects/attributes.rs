@@ -1,0 +1,206 @@
+//! Tags and metadata of an object, which share one form of names and values.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use cairn_s3::xml::tagging::{parse_tagging, write_tag_pairs};
+use http::{HeaderName, HeaderValue, Method};
+use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
+
+use super::head::{Head, Pairs, STORED_HEADERS, USER_PREFIX};
+use super::location::Object;
+use super::restore::Rewrite;
+use super::rights::Rights;
+use crate::{Context, PageError, Response, format, text};
+
+/// Empty rows at the end of a form.
+const SPARE_ROWS: usize = 2;
+/// Maximum number of rows in a form. S3's own limits on tags and metadata are lower.
+const ROWS_MAX: usize = 2048;
+
+/// Card that shows tags or metadata, with the form that changes them.
+#[derive(Template)]
+#[template(path = "objects/editor.html")]
+pub(super) struct Editor<'a> {
+    context: &'a Context,
+    object: &'a Object,
+    route: &'static str,
+    title: &'static str,
+    hint: &'static str,
+    /// Label of the button that opens the form; `None` if the person may only read.
+    edit: Option<&'static str>,
+    stored: Pairs,
+}
+
+pub(super) fn metadata_editor<'a>(
+    context: &'a Context,
+    object: &'a Object,
+    head: &Head,
+    may_edit: bool,
+) -> Editor<'a> {
+    Editor {
+        context,
+        object,
+        route: "object-metadata",
+        title: text::attributes::metadata(),
+        hint: text::attributes::metadata_hint(),
+        edit: may_edit.then_some(text::attributes::edit_metadata()),
+        stored: head.metadata(),
+    }
+}
+
+/// Returns the card for tags; `None` if the person may not read them.
+pub(super) async fn tag_editor<'a>(
+    context: &'a Context,
+    rights: &Rights<'_>,
+    object: &'a Object,
+) -> Result<Option<Editor<'a>>, PageError> {
+    if !rights.on_object("s3:GetObjectTagging", object).await {
+        return Ok(None);
+    }
+    let may_edit = rights.on_object("s3:PutObjectTagging", object).await;
+    Ok(tags(context, object).await?.map(|stored| Editor {
+        context,
+        object,
+        route: "object-tags",
+        title: text::attributes::tags(),
+        hint: text::attributes::tags_hint(),
+        edit: may_edit.then_some(text::attributes::edit_tags()),
+        stored,
+    }))
+}
+
+/// Returns an object's tags; `None` if the person may not read them.
+pub(super) async fn tags(context: &Context, object: &Object) -> Result<Option<Pairs>, PageError> {
+    match context
+        .s3(object.request(Method::GET).flag("tagging"))
+        .await
+    {
+        Ok(response) => parse_tagging(&response.body)
+            .map(Some)
+            .map_err(PageError::internal),
+        Err(error) if error.is_denied() => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) async fn save_tags(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?;
+    let stored = tags(context, &object)
+        .await?
+        .ok_or_else(PageError::denied)?;
+    let pairs = submitted(context, &stored)?;
+    let document = write_tag_pairs(pairs.iter().copied());
+    context
+        .s3(object.request(Method::PUT).flag("tagging").body(document))
+        .await?;
+    let set: Vec<_> = pairs
+        .iter()
+        .map(|(key, value)| json!({ "Key": key, "Value": value }))
+        .collect();
+    let command = object
+        .command(context, "put-object-tagging")
+        .option("--tagging", json!({ "TagSet": set }));
+    Ok(context.done(&object.page(), text::attributes::tags_saved(), command))
+}
+
+/// Replaces the current object by a copy with other metadata.
+pub(super) async fn save_metadata(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?.at(None);
+    let head = Head::of(context, &object).await?;
+    let mut copy = Rewrite::new(context, &object, &head)?.with(
+        "x-amz-metadata-directive",
+        "--metadata-directive",
+        "REPLACE",
+    );
+    let (mut names, mut user_defined) = (BTreeSet::new(), Map::new());
+    for (name, value) in submitted(context, &head.metadata())? {
+        let header = header_name(name);
+        if header.parse::<HeaderName>().is_err() || value.parse::<HeaderValue>().is_err() {
+            return Err(PageError::invalid(text::attributes::invalid_header(
+                format::name(name),
+            )));
+        }
+        if let Some(name) = header.strip_prefix(USER_PREFIX) {
+            copy.request = copy.request.header(&header, value);
+            user_defined.insert(name.to_owned(), value.into());
+        } else {
+            copy = copy.with(
+                &header,
+                &format!("--{}", header.trim_start_matches("x-amz-")),
+                value,
+            );
+        }
+        if !names.insert(header) {
+            return Err(PageError::invalid(text::attributes::repeated(name)));
+        }
+    }
+    // The conditions keep the copy from replacing an object that is written in the meantime.
+    let request = copy
+        .request
+        .header("if-match", head.etag())
+        .header("x-amz-copy-source-if-match", head.etag());
+    context.s3(request).await?;
+    let command = copy
+        .command
+        .option("--metadata", Value::Object(user_defined));
+    Ok(context.done(&object.page(), text::attributes::metadata_saved(), command))
+}
+
+impl Editor<'_> {
+    /// Returns the rows of the form: the typed ones after an error, otherwise the stored ones.
+    fn rows(&self) -> Vec<(&str, &str)> {
+        let mut rows: Vec<_> = if self.context.error_of(self.route).is_some() {
+            typed(self.context).take(ROWS_MAX).collect()
+        } else {
+            self.stored
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.as_str()))
+                .collect()
+        };
+        rows.extend([("", ""); SPARE_ROWS]);
+        rows
+    }
+}
+
+/// Returns the rows of the submitted form, unless `stored` has changed since the form was shown.
+fn submitted<'a>(
+    context: &'a Context,
+    stored: &Pairs,
+) -> Result<Vec<(&'a str, &'a str)>, PageError> {
+    if context.field("fingerprint") != fingerprint(stored) {
+        return Err(PageError::conflict(text::attributes::changed()));
+    }
+    let rows: Vec<_> = typed(context).collect();
+    if rows.len() > ROWS_MAX {
+        return Err(PageError::invalid(text::attributes::too_many()));
+    }
+    if rows.iter().any(|(name, _)| name.trim().is_empty()) {
+        return Err(PageError::invalid(text::attributes::nameless()));
+    }
+    Ok(rows)
+}
+
+fn typed(context: &Context) -> impl Iterator<Item = (&str, &str)> {
+    let rows = context
+        .fields("name")
+        .into_iter()
+        .zip(context.fields("value"));
+    rows.filter(|row| *row != ("", ""))
+}
+
+fn fingerprint(pairs: &Pairs) -> String {
+    hex::encode(Sha256::digest(json!(pairs).to_string()))
+}
+
+/// Returns the header for a typed name. All but the stored standard headers become user-defined metadata, so that
+/// no row can change the meaning of the request.
+fn header_name(typed: &str) -> String {
+    let name = typed.trim().to_ascii_lowercase();
+    if name.starts_with(USER_PREFIX) || STORED_HEADERS.contains(&name.as_str()) {
+        name
+    } else {
+        format!("{USER_PREFIX}{name}")
+    }
+}

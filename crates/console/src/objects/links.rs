@@ -1,0 +1,77 @@
+//! Presigned URLs for downloading and sharing an object.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use cairn_types::time::Timestamp;
+use http::{Method, Uri};
+
+use super::head::Head;
+use super::location::Object;
+use super::object;
+use crate::response::redirect;
+use crate::{Command, Context, PageError, Response, URL_LIFETIME, link, text};
+
+/// Lifetimes of a shared link that the form offers, in seconds. The last is the limit of S3's signatures.
+pub(super) const LIFETIMES: [u64; 4] = [600, DEFAULT_LIFETIME, 86_400, 604_800];
+pub(super) const DEFAULT_LIFETIME: u64 = 3600;
+
+pub(super) struct ShareLink {
+    pub(super) url: String,
+    pub(super) end: Timestamp,
+    /// Whether the person's temporary credentials end before the chosen time.
+    pub(super) is_shortened: bool,
+    /// `None` for a version, which the AWS CLI cannot presign.
+    pub(super) command: Option<Command>,
+}
+
+pub(super) async fn download(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?;
+    // Without this check, the browser would show an error as S3's XML.
+    Head::of(context, &object).await?;
+    let disposition = format!(
+        "attachment; filename*=UTF-8''{}",
+        link::encode(&object.label())
+    );
+    let request = object
+        .request(Method::GET)
+        .query("response-content-disposition", disposition);
+    Ok(redirect(context.presign(&request, URL_LIFETIME)?))
+}
+
+/// Shows the object's page with a new link. There is no redirect, so that no URL or cookie holds the signature.
+pub(super) async fn share(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?;
+    Head::of(context, &object).await?;
+    let seconds = context
+        .field("seconds")
+        .parse()
+        .ok()
+        .filter(|seconds| LIFETIMES.contains(seconds));
+    let seconds = seconds.ok_or_else(|| PageError::invalid(text::share::invalid_lifetime()))?;
+    let chosen_end = context.now().plus_millis(seconds * 1000);
+    let earlier_end = context.credentials_end().filter(|end| *end < chosen_end);
+    let command = context
+        .aws("s3 presign")
+        .arg(object.uri())
+        .option("--expires-in", seconds);
+    let link = ShareLink {
+        url: context.presign(&object.request(Method::GET), Duration::from_secs(seconds))?,
+        end: earlier_end.unwrap_or(chosen_end),
+        is_shortened: earlier_end.is_some(),
+        command: object.version.is_none().then_some(command),
+    };
+    object::render(context, Some(link)).await
+}
+
+impl ShareLink {
+    /// Whether the link has a loopback address, which other computers cannot reach.
+    pub(super) fn is_local(&self) -> bool {
+        let uri = self.url.parse::<Uri>().unwrap_or_default();
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        host == "localhost"
+            || host
+                .parse::<IpAddr>()
+                .is_ok_and(|address| address.is_loopback())
+    }
+}

@@ -1,0 +1,204 @@
+//! Pages of `ListObjectsV2` and `ListObjectVersions` in one form.
+
+use cairn_s3::list_token;
+use cairn_types::name::BucketName;
+use cairn_types::time::Timestamp;
+use http::Method;
+
+use super::item::Item;
+use super::location::Object;
+use crate::link::decode;
+use crate::{Context, Link, PageError, S3Request, Xml};
+
+/// Maximum number of entries in a listing or in a request to delete, as in S3.
+pub(super) const ENTRIES_MAX: usize = 1000;
+
+/// Selection of keys to list.
+pub(super) struct Listing<'a> {
+    pub(super) bucket: &'a BucketName,
+    pub(super) prefix: &'a str,
+    pub(super) with_versions: bool,
+    /// Whether the keys of subfolders are listed, and not the subfolders.
+    pub(super) is_recursive: bool,
+}
+
+/// Position after which a listing continues. The default is the start.
+#[derive(Default)]
+pub(super) struct Cursor {
+    key: String,
+    version: String,
+}
+
+#[derive(Default)]
+pub(super) struct EntryPage {
+    /// Sorted by key; the versions of a key from new to old.
+    pub(super) entries: Vec<Entry>,
+    pub(super) next: Option<Cursor>,
+}
+
+/// Object, version, delete marker or folder in a listing.
+pub(super) struct Entry {
+    pub(super) key: String,
+    pub(super) version: Option<String>,
+    pub(super) size: Option<u64>,
+    pub(super) modified: Option<Timestamp>,
+    pub(super) is_latest: bool,
+    kind: EntryKind,
+}
+
+#[derive(PartialEq)]
+enum EntryKind {
+    Object,
+    DeleteMarker,
+    Folder,
+}
+
+impl Listing<'_> {
+    pub(super) async fn page(
+        &self,
+        context: &Context,
+        after: &Cursor,
+        len: usize,
+    ) -> Result<EntryPage, PageError> {
+        let mut request = S3Request::bucket(Method::GET, self.bucket)
+            .query("prefix", self.prefix)
+            .query("max-keys", len)
+            .query("encoding-type", "url");
+        if !self.is_recursive {
+            request = request.query("delimiter", "/");
+        }
+        request = if self.with_versions {
+            request
+                .flag("versions")
+                .query("key-marker", &after.key)
+                .query("version-id-marker", &after.version)
+        } else {
+            request
+                .query("list-type", 2)
+                .query("start-after", &after.key)
+        };
+        let result = context.s3(request).await?.xml()?;
+        let entries = result
+            .children
+            .iter()
+            .filter_map(|child| Entry::parse(child).transpose());
+        let mut entries = entries.collect::<Result<Vec<_>, _>>()?;
+        entries.sort_by(|left, right| left.key.cmp(&right.key));
+        let key = match result.get("NextContinuationToken") {
+            Some(token) => {
+                list_token::decode(Some(self.bucket), token).map_err(PageError::internal)?
+            }
+            None => decode(result.text_of("NextKeyMarker"))?,
+        };
+        let version = result.text_of("NextVersionIdMarker").to_owned();
+        let next = (result.text_of("IsTruncated") == "true").then_some(Cursor { key, version });
+        Ok(EntryPage { entries, next })
+    }
+}
+
+/// Returns the first current object or folder whose name begins with `prefix`. Returns `None` also if the person
+/// may not list that prefix.
+pub(super) async fn first(
+    context: &Context,
+    bucket: &BucketName,
+    prefix: &str,
+) -> Result<Option<Entry>, PageError> {
+    let listing = Listing {
+        bucket,
+        prefix,
+        with_versions: false,
+        is_recursive: false,
+    };
+    match listing.page(context, &Cursor::default(), 1).await {
+        Ok(mut page) => Ok(page.entries.pop()),
+        Err(error) if error.is_denied() => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns up to `len` versions and delete markers of one key. `len` must be less than `ENTRIES_MAX`.
+pub(super) async fn versions(
+    context: &Context,
+    object: &Object,
+    after: &Cursor,
+    len: usize,
+) -> Result<EntryPage, PageError> {
+    let key = object.key.as_str();
+    let listing = Listing {
+        bucket: &object.bucket,
+        prefix: key,
+        with_versions: true,
+        is_recursive: false,
+    };
+    // The additional entry shows whether the listing continues with this key or with a longer one.
+    let mut entries = listing.page(context, after, len + 1).await?.entries;
+    entries.retain(|entry| entry.key == key);
+    let has_more = entries.len() > len;
+    entries.truncate(len);
+    let last = entries
+        .last()
+        .filter(|_| has_more)
+        .and_then(|entry| entry.version.clone());
+    let next = last.map(|version| Cursor {
+        key: key.to_owned(),
+        version,
+    });
+    Ok(EntryPage { entries, next })
+}
+
+impl Cursor {
+    /// Returns the cursor in the query of the request.
+    pub(super) fn of(context: &Context) -> Self {
+        Self {
+            key: context.query("after").to_owned(),
+            version: context.query("after-version").to_owned(),
+        }
+    }
+
+    pub(super) fn add_to(&self, link: Link) -> Link {
+        link.with("after", &self.key)
+            .with("after-version", &self.version)
+    }
+}
+
+impl Entry {
+    pub(super) fn is_folder(&self) -> bool {
+        self.kind == EntryKind::Folder
+    }
+
+    pub(super) fn is_marker(&self) -> bool {
+        self.kind == EntryKind::DeleteMarker
+    }
+
+    pub(super) fn item(&self, with_versions: bool) -> Item {
+        if self.is_folder() {
+            Item::Folder {
+                prefix: self.key.clone(),
+                with_versions,
+            }
+        } else {
+            Item::Object {
+                key: self.key.clone(),
+                version: self.version.clone(),
+            }
+        }
+    }
+
+    /// Parses a child of the result; `None` if the child is no entry.
+    fn parse(element: &Xml) -> Result<Option<Self>, PageError> {
+        let (kind, key) = match element.name.as_str() {
+            "Contents" | "Version" => (EntryKind::Object, "Key"),
+            "DeleteMarker" => (EntryKind::DeleteMarker, "Key"),
+            "CommonPrefixes" => (EntryKind::Folder, "Prefix"),
+            _ => return Ok(None),
+        };
+        Ok(Some(Self {
+            key: decode(element.text_of(key))?,
+            version: element.get("VersionId").map(str::to_owned),
+            size: element.number("Size"),
+            modified: element.time("LastModified"),
+            is_latest: element.text_of("IsLatest") != "false",
+            kind,
+        }))
+    }
+}

@@ -1,0 +1,126 @@
+//! Retention and legal hold of a version.
+
+use askama::Template;
+use cairn_s3::date::{format_iso8601, parse_iso8601};
+use cairn_types::time::Timestamp;
+use http::Method;
+use serde_json::json;
+
+use super::head::Head;
+use super::location::Object;
+use super::rights::Rights;
+use crate::{Context, PageError, Response, Xml, format, text};
+
+pub(super) const BYPASS_ACTION: &str = "s3:BypassGovernanceRetention";
+pub(super) const BYPASS_HEADER: &str = "x-amz-bypass-governance-retention";
+pub(super) const BYPASS_FLAG: &str = "--bypass-governance-retention";
+
+#[derive(Template)]
+#[template(path = "objects/lock.html")]
+pub(super) struct LockCard<'a> {
+    context: &'a Context,
+    object: &'a Object,
+    rights: &'a Rights<'a>,
+    /// Id of the shown version. The forms contain it, so that they never lock a version that was written later.
+    version: String,
+    /// `GOVERNANCE` or `COMPLIANCE`; empty without retention, or if the retention has ended.
+    mode: String,
+    until: Option<Timestamp>,
+    is_held: bool,
+}
+
+impl<'a> LockCard<'a> {
+    /// Returns the card; `None` in a bucket without Object Lock.
+    pub(super) fn new(
+        context: &'a Context,
+        rights: &'a Rights<'a>,
+        object: &'a Object,
+        head: &Head,
+    ) -> Option<Self> {
+        let until = head
+            .get("x-amz-object-lock-retain-until-date")
+            .and_then(parse_iso8601);
+        let until = until.filter(|until| *until > context.now());
+        Some(Self {
+            context,
+            object,
+            rights,
+            version: head.version().filter(|_| rights.has_lock())?.to_owned(),
+            mode: until
+                .and(head.get("x-amz-object-lock-mode"))
+                .unwrap_or_default()
+                .to_owned(),
+            until,
+            is_held: head.get("x-amz-object-lock-legal-hold") == Some("ON"),
+        })
+    }
+
+    fn may(&self, action: &'static str) -> bool {
+        self.rights
+            .on_key(action, self.object.key.as_str(), Some(&self.version))
+    }
+
+    fn may_bypass(&self) -> bool {
+        self.mode == "GOVERNANCE" && self.may(BYPASS_ACTION)
+    }
+
+    /// Returns the last day of the retention in UTC, as the value of a date field.
+    fn last_day(&self) -> String {
+        self.until
+            .map(|until| format!("{:.10}", format_iso8601(until)))
+            .unwrap_or_default()
+    }
+}
+
+pub(super) async fn save_retention(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?;
+    let version = object.at(Object::version_in(context.field("version"))?);
+    let (mut document, mut argument) = (Xml::new("Retention"), json!({}));
+    let mut notice = text::retention::retention_removed().to_owned();
+    let mode = context.field("mode");
+    if mode != "NONE" {
+        let until = format!("{}T23:59:59Z", context.field("until").trim());
+        let end = parse_iso8601(&until).filter(|end| *end > context.now());
+        let end = end.ok_or_else(|| PageError::invalid(text::retention::invalid_date()))?;
+        document = document
+            .with_text("Mode", mode)
+            .with_text("RetainUntilDate", &until);
+        argument = json!({ "Mode": mode, "RetainUntilDate": until });
+        notice = text::retention::retention_saved(format::time(end));
+    }
+    let mut request = version
+        .request(Method::PUT)
+        .flag("retention")
+        .xml(&document);
+    let mut command = version
+        .command(context, "put-object-retention")
+        .option("--retention", argument);
+    if context.is_checked("bypass") {
+        request = request.header(BYPASS_HEADER, true);
+        command = command.flag(BYPASS_FLAG);
+    }
+    context.s3(request).await?;
+    Ok(context.done(&object.page(), notice, command))
+}
+
+pub(super) async fn save_legal_hold(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?;
+    let version = object.at(Object::version_in(context.field("version"))?);
+    let status = context.field("status");
+    let document = Xml::new("LegalHold").with_text("Status", status);
+    context
+        .s3(version
+            .request(Method::PUT)
+            .flag("legal-hold")
+            .xml(&document))
+        .await?;
+    let notice = if status == "ON" {
+        text::retention::hold_placed()
+    } else {
+        text::retention::hold_released()
+    };
+    let command = version
+        .command(context, "put-object-legal-hold")
+        .option("--legal-hold", format!("Status={status}"));
+    Ok(context.done(&object.page(), notice, command))
+}

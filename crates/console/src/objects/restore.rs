@@ -1,0 +1,144 @@
+//! Ways to get an object back: from an earlier version, from behind delete markers, and from a cold tier.
+
+use http::Method;
+
+use super::head::{Head, REDIRECT_HEADER};
+use super::listing::{self, Cursor};
+use super::location::Object;
+use crate::{Command, Context, PageError, Response, S3Request, Xml, link, text};
+
+/// Maximum length of the source of `CopyObject`.
+pub(super) const COPY_LEN_MAX: u64 = 5 << 30;
+/// Number of a key's newest versions among which `undelete` must find one that is no delete marker.
+const UNDELETE_DEPTH: usize = 100;
+/// Days for which an object from a cold tier stays readable.
+pub(super) const RETRIEVAL_DAYS: u32 = 7;
+
+/// `CopyObject` of a version onto its own key, with the equivalent command line.
+pub(super) struct Rewrite {
+    pub(super) request: S3Request,
+    pub(super) command: Command,
+}
+
+impl Rewrite {
+    /// Prepares a copy with the storage class and the encryption of its source, which S3 does not take over.
+    pub(super) fn new(context: &Context, source: &Object, head: &Head) -> Result<Self, PageError> {
+        if head.size() > COPY_LEN_MAX {
+            return Err(PageError::invalid(text::versions::too_large()));
+        }
+        let path = format!("{}/{}", source.bucket, source.key.as_str());
+        let query = source
+            .version
+            .as_ref()
+            .map(|id| format!("?versionId={id}"))
+            .unwrap_or_default();
+        let target = source.at(None);
+        let mut copy = Self {
+            request: target
+                .request(Method::PUT)
+                .header("x-amz-copy-source", link::encode_path(&path) + &query),
+            command: target
+                .command(context, "copy-object")
+                .option("--copy-source", path + &query),
+        };
+        for (header, option) in [
+            ("x-amz-storage-class", "--storage-class"),
+            ("x-amz-server-side-encryption", "--server-side-encryption"),
+            (
+                "x-amz-server-side-encryption-aws-kms-key-id",
+                "--ssekms-key-id",
+            ),
+        ] {
+            if let Some(value) = head.get(header) {
+                copy = copy.with(header, option, value);
+            }
+        }
+        Ok(copy)
+    }
+
+    /// Adds a header to the request, and the corresponding option to the command.
+    pub(super) fn with(self, header: &str, option: &str, value: &str) -> Self {
+        Self {
+            request: self.request.header(header, value),
+            command: self.command.option(option, value),
+        }
+    }
+
+    /// Prepares a copy that also keeps all metadata.
+    async fn unchanged(context: &Context, source: &Object) -> Result<Self, PageError> {
+        let head = Head::of(context, source).await?;
+        let copy = Self::new(context, source, &head)?;
+        Ok(match head.get(REDIRECT_HEADER) {
+            Some(location) => copy.with(REDIRECT_HEADER, "--website-redirect-location", location),
+            None => copy,
+        })
+    }
+}
+
+/// Makes a copy of the version in the field `source` the current one.
+pub(super) async fn version(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?.at(None);
+    let id = Object::version_in(context.field("source"))?;
+    let id = id.ok_or_else(|| PageError::invalid(text::versions::invalid_id()))?;
+    let copy = Rewrite::unchanged(context, &object.at(Some(id))).await?;
+    context.s3(copy.request).await?;
+    Ok(context.done(
+        &object.page(),
+        text::versions::restored(object.label()),
+        copy.command,
+    ))
+}
+
+/// Removes the delete markers that hide the newest version.
+pub(super) async fn undelete(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?.at(None);
+    let mut entries = listing::versions(context, &object, &Cursor::default(), UNDELETE_DEPTH)
+        .await?
+        .entries;
+    let newest = entries
+        .iter()
+        .enumerate()
+        .find(|(_, entry)| !entry.is_marker());
+    let (marker_count, hidden) = match newest {
+        None => return Err(PageError::conflict(text::versions::nothing_to_undelete())),
+        Some((0, _)) => return Err(PageError::conflict(text::versions::not_deleted())),
+        Some((index, entry)) => (index, object.at(entry.version.as_deref())),
+    };
+    entries.truncate(marker_count);
+    let notice = text::versions::undeleted(object.label());
+    // A concurrent write can take over the version id `null`, and would be deleted in place of the marker.
+    if entries
+        .iter()
+        .any(|marker| marker.version.as_deref() == Some("null"))
+    {
+        let copy = Rewrite::unchanged(context, &hidden).await?;
+        context
+            .s3(copy.request.header("if-none-match", "*"))
+            .await?;
+        return Ok(context.done(&object.page(), notice, copy.command));
+    }
+    let mut commands = Vec::new();
+    for entry in &entries {
+        let marker = object.at(entry.version.as_deref());
+        context.s3(marker.request(Method::DELETE)).await?;
+        commands.push(marker.command(context, "delete-object"));
+    }
+    Ok(context.done(
+        &object.page(),
+        notice,
+        commands.into_iter().reduce(Command::and),
+    ))
+}
+
+/// Requests a readable copy of an object in a cold tier.
+pub(super) async fn retrieve(context: &Context) -> Result<Response, PageError> {
+    let object = Object::of(context)?;
+    let document = Xml::new("RestoreRequest").with_text("Days", RETRIEVAL_DAYS);
+    context
+        .s3(object.request(Method::POST).flag("restore").xml(&document))
+        .await?;
+    let command = object
+        .command(context, "restore-object")
+        .option("--restore-request", format!("Days={RETRIEVAL_DAYS}"));
+    Ok(context.done(&object.page(), text::object::retrieval_requested(), command))
+}

@@ -1,0 +1,142 @@
+//! The gateway's decisions for one person in one bucket. They select the actions that a page offers; the
+//! requests themselves are authorized again.
+
+use std::sync::Arc;
+
+use cairn_gateway::BucketRights;
+use cairn_iam::context::Context as Conditions;
+use cairn_iam::{Action, Identity, Resource};
+use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::namespace::data::Counters;
+use cairn_types::version::Versioning;
+
+use super::item::Item;
+use super::location::Object;
+use crate::{Context, PageError};
+
+/// Snapshot of a bucket's rules, so that a decision for each row of a page needs no query.
+pub(crate) struct Rights<'a> {
+    context: &'a Context,
+    identity: &'a Identity,
+    bucket: Arc<BucketRights>,
+}
+
+impl<'a> Rights<'a> {
+    pub(crate) async fn of(context: &'a Context, name: &BucketName) -> Result<Self, PageError> {
+        Ok(Self {
+            context,
+            identity: context.identity()?,
+            bucket: context.bucket_rights(name).await?,
+        })
+    }
+
+    pub(crate) fn is_public(&self) -> bool {
+        self.bucket.is_public()
+    }
+
+    /// Whether versioning is enabled or suspended.
+    pub(crate) fn has_versions(&self) -> bool {
+        self.bucket.settings().versioning.is_some()
+    }
+
+    /// Whether a write or deletion keeps the current version.
+    pub(crate) fn keeps_versions(&self) -> bool {
+        self.bucket.settings().versioning == Some(Versioning::Enabled)
+    }
+
+    pub(crate) fn has_lock(&self) -> bool {
+        self.bucket.settings().lock.is_some()
+    }
+
+    /// Queries the bucket's counters; `None` unless the person may list all keys.
+    pub(crate) async fn counters(&self) -> Result<Option<Counters>, PageError> {
+        if !self.may_list("", None, false) {
+            return Ok(None);
+        }
+        let buckets = &self.context.services().buckets;
+        Ok(Some(buckets.counters(self.bucket.entry()).await?))
+    }
+
+    pub(crate) fn on_bucket(&self, action: &'static str) -> bool {
+        self.allows(action, None, &Conditions::new())
+    }
+
+    /// Decides an action without the tags and the ACL of the stored object.
+    pub(super) fn on_key(&self, action: &'static str, key: &str, version: Option<&str>) -> bool {
+        ObjectKey::parse(key).is_ok_and(|key| self.allows(action, Some(&key), &of_version(version)))
+    }
+
+    /// Decides an action with the tags and the ACL of the stored object, which are queried.
+    pub(super) async fn on_object(&self, action: &'static str, object: &Object) -> bool {
+        let version = object.version.as_deref().map(|id| ("s3:VersionId", id));
+        let resource = Resource::Object(&object.bucket, &object.key);
+        self.context
+            .may_with(action, resource, version.as_slice())
+            .await
+    }
+
+    /// Decides an action for a key with an arbitrary name in a folder.
+    pub(super) fn in_folder(&self, action: &'static str, prefix: &str) -> bool {
+        self.on_key(action, &format!("{prefix}*"), None)
+    }
+
+    pub(super) fn may_open(&self, prefix: &str, with_versions: bool) -> bool {
+        self.may_list(prefix, Some("/"), with_versions)
+    }
+
+    pub(crate) fn may_delete(&self, item: &Item) -> bool {
+        match item {
+            Item::Object { key, version } => {
+                self.on_key("s3:DeleteObject", key, version.as_deref())
+            }
+            Item::Folder {
+                prefix,
+                with_versions,
+            } => {
+                let action = if *with_versions {
+                    "s3:DeleteObjectVersion"
+                } else {
+                    "s3:DeleteObject"
+                };
+                self.may_list(prefix, None, *with_versions) && self.in_folder(action, prefix)
+            }
+        }
+    }
+
+    pub(super) fn may_give_access(&self) -> bool {
+        self.on_bucket("s3:GetBucketPolicy") && self.on_bucket("s3:PutBucketPolicy")
+    }
+
+    fn may_list(&self, prefix: &str, delimiter: Option<&str>, with_versions: bool) -> bool {
+        let mut conditions = Conditions::new();
+        conditions.add_text("s3:prefix", prefix);
+        if let Some(delimiter) = delimiter {
+            conditions.add_text("s3:delimiter", delimiter);
+        }
+        let action = if with_versions {
+            "s3:ListBucketVersions"
+        } else {
+            "s3:ListBucket"
+        };
+        self.allows(action, None, &conditions)
+    }
+
+    fn allows(
+        &self,
+        action: &'static str,
+        key: Option<&ObjectKey>,
+        conditions: &Conditions,
+    ) -> bool {
+        self.bucket
+            .decide(Some(self.identity), Action::new(action), key, conditions)
+            .is_allowed()
+    }
+}
+
+fn of_version(version: Option<&str>) -> Conditions {
+    let mut conditions = Conditions::new();
+    if let Some(version) = version {
+        conditions.add_text("s3:VersionId", version);
+    }
+    conditions
+}
