@@ -289,16 +289,7 @@ impl BucketAdmin {
 
     /// Returns the directory entries of all buckets, sorted by name.
     pub(crate) async fn entries(&self) -> Result<Vec<BucketEntry>, ChangeError> {
-        let mut entries: Vec<BucketEntry> = Vec::new();
-        loop {
-            let after = entries.last().map_or("", |entry| entry.name.as_str());
-            let page = self.buckets.list(after, "", PAGE_LEN).await;
-            let page = page.map_err(unavailable)?.value;
-            entries.extend(page.entries);
-            if !page.truncated {
-                return Ok(entries);
-            }
-        }
+        all_entries(&self.buckets).await
     }
 
     /// Validates `spec`, and checks that the users that it names exist. Also returns the id of the owner, if
@@ -495,6 +486,20 @@ pub(crate) fn bucket_name(text: &str) -> Result<BucketName, ChangeError> {
 fn not_empty() -> Conflict {
     let reason = "the bucket is not empty: delete its objects and their versions first, or remove this entry";
     Conflict::of("absent", reason)
+}
+
+/// Returns the entries of all buckets, sorted by name.
+pub(crate) async fn all_entries(buckets: &Buckets) -> Result<Vec<BucketEntry>, ChangeError> {
+    let mut entries: Vec<BucketEntry> = Vec::new();
+    loop {
+        let after = entries.last().map_or("", |entry| entry.name.as_str());
+        let page = buckets.list(after, "", PAGE_LEN).await;
+        let page = page.map_err(unavailable)?.value;
+        entries.extend(page.entries);
+        if !page.truncated {
+            return Ok(entries);
+        }
+    }
 }
 
 fn done(name: &BucketName, changed: bool, text: String) -> BucketChangeResult {

@@ -49,14 +49,14 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Collects the state of the cluster.
 #[derive(Clone)]
 pub struct Collector {
-    meta: MetaClient,
+    pub(crate) meta: MetaClient,
     topology: TopologyCache,
     blobs: Blobs,
     reports: Reports,
     shards: ShardClient,
     counter: BlobCounter,
     pub(crate) surveyor: Surveyor,
-    keys: KeyChecks,
+    pub(crate) keys: KeyChecks,
     /// Name and settings of this process, which sends no reports if it runs all roles.
     own: ProcessReport,
     /// Time at which this collector was created, on the monotonic clock.
@@ -231,6 +231,13 @@ impl Collector {
         status
             .findings
             .extend(settings::check_tiers(layout, &meta_nodes));
+    }
+
+    /// Returns whether this process leads the root group according to `status`, or runs all roles.
+    pub(crate) fn is_root_leader(&self, status: &ClusterStatus) -> bool {
+        let leader = status.groups.first().and_then(|root| root.leader.as_ref());
+        self.topology.current().topology().meta_nodes.is_empty()
+            || (self.keys.role() == NodeRole::Meta && leader == Some(&self.own.name))
     }
 
     /// Returns the reports of the running metadata nodes; none if no node responds.

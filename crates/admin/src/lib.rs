@@ -4,6 +4,7 @@
 //! authentication; `/admin/v1/…` requires `SigV4` signatures with the root key for the service `cairn-admin`.
 
 pub mod accounts;
+pub mod activity;
 pub mod backup;
 pub mod bucket_metrics;
 pub mod buckets;
@@ -25,6 +26,7 @@ pub mod master_key;
 pub mod meta_scrub;
 mod monitor;
 pub mod move_group;
+pub mod placement;
 pub mod provision;
 pub mod quotas;
 pub mod rebalance;
@@ -34,6 +36,7 @@ pub mod replication;
 pub mod scrub;
 pub mod status;
 pub mod storage_classes;
+pub mod usage;
 pub mod users;
 
 pub use console::{Admin, Console, MAX_CONNECTIONS, Outbound, Readiness};

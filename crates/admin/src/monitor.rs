@@ -1,4 +1,5 @@
-//! Checks the cluster periodically, to record when each problem began and to export problems as metrics.
+//! Checks the cluster periodically, to record when each problem began and to export problems as metrics. Also
+//! takes the samples of traffic and usage.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,16 +9,24 @@ use cairn_census::Surveyor;
 use cairn_census::reports::Counts;
 use cairn_client::reports::ProcessReport;
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, SharedClock};
+use cairn_runtime::{Metrics, SharedClock, millis, random};
 use cairn_types::cluster::DiskHealth;
 
 use crate::Readiness;
-use crate::collect::Collector;
+use crate::activity::TrafficRecorder;
+use crate::collect::{Collector, KeyChecks};
 use crate::manage::{ChangeError, ChangeResult};
-use crate::status::{ClusterStatus, Finding, FindingKind};
+use crate::status::{ClusterStatus, Finding, FindingKind, NodeStatus};
+use crate::usage::history;
 
 /// Pause between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Age up to which a status serves further reports, so that one page of the console causes one check.
+const REUSE_GRACE: Duration = Duration::from_secs(1);
+
+/// Pause before each look for a due sample of usage. A server that lives for a shorter time stores none.
+const HISTORY_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Findings that are logged when they appear, because they concern the configuration of this process.
 const LOGGED_KINDS: [FindingKind; 2] = [FindingKind::MasterKey, FindingKind::RootKeysDiffer];
@@ -31,25 +40,64 @@ pub struct Monitor {
     /// Time at which each current finding first appeared, in milliseconds since 1970, keyed by kind and
     /// subject.
     since: Arc<Mutex<HashMap<(String, String), u64>>>,
+    latest: Arc<Mutex<Option<Check>>>,
+    pub(crate) traffic: Arc<TrafficRecorder>,
+    /// Random id of this process.
+    pub(crate) instance: u64,
+}
+
+/// Result of a check of the cluster.
+#[derive(Clone)]
+struct Check {
+    /// End of the check, on the monotonic clock.
+    ended_at: Duration,
+    status: Arc<ClusterStatus>,
 }
 
 impl Monitor {
     /// Creates a monitor. Until `run` is called, it checks the cluster only on request.
     pub fn new(collector: Collector, clock: SharedClock, metrics: Metrics) -> Self {
         Self {
+            traffic: Arc::new(TrafficRecorder::new(metrics.clone(), Arc::clone(&clock))),
             collector,
             clock,
             metrics,
             since: Arc::default(),
+            latest: Arc::default(),
+            instance: random::u64(),
         }
     }
 
     /// Checks the cluster periodically, until the future is dropped.
     pub async fn run(self) {
-        loop {
-            self.status().await;
-            tokio::time::sleep(CHECK_INTERVAL).await;
+        futures::join!(self.keep_checking(), Box::pin(self.keep_history()));
+    }
+
+    /// Returns the result of the last check without waiting; `None` before the first check has ended.
+    pub fn latest(&self) -> Option<Arc<ClusterStatus>> {
+        self.last_check().map(|check| check.status)
+    }
+
+    /// Returns the result of a check that has just ended, or else checks the cluster now.
+    pub(crate) async fn recent(&self) -> Arc<ClusterStatus> {
+        match self.last_check() {
+            Some(check) if self.clock.monotonic() < check.ended_at + REUSE_GRACE => check.status,
+            _ => Arc::new(self.status().await),
         }
+    }
+
+    /// Returns the gateways and nodes that have a console of their own.
+    pub(crate) async fn processes(&self) -> Vec<NodeStatus> {
+        let status = self.recent().await;
+        let all = status.gateways.iter().chain(&status.nodes);
+        all.filter(|node| !node.admin.is_empty() && !node.replaced)
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the name and the keys of this process.
+    pub(crate) fn keys(&self) -> &KeyChecks {
+        &self.collector.keys
     }
 
     /// Checks the cluster now, and updates the metrics.
@@ -57,6 +105,10 @@ impl Monitor {
         let mut status = Box::pin(self.collector.status()).await;
         self.add_times(&mut status.findings);
         self.update_metrics(&status);
+        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Check {
+            ended_at: self.clock.monotonic(),
+            status: Arc::new(status.clone()),
+        });
         status
     }
 
@@ -78,6 +130,43 @@ impl Monitor {
     /// Lets the next metadata format become active although the storage node with this name or id is down.
     pub(crate) async fn upgrade_without(&self, name: &str) -> Result<ChangeResult, ChangeError> {
         self.collector.upgrade_without(name).await
+    }
+
+    async fn keep_checking(&self) {
+        loop {
+            self.status().await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            if self.keys().serves_s3 {
+                self.traffic.sample();
+            }
+        }
+    }
+
+    /// Stores samples of usage while this process leads the root group. Follows the wall clock, as the samples do,
+    /// which also goes on while the machine is suspended.
+    async fn keep_history(&self) {
+        let mut looked_ms = self.clock.now().as_millis();
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let now = self.clock.now().as_millis();
+            if now.abs_diff(looked_ms) < millis(HISTORY_INTERVAL) {
+                continue;
+            }
+            looked_ms = now;
+            let status = self.recent().await;
+            if self.collector.is_root_leader(&status)
+                && let Err(error) = history::record(&self.collector.meta, &status.disks).await
+            {
+                tracing::info!(%error, "postponed a sample of usage");
+            }
+        }
+    }
+
+    fn last_check(&self) -> Option<Check> {
+        self.latest
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     fn add_times(&self, findings: &mut [Finding]) {

@@ -10,8 +10,7 @@ use cairn_census::reports::Counts;
 use serde::{Deserialize, Serialize};
 
 use crate::feeds::FeedsSummary;
-pub use finding::Finding;
-pub(crate) use finding::FindingKind;
+pub use finding::{Finding, FindingKind};
 pub use summary::FullStatus;
 #[cfg(test)]
 pub(crate) use text::example;

@@ -19,6 +19,7 @@ pub(crate) mod quotas;
 mod rebalance;
 mod repair;
 mod replication;
+mod reports;
 mod restore;
 mod scrub;
 mod stop;
@@ -114,6 +115,9 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
             let groups = fetch(&target()?)?.groups;
             print(json, &groups, || groups_table(&groups))?;
         }
+        AdminCommand::PlacementGroups => reports::placement_groups(&target()?, json)?,
+        AdminCommand::Capacity => reports::capacity(&target()?, json)?,
+        AdminCommand::Activity => reports::activity(&target()?, json)?,
         AdminCommand::AddNode { name } => {
             let node = name.clone();
             change(&target()?, json, &ClusterChange::AddNode { node })?;

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use cairn_client::reports::ProcessList;
 use cairn_client::{Identities, IdentityCache};
 use cairn_kms::{KeyId, KeyRing};
-use cairn_types::cluster::MetaNode;
 use cairn_types::encryption::ClusterKey;
 use cairn_types::time::Timestamp;
 use futures::future::join_all;
@@ -18,7 +17,7 @@ use crate::command::{AdminClient, Keys};
 use crate::master_key::{
     ClusterKeyList, KeyHolders, UnreadableKeys, master_keys_of, secret_counts,
 };
-use crate::status::{Finding, FindingKind, MasterKeyStatus};
+use crate::status::{Finding, FindingKind, MasterKeyStatus, NodeRole};
 
 /// The master key and root keys of a process, and the data needed to check them against the cluster.
 #[derive(Clone)]
@@ -40,6 +39,25 @@ pub struct KeyChecks {
 }
 
 impl KeyChecks {
+    /// Returns the role under which the status of a cluster lists this process.
+    pub(crate) fn role(&self) -> NodeRole {
+        if self.serves_s3 {
+            NodeRole::Gateway
+        } else {
+            NodeRole::Meta
+        }
+    }
+
+    /// Returns a client for the console of another process, whose main address is `address`; `None` if this
+    /// machine has no way to that console.
+    pub(crate) async fn client_of(&self, console: &str, address: &str) -> Option<AdminClient> {
+        Some(AdminClient {
+            consoles: vec![console_of(console, address).await?],
+            region: self.region.clone(),
+            keys: self.root.clone(),
+        })
+    }
+
     /// Returns the state of the cluster's master keys, and reports stored keys that this process cannot
     /// decrypt. `list` is `None` if this process runs all roles.
     pub(super) async fn check_master_keys(
@@ -115,11 +133,8 @@ impl KeyChecks {
         let reachable = metadata.nodes().iter().filter(|node| node.replicas.is_ok());
         let checks = reachable.map(|node| async move {
             let asking = async {
-                let client = AdminClient {
-                    consoles: vec![console_of(node.row.as_ref()?).await?],
-                    region: self.region.clone(),
-                    keys: self.root.clone(),
-                };
+                let row = node.row.as_ref()?;
+                let client = self.client_of(&row.admin_address, &row.address).await?;
                 Some(client.is_key_rejected(now).await)
             };
             let is_rejected = timeout(STATUS_TIMEOUT, asking).await;
@@ -142,10 +157,10 @@ impl KeyChecks {
 
 /// Resolves the console address of a node. Returns `None` if the console listens on loopback and the node may
 /// be on another machine, because the address would then lead to a port of this machine.
-async fn console_of(node: &MetaNode) -> Option<SocketAddr> {
-    let console = lookup_host(&node.admin_address).await.ok()?.next()?;
+async fn console_of(console: &str, address: &str) -> Option<SocketAddr> {
+    let console = lookup_host(console).await.ok()?.next()?;
     if console.ip().is_loopback() || console.ip().is_unspecified() {
-        let address = lookup_host(&node.address).await.ok()?.next()?;
+        let address = lookup_host(address).await.ok()?.next()?;
         return address.ip().is_loopback().then_some(console);
     }
     Some(console)

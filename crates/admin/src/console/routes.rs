@@ -40,6 +40,7 @@ macro_rules! routes {
 
 routes! {
     GET crate::accounts::LIST_PATH => crate::accounts::list,
+    GET crate::activity::PATH => crate::activity::show,
     GET crate::backup::STATUS_PATH => crate::backup::show,
     POST crate::backup::REQUEST_PATH => crate::backup::request,
     GET crate::collector::PATH => crate::collector::show,
@@ -65,6 +66,7 @@ routes! {
     POST crate::keys::CHANGE_PATH => crate::keys::change,
     POST crate::keys::reseal::STEP_PATH => crate::keys::reseal::step,
     POST crate::move_group::PATH => crate::move_group::run,
+    GET crate::placement::PATH => crate::placement::list,
     GET crate::provision::BARRIER_PATH => crate::provision::barrier,
     POST crate::quotas::EDIT_PATH => crate::quotas::edit,
     POST crate::rebalance::PATH => crate::rebalance::run,
@@ -79,4 +81,6 @@ routes! {
     GET crate::scrub::STATUS_PATH => crate::scrub::show,
     GET crate::storage_classes::LIST_PATH => crate::storage_classes::list,
     POST crate::storage_classes::MAP_PATH => crate::storage_classes::map,
+    POST crate::usage::BUCKET_PATH => crate::usage::bucket,
+    GET crate::usage::CAPACITY_PATH => crate::usage::capacity,
 }

@@ -19,7 +19,7 @@ pub struct Finding {
 
 /// Kind of a problem or warning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FindingKind {
+pub enum FindingKind {
     /// A Raft group has no reachable leader.
     NoLeader,
     /// A metadata node does not respond.
@@ -142,6 +142,14 @@ impl FindingKind {
         Self::ConsumerMissed,
         Self::ReplicationRefused,
     ];
+
+    /// Returns the kind of a finding; `None` if a later release has created the finding.
+    pub fn of(finding: &Finding) -> Option<Self> {
+        Self::ALL
+            .iter()
+            .copied()
+            .find(|kind| kind.name() == finding.kind)
+    }
 
     /// Returns the name that identifies this kind in JSON and in metric labels.
     pub(crate) const fn name(self) -> &'static str {

@@ -218,8 +218,14 @@ impl ClusterStatus {
 }
 
 impl DiskStatus {
-    fn needs_attention(&self) -> bool {
-        self.state != "in service"
+    /// Returns whether the disk's node reports it, and can use it.
+    pub fn is_in_service(&self) -> bool {
+        self.state == "in service"
+    }
+
+    /// Returns whether the disk is in any other state than normal use, or has damage.
+    pub fn needs_attention(&self) -> bool {
+        !self.is_in_service()
             || !matches!(self.condition.as_str(), "in" | "")
             || self.damaged_cells > 0
     }

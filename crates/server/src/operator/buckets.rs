@@ -6,6 +6,7 @@ use anyhow::Result;
 use cairn_admin::buckets::{QuotaEdit, buckets_table};
 use cairn_admin::command::AdminClient;
 use cairn_admin::feeds::limits::{EDIT_PATH, FeedEdit, FeedStatus};
+use cairn_admin::usage::{BUCKET_PATH, BucketUsage, UsageRequest};
 use cairn_runtime::{SystemClock, text};
 use clap::Subcommand;
 
@@ -20,6 +21,12 @@ pub(crate) enum BucketCommand {
     /// SIZE is the size of the current objects. STORED also includes older versions and the parts of
     /// unfinished uploads; the quota applies to this size.
     List,
+    /// Show the exact usage of a bucket, its history, and when the quota will be reached.
+    Usage {
+        /// Name of the bucket.
+        #[arg(value_parser = parse_name)]
+        name: String,
+    },
     /// Show or change the quota of a bucket. Only the given limits change.
     Quota {
         /// Name of the bucket.
@@ -52,6 +59,13 @@ pub(super) fn run(target: &AdminClient, json: bool, command: &BucketCommand) -> 
         BucketCommand::List => {
             let buckets = block_on(target.fetch_buckets(now))??;
             print(json, &buckets, || buckets_table(&buckets))
+        }
+        BucketCommand::Usage { name } => {
+            let body = UsageRequest {
+                bucket: name.clone(),
+            };
+            let usage: BucketUsage = block_on(target.post(BUCKET_PATH, &body, now))??;
+            print(json, &usage, || usage.to_string())
         }
         BucketCommand::Feed {
             name,
