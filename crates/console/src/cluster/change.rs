@@ -1,0 +1,100 @@
+//! Form of a change of the cluster, with its dry run.
+
+use askama::Template;
+use cairn_admin::repair::{self, RepairRequest, RepairStatus};
+use serde::Deserialize;
+
+use super::action::{Action, Change};
+use super::labels;
+use crate::layout::{Layout, Place};
+use crate::{Context, Link, PageError, Response, format, text};
+
+#[derive(Template)]
+#[template(path = "cluster/change.html")]
+struct ChangePage<'a> {
+    context: &'a Context,
+    change: Change<'a>,
+    back: Link,
+    /// Result of the dry run.
+    checked: Option<String>,
+}
+
+/// Fields for people in a response of the admin API.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ChangeReport {
+    done: String,
+    warnings: Vec<String>,
+}
+
+pub(super) async fn form(context: &Context) -> Result<Response, PageError> {
+    let change = requested(context)?;
+    let mut value = change.value.to_owned();
+    if change.action == Action::ThrottleRepair && context.error().is_none() {
+        let repair: RepairStatus = context
+            .admin(repair::PATH, &RepairRequest::default())
+            .await?;
+        value = repair.share_percent.to_string();
+    }
+    let value = value.as_str();
+    render(context, Change { value, ..change }, None).await
+}
+
+pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
+    let change = requested(context)?;
+    let (path, body) = change.call()?;
+    let ChangeReport { done, warnings } = context.admin(path, &body).await?;
+    let result = if change.action.has_target() {
+        let lines = std::iter::once(&done).chain(&warnings);
+        lines
+            .map(|line| labels::sentence(line))
+            .collect::<Vec<_>>()
+            .join(" ")
+    } else {
+        change.action.effect().to_owned()
+    };
+    if change.is_dry_run {
+        return render(context, change, Some(result)).await;
+    }
+    let (_, back) = origin(change.action);
+    Ok(context.done(&back, result, change.command()))
+}
+
+fn requested(context: &Context) -> Result<Change<'_>, PageError> {
+    let (target, is_dry_run) = (context.query("target"), context.is_checked("dry-run"));
+    let action = Action::parse(context.query("action"))
+        .filter(|action| action.has_target() != target.is_empty())
+        .filter(|action| action.has_dry_run() || !is_dry_run)
+        .ok_or_else(|| PageError::not_found(text::change::unknown()))?;
+    Ok(Change {
+        action,
+        target,
+        value: action.field().map_or("", |_| context.field("value").trim()),
+        is_dry_run,
+    })
+}
+
+/// Returns the page that shows the effect of an action.
+fn origin(action: Action) -> (Place, Link) {
+    if action.has_target() {
+        (Place::Nodes, Link::to("nodes"))
+    } else {
+        (Place::Health, Link::to("cluster"))
+    }
+}
+
+async fn render(
+    context: &Context,
+    change: Change<'_>,
+    checked: Option<String>,
+) -> Result<Response, PageError> {
+    let (place, back) = origin(change.action);
+    let layout = Layout::new(place, change.action.label());
+    let page = ChangePage {
+        context,
+        change,
+        back,
+        checked,
+    };
+    layout.render(context, &page).await
+}

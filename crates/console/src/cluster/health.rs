@@ -1,0 +1,97 @@
+//! Health page: the state of reads and writes, each problem with its explanation, redundancy and repair.
+
+use askama::Template;
+use cairn_admin::ClusterStatus;
+use cairn_admin::status::{FindingKind, NodeState};
+
+use super::action::Action;
+use super::labels;
+use super::problems::{self, Problem};
+use crate::layout::{Layout, Place};
+use crate::{Command, Context, PageError, Response, format, text};
+
+#[derive(Template)]
+#[template(path = "cluster/health.html")]
+struct HealthPage<'a> {
+    csrf: &'a str,
+    status: &'a ClusterStatus,
+    problems: Vec<Problem<'a>>,
+    repair_work: String,
+}
+
+impl HealthPage<'_> {
+    /// Returns the labels and values of the overview.
+    fn summary(&self) -> [(&'static str, String); 4] {
+        let ClusterStatus { nodes, disks, .. } = self.status;
+        let up = nodes.iter().filter(|node| node.state == NodeState::Up);
+        let in_service = disks.iter().filter(|disk| disk.is_in_service());
+        let reads = self.service(
+            [
+                FindingKind::UnreadableBlobs,
+                FindingKind::UnreadableVersions,
+            ],
+            self.status.unreadable_blobs.is_some(),
+        );
+        let writes = self.service(
+            [FindingKind::NoWriteQuorum, FindingKind::MetaDiskFull],
+            true,
+        );
+        [
+            (text::health::reads(), reads.to_owned()),
+            (text::health::writes(), writes.to_owned()),
+            (
+                text::health::nodes_up(),
+                text::health::part(up.count(), nodes.len()),
+            ),
+            (
+                text::health::disks_in_service(),
+                text::health::part(in_service.count(), disks.len()),
+            ),
+        ]
+    }
+
+    /// Returns the state of reads or of writes, which these kinds of findings obstruct.
+    fn service(&self, obstacles: [FindingKind; 2], is_known: bool) -> &'static str {
+        let obstacles = [obstacles, [FindingKind::NoLeader, FindingKind::MasterKey]].concat();
+        let mut kinds = self.status.findings.iter().filter_map(FindingKind::of);
+        if kinds.any(|kind| obstacles.contains(&kind)) {
+            text::health::failing()
+        } else if is_known {
+            text::health::working()
+        } else {
+            text::health::unknown()
+        }
+    }
+
+    /// Returns the actions that take effect with one click.
+    fn switches(&self) -> Vec<Action> {
+        let Some(repair) = &self.status.repair else {
+            return Vec::new();
+        };
+        vec![
+            if repair.is_paused {
+                Action::ResumeRepair
+            } else {
+                Action::PauseRepair
+            },
+            if repair.is_rebalancing_paused {
+                Action::ResumeRebalancing
+            } else {
+                Action::PauseRebalancing
+            },
+        ]
+    }
+}
+
+pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
+    let status = &super::status(context).await?;
+    let page = HealthPage {
+        csrf: context.csrf(),
+        status,
+        problems: problems::list(status, None),
+        repair_work: problems::repair_work(status)
+            .unwrap_or_else(|| text::repair::idle().to_owned()),
+    };
+    let layout = Layout::new(Place::Health, text::health::title());
+    layout.render(context, &page).await
+}

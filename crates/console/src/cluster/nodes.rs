@@ -1,0 +1,180 @@
+//! Overview of capacity, nodes, disks, pools and metadata groups, and the pages of one node and of one disk.
+
+use askama::Template;
+use cairn_admin::ClusterStatus;
+use cairn_admin::scrub::{self, DiskScrub, ScrubActivity, ScrubStatus};
+use cairn_admin::status::{DiskStatus, MetaDiskStatus, NodeRole, NodeState, NodeStatus};
+use cairn_admin::usage::{CAPACITY_PATH, Capacity};
+
+use super::action::Action;
+use super::labels;
+use super::problems::{self, Problem, Subject};
+use crate::chart::{Growth, Unit};
+use crate::layout::{Layout, Place};
+use crate::{Command, Context, Link, PageError, Response, format, text};
+
+/// Maximum number of disks in the overview. Those that need attention come first.
+const DISKS_MAX: usize = 100;
+
+#[derive(Template)]
+#[template(path = "cluster/nodes.html")]
+struct OverviewPage<'a> {
+    status: &'a ClusterStatus,
+    classes: Vec<DiskClass>,
+    nodes: Vec<&'a NodeStatus>,
+    disks: Vec<&'a DiskStatus>,
+    is_one_process: bool,
+    command: Command,
+}
+
+struct DiskClass {
+    title: String,
+    capacity: Capacity,
+    total_bytes: u64,
+    growth: Growth,
+}
+
+#[derive(Template)]
+#[template(path = "cluster/node.html")]
+struct NodePage<'a> {
+    node: &'a NodeStatus,
+    problems: Vec<Problem<'a>>,
+    disks: Vec<&'a DiskStatus>,
+    meta_disk: Option<&'a MetaDiskStatus>,
+    actions: Vec<Action>,
+    target: String,
+}
+
+#[derive(Template)]
+#[template(path = "cluster/disk.html")]
+struct DiskPage<'a> {
+    disk: &'a DiskStatus,
+    node: Option<&'a NodeStatus>,
+    problems: Vec<Problem<'a>>,
+    scrub: Option<DiskScrub>,
+    actions: Vec<Action>,
+}
+
+impl DiskClass {
+    fn new(capacity: Capacity) -> Self {
+        let total_bytes = capacity.used_bytes.saturating_add(capacity.available_bytes);
+        let limit = (!capacity.is_incomplete).then_some(total_bytes);
+        Self {
+            title: match capacity.class.as_str() {
+                "" => text::nodes::capacity().to_owned(),
+                class => text::nodes::capacity_of(class),
+            },
+            growth: Growth::new(
+                text::nodes::used(),
+                Unit::Bytes,
+                capacity.trend.as_ref(),
+                limit,
+            ),
+            capacity,
+            total_bytes,
+        }
+    }
+}
+
+pub(super) async fn overview(context: &Context) -> Result<Response, PageError> {
+    let status = &super::status(context).await?;
+    let classes: Vec<Capacity> = context.admin_get(CAPACITY_PATH).await?;
+    let mut nodes: Vec<_> = status.nodes.iter().chain(&status.gateways).collect();
+    nodes.sort_by_key(|node| node.state == NodeState::Up);
+    let mut disks: Vec<_> = status.disks.iter().collect();
+    disks.sort_by_key(|disk| !disk.needs_attention());
+    disks.truncate(DISKS_MAX);
+    let page = OverviewPage {
+        status,
+        classes: classes.into_iter().map(DiskClass::new).collect(),
+        is_one_process: nodes.iter().all(|node| node.address.is_empty()),
+        nodes,
+        disks,
+        command: Command::admin("capacity").and(Command::admin("status --all")),
+    };
+    let layout = Layout::new(Place::Nodes, text::nodes::title());
+    layout.render(context, &page).await
+}
+
+pub(super) async fn node(context: &Context) -> Result<Response, PageError> {
+    let status = &super::status(context).await?;
+    let (role, id) = (context.query("role"), context.query("id"));
+    let mut nodes = status.nodes.iter().chain(&status.gateways);
+    let node = nodes
+        .find(|node| node.role.to_string() == role && node.id.to_string() == id)
+        .ok_or_else(|| PageError::not_found(text::nodes::no_such_node()))?;
+    let disks = labels::disks_of(status, node);
+    let mut meta_disks = status.meta_disks.iter();
+    let page = NodePage {
+        node,
+        problems: problems::list(status, Some(Subject::Node(node))),
+        meta_disk: meta_disks.find(|disk| node.role == NodeRole::Meta && disk.node == node.name),
+        actions: node_actions(status, node, &disks),
+        target: labels::node_target(status, node),
+        disks,
+    };
+    Layout::new(Place::Nodes, &node.name)
+        .render(context, &page)
+        .await
+}
+
+pub(super) async fn disk(context: &Context) -> Result<Response, PageError> {
+    let scrubs = context.admin_get::<ScrubStatus>(scrub::STATUS_PATH);
+    let (status, scrubs) = futures::join!(super::status(context), scrubs);
+    let (status, id) = (&status?, context.query("id"));
+    let disk = status.disks.iter().find(|disk| disk.disk == id);
+    let disk = disk.ok_or_else(|| PageError::not_found(text::nodes::no_such_disk()))?;
+    // The state of the scrub needs a leader of the root group. The rest of the page does not.
+    let scrubs = scrubs.map(|scrubs| scrubs.disks).unwrap_or_default();
+    let (is_draining, has_others) = (is_draining(disk), status.disks.len() > 1);
+    let mut nodes = status.nodes.iter();
+    let node = nodes.find(|node| node.role == NodeRole::Storage && node.name == disk.node);
+    let is_node_up = node.is_some_and(|node| node.state == NodeState::Up);
+    let is_broken = !disk.is_in_service() || disk.condition == "readonly";
+    let page = DiskPage {
+        disk,
+        node,
+        problems: problems::list(status, Some(Subject::Disk(disk))),
+        scrub: scrubs.into_iter().find(|scrub| scrub.disk == id),
+        actions: offered(&[
+            (Action::ReplaceDisk, is_broken && is_node_up),
+            (Action::SetWeight, has_others && !is_broken),
+            (Action::Drain, has_others && !is_draining),
+            (Action::CancelDrain, is_draining),
+            (Action::RemoveDisk, has_others),
+        ]),
+    };
+    let layout = Layout::new(Place::Nodes, labels::disk_name(disk));
+    layout.render(context, &page).await
+}
+
+fn node_actions(status: &ClusterStatus, node: &NodeStatus, disks: &[&DiskStatus]) -> Vec<Action> {
+    let (is_process, is_up) = (!node.address.is_empty(), node.state == NodeState::Up);
+    let draining = disks.iter().filter(|disk| is_draining(disk)).count();
+    let is_voter = status
+        .groups
+        .first()
+        .is_some_and(|root| root.voters.contains(&node.name));
+    match node.role {
+        NodeRole::Storage => offered(&[
+            (Action::AddDisk, is_up),
+            (Action::Drain, is_process && draining < disks.len()),
+            (Action::CancelDrain, draining > 0),
+            (Action::RemoveNode, is_process),
+        ]),
+        NodeRole::Meta => offered(&[
+            (Action::AddVoter, is_up && !is_voter),
+            (Action::RemoveNode, is_process),
+        ]),
+        NodeRole::Gateway => Vec::new(),
+    }
+}
+
+fn is_draining(disk: &DiskStatus) -> bool {
+    disk.condition == "draining"
+}
+
+fn offered(actions: &[(Action, bool)]) -> Vec<Action> {
+    let offered = actions.iter().filter(|(_, is_offered)| *is_offered);
+    offered.map(|(action, _)| *action).collect()
+}

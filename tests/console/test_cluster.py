@@ -1,0 +1,260 @@
+"""Pages for operators, with real faults."""
+
+import os
+import re
+import shutil
+from collections.abc import Callable
+
+import pytest
+from botocore.exceptions import ClientError
+from browsing import Browsers, check_page, confirm, notice, press, refusal, settle, shown_command
+from playwright.sync_api import Locator, Page, expect
+from servers import REPOSITORY, TIMEOUT_SECONDS, Cluster, DevServer, Server
+from waiting import wait_until
+
+SMALL = ("--meta", "1", "--storage", "4", "--profile", "2+1")
+BODY = os.urandom(20_000)
+
+
+def fill(server: Server) -> None:
+    """Stores enough objects that every disk gets shards."""
+    s3 = server.client("s3")
+    s3.create_bucket(Bucket="data")
+    for number in range(24):
+        s3.put_object(Bucket="data", Key=str(number), Body=BODY)
+
+
+def follow(page: Page, name: str) -> None:
+    page.get_by_role("main").get_by_role("link", name=name, exact=True).first.click()
+    settle(page)
+
+
+def fact(within: Page | Locator, term: str) -> Locator:
+    return within.locator(f"dt:text-is('{term}') + dd")
+
+
+def rows(page: Page, table: str) -> Locator:
+    return page.get_by_role("table", name=table, exact=True).get_by_role("row")
+
+
+def reload_until(page: Page, element: Locator) -> None:
+    def is_shown() -> bool:
+        page.reload()
+        return element.count() > 0
+
+    wait_until(is_shown, f"the page shows {element}", timeout_seconds=TIMEOUT_SECONDS, interval_seconds=0.5)
+
+
+def page_command(page: Page) -> str:
+    return page.get_by_role("group", name="Command line").last.get_by_role("code").inner_text()
+
+
+def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callable[..., Cluster], browsers: Browsers):
+    cluster = start_cluster(*SMALL, "--gateways", "1")
+    gateway = cluster.gateways[0]
+    fill(gateway)
+    disk = max(gateway.admin("disks"), key=lambda disk: disk["live_bytes"])
+    cluster.run("kill", disk["node"])
+    page = browsers.open(gateway, gateway.root)
+    sentence = page.get_by_role("link", name=f"Storage node unreachable: {disk['node']}")
+    reload_until(page, sentence)
+
+    sentence.click()
+    problem = page.get_by_role("region", name="Storage node unreachable")
+    expect(fact(problem, "Cause")).to_contain_text(f"{disk['node']} is unreachable")
+    expect(fact(problem, "Consequence")).to_contain_text("parity")
+    expect(fact(problem, "Being done")).to_contain_text("waits for it to return")
+    expect(fact(page, "Reads")).to_have_text("Working")
+    expect(fact(page, "Writes")).to_have_text("Working")
+    expect(fact(page, "Disks in service")).to_have_text("3 of 4")
+
+    problem.get_by_role("link", name=f"Disk {disk['disk'][:8]}").click()
+    expect(fact(page, "State")).to_have_text("Gone")
+    follow(page, "Placement groups")
+    expect(rows(page, "Placement groups").last).to_contain_text(f"{disk['disk'][:4]} (unavailable)")
+
+
+def test_commands_of_the_pages_run(page: Page, server: DevServer):
+    outputs = {"cluster": "nodes up", "nodes": "no forecast yet", "placement-groups": "MEMBERS", "activity": "request"}
+    for path, expected in outputs.items():
+        page.goto(path)
+        assert expected in server.shell(page_command(page), exit_codes=(0, 2))
+
+
+def test_failed_request_shows_caller_and_reason_as_text(page: Page, server: DevServer, bucket: str):
+    person, key = server.iam_user(), "<img src=x>\x1b[2J"
+    with pytest.raises(ClientError) as denied:
+        server.client("s3", person).put_object(Bucket=bucket, Key=key)
+    request_id = denied.value.response["ResponseMetadata"]["RequestId"]
+
+    page.goto("activity")
+    row = rows(page, "Client errors").filter(has_text=request_id)
+    for text in (f"{bucket}/<img src=x>⟨U+001B⟩", "403 AccessDenied", "no policy allows", person.arn):
+        expect(row).to_contain_text(text)
+    expect(page.get_by_role("img", name=re.compile("Chart: Errors.* value is [1-9]"))).to_be_visible()
+    printed = server.shell("cairn admin activity")
+    assert "<img src=x>" in printed
+    assert "\x1b" not in printed
+
+
+@pytest.mark.full
+def test_repair_is_paused_and_throttled(start_server: Callable[..., DevServer], browsers: Browsers):
+    server = start_server()
+    page = browsers.open(server, server.root)
+    page.goto("cluster")
+    for work, command in (("repair", "repair"), ("rebalancing", "rebalance")):
+        for verb in ("Pause", "Resume"):
+            press(page, f"{verb} {work}")
+            assert shown_command(page) == f"cairn admin {command} {verb.lower()}"
+            assert server.admin(command)["is_paused"] == (verb == "Pause")
+
+    follow(page, "Throttle repair")
+    page.get_by_label("Share in percent").fill("101")
+    press(page, "Throttle repair")
+    expect(refusal(page)).to_contain_text("from 1 to 100")
+    expect(page.get_by_label("Share in percent")).to_have_value("101")
+    page.get_by_label("Share in percent").fill(" 37 %")
+    press(page, "Throttle repair")
+    assert server.admin("repair")["share_percent"] == 37
+    server.shell(shown_command(page))
+    follow(page, "Throttle repair")
+    expect(page.get_by_label("Share in percent")).to_have_value("37")
+
+
+@pytest.mark.full
+def test_lost_disk_is_replaced_from_its_page(start_cluster: Callable[..., Cluster], browsers: Browsers):
+    cluster = start_cluster(*SMALL, "--gateways", "1")
+    gateway = cluster.gateways[0]
+    fill(gateway)
+    disk = max(gateway.admin("disks"), key=lambda disk: disk["live_bytes"])
+    page = browsers.open(gateway, gateway.root)
+    page.goto("cluster")
+    shutil.rmtree(disk["path"])
+    # The page refreshes itself.
+    expect(page.get_by_role("region", name="Disk out of service")).to_be_visible()
+    check_page(page)
+
+    page.goto("activity")
+    expect(rows(page, "Warnings").filter(has=page.get_by_text(disk["node"], exact=True)).first).to_be_visible()
+    check_page(page)
+
+    page.goto(f"disk?id={disk['disk']}")
+    check_page(page)
+    follow(page, "Replace disk")
+    (new := cluster.directory / "new disk").mkdir()
+    page.get_by_label("Directory on the node").fill(str(new))
+    press(page, "Check first")
+    expect(page.get_by_role("note")).to_contain_text("Nothing has been changed")
+    check_page(page)
+    gateway.shell(page_command(page))
+    assert not list(new.iterdir())
+    press(page, "Replace disk")
+    confirm(page)
+    expect(rows(page, "Disks").filter(has_text=str(new))).to_contain_text("In service")
+    page.goto("cluster")
+    reload_until(page, page.get_by_role("link", name="Healthy"))
+
+    follow(page, "Verify all data")
+    press(page, "Verify all data")
+    assert gateway.admin("scrub", exit_codes=(0, 2))["requested_ms"]
+
+
+@pytest.mark.full
+def test_disks_and_nodes_are_added_drained_and_removed(start_cluster: Callable[..., Cluster], browsers: Browsers):
+    cluster = start_cluster(*SMALL, "--gateways", "1")
+    gateway = cluster.gateways[0]
+    fill(gateway)
+    page = browsers.open(gateway, gateway.root)
+
+    def change(subject: str, action: str, value: str = "") -> None:
+        page.goto("nodes")
+        follow(page, subject)
+        follow(page, action)
+        if value:
+            page.get_by_role("main").get_by_role("textbox").fill(value)
+        press(page, action)
+        if action.startswith("Remove"):
+            confirm(page)
+        else:
+            gateway.shell(shown_command(page))
+
+    def disks(field: str) -> dict[str, str]:
+        return {disk["path"]: disk[field] for disk in gateway.admin("disks")}
+
+    node = max(gateway.admin("disks"), key=lambda disk: disk["live_bytes"])["node"]
+    change(node, "Remove node")
+    expect(refusal(page)).to_contain_text("drain")
+    (new := cluster.directory / "new").mkdir()
+    change(node, "Add disk", str(new))
+    disk = disks("disk")[str(new)][:8]
+    change(disk, "Set weight", "50")
+    assert disks("weight_percent")[str(new)] == 50
+    change(disk, "Drain")
+    assert disks("condition")[str(new)] == "draining"
+    change(disk, "Cancel drain")
+    assert disks("condition")[str(new)] != "draining"
+
+    change(node, "Drain")
+    gateway.admin("drain", node, "--wait")
+    change(disk, "Remove disk")
+    assert shown_command(page).startswith(f"cairn admin remove-disk {disk}")
+    cluster.run("kill", node)
+    change(node, "Remove node")
+    expect(notice(page)).to_contain_text(node)
+    assert node not in disks("node").values()
+    assert gateway.client("s3").get_object(Bucket="data", Key="0")["Body"].read() == BODY
+
+
+@pytest.mark.full
+def test_activity_counts_each_gateway_once(start_cluster: Callable[..., Cluster], browsers: Browsers):
+    cluster = start_cluster(*SMALL)
+    first, second = cluster.gateways
+    page = browsers.open(first, first.root)
+    before = sum(interval["client_errors"] for interval in first.admin("activity")["traffic"].values())
+    for gateway in (first, second, second):
+        with pytest.raises(ClientError):
+            gateway.client("s3").list_objects_v2(Bucket="absent")
+    cluster.run("kill", "storage-1")
+
+    page.goto("activity")
+    expect(fact(page, "Client errors")).to_have_text(str(before + 3))
+    processes = [re.compile(f"gateway-{number}") for number in (2, 2, 1)]
+    expect(rows(page, "Client errors").filter(has_text="NoSuchBucket")).to_have_text(processes)
+    expect(page.get_by_role("note").get_by_role("listitem")).to_have_text([re.compile("storage-1: ")])
+
+
+@pytest.mark.full
+def test_leader_moves_and_pages_outlast_the_quorum(start_cluster: Callable[..., Cluster], browsers: Browsers):
+    cluster = start_cluster("--storage", "3", "--gateways", "1")
+    gateway = cluster.gateways[0]
+    page = browsers.open(gateway, gateway.root)
+    page.goto("nodes")
+    check_page(page)
+    group = gateway.admin("groups")[0]
+    leader = next(voter for voter in group["voters"] if voter != group["leader"])
+    follow(page, "Move leader")
+    page.get_by_label("Name of the new leader").fill(leader)
+    press(page, "Move leader")
+    assert shown_command(page) == f"cairn admin transfer-leader 0 {leader}"
+    assert gateway.admin("groups")[0]["term"] > group["term"]
+
+    cluster.run("kill", "meta-1", "meta-2")
+    page.goto("nodes")
+    expect(rows(page, "Nodes").filter(has_text="Down")).to_have_count(2)
+    expect(page.get_by_role("region", name="Capacity")).to_contain_text("cannot be read")
+    page.goto("activity")
+    expect(page.get_by_role("note")).to_contain_text("meta-1")
+    page.get_by_role("link", name="Metadata without a leader").click()
+    expect(fact(page, "Writes")).to_have_text("Some or all fail")
+    expect(page.get_by_role("region", name="Metadata node unreachable")).to_contain_text("meta-2")
+
+
+@pytest.mark.full
+def test_next_commands_of_all_problems_run(start_server: Callable[..., DevServer]):
+    server = start_server()
+    table = (REPOSITORY / "crates/console/src/cluster/guide.rs").read_text()
+    commands = set(re.findall(r', "(.+)";', table))
+    assert "repair resume" in commands
+    for command in commands:
+        # A wrong command line also exits with 2, but prints nothing to standard output.
+        assert server.shell(f"cairn admin {command}", exit_codes=(0, 2)), command
