@@ -1,0 +1,241 @@
+//! Access keys of a user. An empty name stands for the person who is signed in.
+
+use askama::Template;
+use cairn_admin::console::users::{ADD_KEY, REMOVE_KEY};
+use cairn_admin::users::{User, UserChangeResult};
+use cairn_types::time::Timestamp;
+use serde_json::json;
+
+use super::call::Call;
+use super::kind::{Entity, Kind};
+use super::{identity, may, users};
+use crate::layout::{Layout, Place};
+use crate::{Command, Context, Link, PageError, Response, text};
+
+#[derive(Template)]
+#[template(path = "people/keys.html")]
+pub(super) struct Keys<'a> {
+    context: &'a Context,
+    holder: Entity<'a>,
+    rows: Vec<Key>,
+    may_create: bool,
+    may_update: bool,
+    may_delete: bool,
+}
+
+struct Key {
+    id: String,
+    is_active: bool,
+    created: Option<Timestamp>,
+    last_use: LastUse,
+}
+
+enum LastUse {
+    Unknown,
+    Never,
+    At(Timestamp),
+}
+
+#[derive(Template)]
+#[template(path = "people/own_keys.html")]
+struct OwnKeysPage<'a> {
+    /// `None` for a person without stored keys.
+    keys: Option<Keys<'a>>,
+}
+
+/// Response to the POST that has created a key. The console stores the secret nowhere, not even in a notice,
+/// and the page makes no further call whose failure would lose it.
+#[derive(Template)]
+#[template(path = "people/secret.html")]
+pub(super) struct Secret<'a> {
+    holder: Entity<'a>,
+    access_key: String,
+    value: String,
+    command: Command,
+}
+
+impl<'a> Keys<'a> {
+    /// Returns `None` unless `holder` is a user whose keys the person may list.
+    pub(super) async fn load(
+        context: &'a Context,
+        holder: Entity<'a>,
+        arn: &str,
+    ) -> Result<Option<Self>, PageError> {
+        if holder.kind != Kind::User || !may(context, "iam:ListAccessKeys", arn).await {
+            return Ok(None);
+        }
+        let mut rows = Vec::new();
+        for key in call("iam:ListAccessKeys", holder.name)
+            .list(context, "AccessKeyMetadata/member")
+            .await?
+        {
+            let id = key.text_of("AccessKeyId");
+            rows.push(Key {
+                id: id.to_owned(),
+                is_active: key.text_of("Status") == "Active",
+                created: key.time("CreateDate"),
+                last_use: last_use(context, id, arn).await,
+            });
+        }
+        rows.sort_by_key(|key| key.created);
+        Ok(Some(Self {
+            context,
+            holder,
+            rows,
+            may_create: may(context, "iam:CreateAccessKey", arn).await,
+            may_update: may(context, "iam:UpdateAccessKey", arn).await,
+            may_delete: may(context, "iam:DeleteAccessKey", arn).await,
+        }))
+    }
+
+    /// Returns the keys of a user of another account, with the functions of the admin API.
+    pub(super) fn of_foreign(context: &'a Context, user: &'a User) -> Self {
+        let rows = user.keys.iter().map(|key| Key {
+            id: key.access_key.clone(),
+            is_active: key.active,
+            created: Some(Timestamp::from_millis(key.created_ms)),
+            last_use: LastUse::Unknown,
+        });
+        Self {
+            context,
+            holder: users::entity(user),
+            rows: rows.collect(),
+            may_create: true,
+            may_update: false,
+            may_delete: true,
+        }
+    }
+}
+
+impl<'a> Secret<'a> {
+    pub(super) fn of_result(name: &'a str, result: UserChangeResult, command: Command) -> Self {
+        Self {
+            holder: Kind::User.named(name),
+            access_key: result.access_key.unwrap_or_default(),
+            value: result.secret_key.unwrap_or_default(),
+            command,
+        }
+    }
+
+    pub(super) async fn show(self, context: &Context) -> Result<Response, PageError> {
+        let place = if self.holder.name.is_empty() {
+            Place::MyKeys
+        } else {
+            Place::People
+        };
+        Layout::new(place, text::access_keys::new_title())
+            .render(context, &self)
+            .await
+    }
+}
+
+/// Returns the person's ARN; `None` for the root user and for temporary credentials, which have no stored keys.
+pub(super) fn own_arn(context: &Context) -> Option<&str> {
+    let identity = context.identity().ok()?;
+    (!identity.is_root && identity.session().is_none()).then(|| identity.arn())
+}
+
+/// Shows the page that has the keys of the user in the query.
+pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
+    if context.optional("name").is_some() {
+        return identity::show(context).await;
+    }
+    let keys = match own_arn(context) {
+        Some(arn) => Some(
+            Keys::load(context, Kind::User.named(""), arn)
+                .await?
+                .ok_or_else(PageError::denied)?,
+        ),
+        None => None,
+    };
+    Layout::new(Place::MyKeys, text::access_keys::own_title())
+        .render(context, &OwnKeysPage { keys })
+        .await
+}
+
+pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
+    let name = context.query("name");
+    let secret = if context.is_operator() {
+        let result = users::change(context, ADD_KEY, json!({"id": name})).await?;
+        Secret::of_result(
+            name,
+            result,
+            users::with_name(Command::admin("user key-add"), name),
+        )
+    } else {
+        let call = call("iam:CreateAccessKey", name);
+        let result = call.send(context).await?;
+        Secret {
+            holder: Kind::User.named(name),
+            access_key: result.text_of("AccessKey/AccessKeyId").to_owned(),
+            value: result.text_of("AccessKey/SecretAccessKey").to_owned(),
+            command: call.command(context),
+        }
+    };
+    secret.show(context).await
+}
+
+pub(super) async fn set_status(context: &Context) -> Result<Response, PageError> {
+    let (name, id, status) = (
+        context.query("name"),
+        context.field("key"),
+        context.field("status"),
+    );
+    let notice = if status == "Active" {
+        text::access_keys::did_activate(id)
+    } else {
+        text::access_keys::did_deactivate(id)
+    };
+    let call = call("iam:UpdateAccessKey", name)
+        .with("AccessKeyId", id)
+        .with("Status", status);
+    call.change(context, &page_of(name), notice).await
+}
+
+pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
+    let (name, id) = (context.query("name"), context.field("key"));
+    let (page, notice) = (page_of(name), text::people::did_delete(id));
+    if context.is_operator() {
+        users::change(context, REMOVE_KEY, json!({"access_key": id})).await?;
+        return Ok(context.done(
+            &page,
+            notice,
+            users::with_name(Command::admin("user key-remove"), id),
+        ));
+    }
+    call("iam:DeleteAccessKey", name)
+        .with("AccessKeyId", id)
+        .change(context, &page, notice)
+        .await
+}
+
+async fn last_use(context: &Context, id: &str, holder_arn: &str) -> LastUse {
+    let action = "iam:GetAccessKeyLastUsed";
+    if !may(context, action, holder_arn).await {
+        return LastUse::Unknown;
+    }
+    match Call::new(action)
+        .with("AccessKeyId", id)
+        .send(context)
+        .await
+    {
+        Ok(result) => result
+            .time("AccessKeyLastUsed/LastUsedDate")
+            .map_or(LastUse::Never, LastUse::At),
+        Err(_) => LastUse::Unknown,
+    }
+}
+
+fn call(action: &'static str, name: &str) -> Call {
+    match name {
+        "" => Call::new(action),
+        _ => Kind::User.named(name).call(action),
+    }
+}
+
+fn page_of(name: &str) -> Link {
+    match name {
+        "" => Link::to("my-keys"),
+        _ => Kind::User.named(name).page(),
+    }
+}

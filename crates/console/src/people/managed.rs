@@ -1,0 +1,129 @@
+//! Versions and holders of a managed policy.
+
+use cairn_identity::Limits;
+
+use super::call::Call;
+use super::kind::{Entity, Kind};
+use super::may;
+use crate::{Command, Context, PageError, Response, Xml, link, text};
+
+const LIST_VERSIONS: &str = "iam:ListPolicyVersions";
+const LIST_HOLDERS: &str = "iam:ListEntitiesForPolicy";
+
+/// Properties of a managed policy besides its document, as far as the person may read them.
+#[derive(Default)]
+pub(super) struct Details {
+    /// Versions that are not in effect, newest first.
+    pub(super) other_versions: Vec<Xml>,
+    /// First page of the users, groups and roles that use the policy.
+    pub(super) holders: Option<Xml>,
+    pub(super) may_delete: bool,
+}
+
+impl Details {
+    pub(super) async fn load(
+        context: &Context,
+        policy: Entity<'_>,
+        stored: &Xml,
+    ) -> Result<Self, PageError> {
+        let holders = if may(context, LIST_HOLDERS, policy.name).await {
+            Some(policy.call(LIST_HOLDERS).send(context).await?)
+        } else {
+            None
+        };
+        Ok(Self {
+            other_versions: other_versions(context, policy).await?,
+            holders,
+            may_delete: is_deletable(context, policy, stored).await,
+        })
+    }
+
+    pub(super) fn holder_entities(&self) -> Vec<Entity<'_>> {
+        let mut entities = Vec::new();
+        for kind in [Kind::Group, Kind::Role, Kind::User] {
+            let words = kind.words();
+            let path = format!("Policy{}", words.members);
+            let members = self.holders.iter().flat_map(|holders| holders.all(&path));
+            entities.extend(members.map(|member| kind.named(member.text_of(words.name_parameter))));
+        }
+        entities
+    }
+
+    /// Returns the version that has to go before another one can be saved.
+    pub(super) fn displaced_version(&self) -> Option<&str> {
+        let oldest = self.other_versions.get(Limits::POLICY_VERSIONS - 2)?;
+        oldest.get("VersionId")
+    }
+}
+
+pub(super) async fn document(
+    context: &Context,
+    policy: Entity<'_>,
+    version: &str,
+) -> Result<String, PageError> {
+    let call = policy
+        .call("iam:GetPolicyVersion")
+        .with("VersionId", version);
+    link::decode(call.send(context).await?.text_of("PolicyVersion/Document"))
+}
+
+pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
+    let policy = Kind::Policy.named(context.query("name"));
+    let mut versions = Vec::new();
+    // Otherwise IAM refuses the deletion with its reason, and the versions stay.
+    if is_deletable(context, policy, &policy.describe(context).await?).await {
+        versions = other_versions(context, policy).await?;
+    }
+    let ids: Vec<_> = versions
+        .iter()
+        .map(|version| version.text_of("VersionId"))
+        .collect();
+    let command =
+        send_after_deleting(context, policy, &ids, policy.call("iam:DeletePolicy")).await?;
+    Ok(context.done(
+        &Kind::Policy.link("people"),
+        text::people::did_delete(policy.label()),
+        command,
+    ))
+}
+
+/// Deletes versions of a policy, and then sends `call`. Returns the command line for all of it.
+pub(super) async fn send_after_deleting(
+    context: &Context,
+    policy: Entity<'_>,
+    versions: &[&str],
+    call: Call,
+) -> Result<Command, PageError> {
+    let mut command = call.command(context);
+    for version in versions {
+        let deletion = policy
+            .call("iam:DeletePolicyVersion")
+            .with("VersionId", version);
+        deletion.send(context).await?;
+        command = deletion.command(context).and(command);
+    }
+    call.send(context).await?;
+    Ok(command)
+}
+
+async fn is_deletable(context: &Context, policy: Entity<'_>, stored: &Xml) -> bool {
+    let uses = [
+        stored.number("AttachmentCount"),
+        stored.number("PermissionsBoundaryUsageCount"),
+    ];
+    uses == [Some(0); 2]
+        && !policy.is_built_in()
+        && may(context, "iam:DeletePolicy", policy.name).await
+}
+
+async fn other_versions(context: &Context, policy: Entity<'_>) -> Result<Vec<Xml>, PageError> {
+    if !may(context, LIST_VERSIONS, policy.name).await {
+        return Ok(Vec::new());
+    }
+    let mut versions = policy
+        .call(LIST_VERSIONS)
+        .list(context, "Versions/member")
+        .await?;
+    versions.retain(|version| version.text_of("IsDefaultVersion") == "false");
+    Ok(versions)
+}
