@@ -35,6 +35,14 @@ pub struct OidcConfig {
     pub token_file: PathBuf,
     /// Key set that is used without contacting the provider. The file is read again as keys are fetched again.
     pub jwks_file: PathBuf,
+    /// Client id of the console, one of `audiences`. Without it, the console does not offer this provider.
+    pub client_id: String,
+    /// Secret of that client, unless the client is public. The file is read again for each sign-in.
+    pub client_secret_file: PathBuf,
+    /// Scopes that the console requests besides `openid`. If empty, they are `profile` and `email`.
+    pub scopes: Vec<String>,
+    /// ARNs of the roles for the console. The first one whose trust policy admits the person is taken.
+    pub roles: Vec<String>,
 }
 
 /// LDAP directory.

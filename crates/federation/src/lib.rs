@@ -13,7 +13,10 @@ use cairn_runtime::{SharedClock, Tasks};
 
 pub use config::{ConfigError, FederationConfig, LdapConfig, OidcConfig};
 pub use ldap::{Ldap, LdapUser, LoginError};
-pub use oidc::{InvalidIssuer, Oidc, Provider, TokenError, WebIdentity, WebToken, provider_name};
+pub use oidc::{
+    Attempt, CodeFlow, CodeFlowError, InvalidIssuer, Oidc, Provider, TokenError, WebIdentity,
+    WebToken, provider_name,
+};
 pub use throttle::Throttle;
 
 /// Name of the directory in trust policies. No OIDC provider can have this name.

@@ -1,6 +1,7 @@
 //! Verification of the tokens of OIDC providers.
 
 mod claims;
+mod code_flow;
 mod crypto;
 mod issuer;
 mod key_cache;
@@ -21,6 +22,7 @@ use quick_cache::sync::Cache;
 
 use crate::{ConfigError, FederationConfig, OidcConfig};
 pub use claims::WebIdentity;
+pub use code_flow::{Attempt, CodeFlow, CodeFlowError};
 pub(crate) use issuer::parse_url;
 pub use issuer::{InvalidIssuer, provider_name};
 use key_cache::KeyCache;
@@ -45,6 +47,7 @@ pub struct Oidc {
     configured: BTreeMap<String, (OidcConfig, Arc<KeyCache>)>,
     /// Keys of the providers of accounts, by issuer.
     registered: Cache<String, Arc<KeyCache>>,
+    code_flows: Vec<CodeFlow>,
     guard: AddressGuard,
     ca_file: PathBuf,
     clock: SharedClock,
@@ -62,13 +65,14 @@ impl Oidc {
         let mut oidc = Self {
             configured: BTreeMap::new(),
             registered: Cache::new(CACHED_ISSUERS_MAX),
+            code_flows: Vec::new(),
             guard: AddressGuard::new(&config.allowed_networks),
             ca_file: config.ca_file.clone(),
             clock,
             tasks,
         };
         for (name, provider) in &config.oidc {
-            oidc.configure(&format!("oidc.{name}"), provider)?;
+            oidc.configure(name, provider)?;
         }
         Ok(oidc)
     }
@@ -79,6 +83,11 @@ impl Oidc {
             issuer: &config.issuer,
             audiences: Some(&config.audiences),
         })
+    }
+
+    /// Returns the providers at which a browser can sign in.
+    pub fn code_flows(&self) -> &[CodeFlow] {
+        &self.code_flows
     }
 
     /// Verifies a token's issuer, signature, times and audience. May fetch the provider's keys. Cancel safe.
@@ -109,7 +118,8 @@ impl Oidc {
         self.configured.keys()
     }
 
-    fn configure(&mut self, section: &str, config: &OidcConfig) -> Result<(), ConfigError> {
+    fn configure(&mut self, label: &str, config: &OidcConfig) -> Result<(), ConfigError> {
+        let section = &format!("oidc.{label}");
         let name = provider_name(&config.issuer)
             .map_err(|error| ConfigError::new(section, "issuer", &error))?;
         if self.configured.contains_key(name) {
@@ -123,7 +133,10 @@ impl Oidc {
             let reason = "must list the client ids or audiences whose tokens are accepted";
             return Err(ConfigError::new(section, "audiences", reason));
         }
-        let keys = self.new_cache(KeySource::configured(section, config, &self.guard)?);
+        let source = KeySource::configured(section, config, &self.guard)?;
+        self.code_flows
+            .extend(CodeFlow::new(label, &source, &self.clock)?);
+        let keys = self.new_cache(source);
         self.configured
             .insert(name.to_owned(), (config.clone(), keys));
         Ok(())

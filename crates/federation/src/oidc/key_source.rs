@@ -17,12 +17,12 @@ use super::key_set::KeySet;
 use crate::{ConfigError, OidcConfig};
 
 /// Maximum length of a discovery document, a key set or a token file, in bytes.
-const DOCUMENT_LEN_MAX: usize = 256 * 1024;
+pub(super) const DOCUMENT_LEN_MAX: usize = 256 * 1024;
 
 /// Location of a provider's keys.
 #[derive(Clone)]
 pub(super) struct KeySource {
-    config: Arc<OidcConfig>,
+    pub(super) config: Arc<OidcConfig>,
     /// Server that the operator has named. Only this one is exempt from the guard, and gets the bearer token.
     trusted: Option<Uri>,
     guard: AddressGuard,
@@ -90,30 +90,42 @@ impl KeySource {
             let file = self.config.jwks_file.clone();
             return spawn_blocking(move || read_keys(&file)).await?;
         }
-        let url = self.discover().await;
+        let document = self.discover().await;
+        let url = document.and_then(|document| self.endpoint(&document, "jwks_uri"));
         let url = url.map_err(|error| context("get the discovery document", &error))?;
         let keys = self.get(url).await;
         KeySet::parse(&keys.map_err(|error| context("get jwks_uri", &error))?)
     }
 
-    /// Returns the URL of the key set.
-    async fn discover(&self) -> io::Result<Uri> {
-        let url = self.locate(&format!(
-            "{}/.well-known/openid-configuration",
-            self.issuer()
-        ))?;
-        let has_tls = url.scheme() == Some(&Scheme::HTTPS);
-        let document = self.get(url).await?;
-        let field = |name| document.get(name).and_then(Value::as_str);
-        if !field("issuer").is_some_and(|issuer| is_same(issuer, self.issuer())) {
+    /// Returns the discovery document.
+    pub(super) async fn discover(&self) -> io::Result<Value> {
+        let document = self.get(self.discovery_url()?).await?;
+        let issuer = document.get("issuer").and_then(Value::as_str);
+        if !issuer.is_some_and(|issuer| is_same(issuer, self.issuer())) {
             return Err(io::Error::other("the document is that of another issuer"));
         }
+        Ok(document)
+    }
+
+    /// Returns the URL at which this process reaches the endpoint `name` of a discovery document.
+    pub(super) fn endpoint(&self, document: &Value, name: &str) -> io::Result<Uri> {
+        let url = document.get(name).and_then(Value::as_str);
         let url =
-            self.locate(field("jwks_uri").ok_or_else(|| io::Error::other("jwks_uri is missing"))?)?;
-        if has_tls && url.scheme() != Some(&Scheme::HTTPS) {
-            return Err(io::Error::other("jwks_uri does not begin with https://"));
+            self.locate(url.ok_or_else(|| io::Error::other(format!("{name} is missing")))?)?;
+        let has_tls = |url: &Uri| url.scheme() == Some(&Scheme::HTTPS);
+        if has_tls(&self.discovery_url()?) && !has_tls(&url) {
+            return Err(io::Error::other(format!(
+                "{name} does not begin with https://"
+            )));
         }
         Ok(url)
+    }
+
+    fn discovery_url(&self) -> io::Result<Uri> {
+        self.locate(&format!(
+            "{}/.well-known/openid-configuration",
+            self.issuer()
+        ))
     }
 
     /// Parses a URL of the provider, and applies the setting `address`.
@@ -139,7 +151,7 @@ impl KeySource {
     }
 
     /// Returns a request and its client. Blocks while it reads certificates and the token, which both rotate.
-    fn prepare(&self, url: &Uri) -> io::Result<(HttpClient, Request<Bytes>)> {
+    pub(super) fn prepare(&self, url: &Uri) -> io::Result<(HttpClient, Request<Bytes>)> {
         let mut client = HttpClient::new(url.clone(), &self.config.ca_file)?;
         let mut request = Request::get(target(url))
             .header(header::ACCEPT, "application/json, application/jwk-set+json")
@@ -166,7 +178,7 @@ pub(super) fn check_ca_file(section: &str, file: &Path) -> Result<(), ConfigErro
     Ok(())
 }
 
-fn is_set(file: &Path) -> bool {
+pub(super) fn is_set(file: &Path) -> bool {
     !file.as_os_str().is_empty()
 }
 
@@ -185,7 +197,7 @@ fn read_bearer(file: &Path) -> io::Result<HeaderValue> {
     Ok(value)
 }
 
-fn read(file: &Path) -> io::Result<String> {
+pub(super) fn read(file: &Path) -> io::Result<String> {
     text::read_file(file, DOCUMENT_LEN_MAX as u64)
         .map_err(|error| context(&format!("read {}", file.display()), &error))
 }

@@ -233,3 +233,21 @@ async fn wrong_settings_are_named() {
     check("token_file", |config| config.token_file = "missing".into());
     check("jwks_file", |config| config.jwks_file = "Cargo.toml".into());
 }
+
+#[tokio::test]
+async fn client_of_the_console_needs_an_audience_and_roles() {
+    let flows = |client_id: &str, role: &str| {
+        let config = config(|provider| {
+            (provider.client_id, provider.roles) = (client_id.into(), vec![role.into()]);
+        });
+        Oidc::new(&config, SystemClock::shared(), Tasks::new())
+            .map(|oidc| oidc.code_flows().len())
+            .map_err(|error| error.setting)
+    };
+    let role = "arn:aws:iam::000000000000:role/readers";
+    assert_eq!(flows("app", role), Ok(1));
+    assert_eq!(flows("", role).unwrap_err(), "oidc.corp.client_id");
+    assert_eq!(flows("other", role).unwrap_err(), "oidc.corp.client_id");
+    assert_eq!(flows("app", "readers").unwrap_err(), "oidc.corp.roles");
+    assert!(Fixture::new().oidc.code_flows().is_empty());
+}
