@@ -1,0 +1,199 @@
+//! Requests of S3, IAM, STS and the admin API in the name of the person. None of them leaves the process.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_admin::console::LocalCall;
+use cairn_gateway::{CallError, ORIGIN_PARAMETER};
+use cairn_identity_api::Service;
+use cairn_logging::RequestRecord;
+use http::{Method, Request};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::link::encode_query;
+use crate::s3::Signing;
+use crate::{Context, PageError, S3Request, S3Response, Xml, text};
+
+/// Maximum length of a response of the gateway, in bytes.
+const RESPONSE_LEN_MAX: usize = 16 << 20;
+
+impl Context {
+    /// Sends a request through the gateway. Every response but a success is an error.
+    pub(crate) async fn s3(&self, request: S3Request) -> Result<S3Response, PageError> {
+        let request = self.signing()?.sign(request, "s3")?;
+        let is_change = !request.method().is_safe();
+        self.call(request)
+            .await
+            .map_err(|error| error.of_change(is_change))
+    }
+
+    /// Like `s3`, but returns `None` if the bucket lacks the object or the setting.
+    pub(crate) async fn s3_optional(
+        &self,
+        request: S3Request,
+    ) -> Result<Option<S3Response>, PageError> {
+        match self.s3(request).await {
+            Err(error) if error.is_not_found() && error.code() != "NoSuchBucket" => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Returns a URL with which anybody can send the request, with its headers, as this person.
+    pub(crate) fn presign(
+        &self,
+        request: &S3Request,
+        lifetime: Duration,
+    ) -> Result<String, PageError> {
+        self.signing()?
+            .presign(request.clone(), &self.s3_url, lifetime)
+    }
+
+    /// Like `presign`, and lets the console's scripts use the URL whatever the bucket's CORS rules are.
+    pub(crate) fn presign_for_script(
+        &self,
+        request: &S3Request,
+        lifetime: Duration,
+    ) -> Result<String, PageError> {
+        let request = request
+            .clone()
+            .query(ORIGIN_PARAMETER, self.console_url.origin());
+        self.presign(&request, lifetime)
+    }
+
+    /// Calls an action of IAM. Returns the element with its result, which is empty if there is none.
+    pub(crate) async fn iam(
+        &self,
+        action: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<Xml, PageError> {
+        self.call_action(Service::Iam, action, parameters).await
+    }
+
+    pub(crate) async fn sns(
+        &self,
+        action: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<Xml, PageError> {
+        self.call_action(Service::Sns, action, parameters).await
+    }
+
+    /// Calls an action of STS that needs no signature.
+    pub(crate) async fn sts(
+        &self,
+        action: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<Xml, PageError> {
+        let request = action_request(Service::Sts, action, parameters).into_http()?;
+        action_result(action, &self.call(request).await?)
+    }
+
+    /// Sends a GET to the admin API. Fails unless the person is an operator.
+    pub(crate) async fn admin_get<T: DeserializeOwned>(&self, path: &str) -> Result<T, PageError> {
+        serde_json::from_str(&self.call_admin(path, None).await?).map_err(PageError::internal)
+    }
+
+    /// Sends a POST to the admin API. Fails unless the person is an operator.
+    pub(crate) async fn admin<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, PageError> {
+        let body = serde_json::to_vec(body).map_err(PageError::internal)?;
+        let reply = self.call_admin(path, Some(body.into())).await?;
+        serde_json::from_str(&reply).map_err(PageError::internal)
+    }
+
+    fn signing(&self) -> Result<Signing<'_>, PageError> {
+        let session = self.session()?;
+        Ok(Signing {
+            key: session.key(),
+            secret: &session.signer.credential.secret,
+            region: self.region(),
+            now: self.now(),
+        })
+    }
+
+    async fn call_action(
+        &self,
+        service: Service,
+        action: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<Xml, PageError> {
+        let request = action_request(service, action, parameters);
+        let response = self
+            .call(self.signing()?.sign(request, service.name())?)
+            .await;
+        let is_read = ["Get", "List", "Simulate"]
+            .iter()
+            .any(|verb| action.starts_with(verb));
+        action_result(
+            action,
+            &response.map_err(|error| error.of_change(!is_read))?,
+        )
+    }
+
+    async fn call(&self, request: Request<Bytes>) -> Result<S3Response, PageError> {
+        // The body of a GET may be an object that only looks like an error.
+        let may_fail_late = request.method() != Method::GET;
+        let calling = self
+            .services()
+            .gateway
+            .call(&self.browser, request, RESPONSE_LEN_MAX);
+        let response = Box::pin(calling).await.map_err(|error| match error {
+            CallError::TooLong => PageError::invalid(text::error::long_response()),
+            CallError::Interrupted => PageError::unavailable(error),
+        })?;
+        let (head, body) = response.into_parts();
+        let response = S3Response {
+            status: head.status,
+            headers: head.headers,
+            body,
+        };
+        if !response.status.is_success()
+            || may_fail_late && response.xml().is_ok_and(|root| root.name == "Error")
+        {
+            return Err(PageError::of_response(response));
+        }
+        Ok(response)
+    }
+
+    async fn call_admin(&self, path: &str, body: Option<Bytes>) -> Result<String, PageError> {
+        if !self.is_operator() {
+            return Err(PageError::denied().with_message(text::error::operator()));
+        }
+        let caller = RequestRecord {
+            access_key: Some(self.access_key().to_owned()),
+            ..self.browser.record()
+        };
+        let call = LocalCall {
+            path,
+            body,
+            audit: &self.services().audit,
+            caller,
+        };
+        let reply = Box::pin(self.services().admin.call(call)).await;
+        reply.map_err(|(status, reason)| PageError::of_admin(status, &reason))
+    }
+}
+
+fn action_request(service: Service, action: &str, parameters: &[(&str, &str)]) -> S3Request {
+    let fields = [
+        &[("Action", action), ("Version", service.version())],
+        parameters,
+    ]
+    .concat();
+    S3Request::new(Method::POST, String::new())
+        .header("content-type", "application/x-www-form-urlencoded")
+        .body(encode_query(&fields))
+}
+
+fn action_result(action: &str, response: &S3Response) -> Result<Xml, PageError> {
+    let (name, mut children) = (
+        format!("{action}Result"),
+        response.xml()?.children.into_iter(),
+    );
+    Ok(children
+        .find(|child| child.name == name)
+        .unwrap_or_default())
+}

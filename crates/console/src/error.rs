@@ -1,0 +1,216 @@
+//! Failures of handlers, with messages for people.
+
+use std::fmt::{self, Display};
+use std::time::Duration;
+
+use cairn_admin::manage::ChangeError;
+use cairn_client::QueryError;
+use cairn_gateway::ApiError;
+use cairn_identity::IdentityError;
+use http::{HeaderMap, StatusCode};
+
+use crate::response::header_text;
+use crate::{S3Response, text};
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Reason why a page or a change failed. `Display` prints the message.
+#[derive(Debug, Clone)]
+pub(crate) struct PageError {
+    status: StatusCode,
+    message: String,
+    code: String,
+    headers: Option<Box<HeaderMap>>,
+}
+
+impl PageError {
+    pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        Self {
+            status,
+            message: message.into(),
+            code: String::new(),
+            headers: None,
+        }
+    }
+
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(crate) fn signed_out() -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, text::error::signed_out())
+    }
+
+    pub(crate) fn denied() -> Self {
+        Self::new(StatusCode::FORBIDDEN, text::error::denied())
+    }
+
+    pub(crate) fn not_found(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, message)
+    }
+
+    pub(crate) fn conflict(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::CONFLICT, message)
+    }
+
+    /// Logs the cause and does not show it, because it may name nodes and their addresses.
+    pub(crate) fn unavailable(cause: impl Display) -> Self {
+        tracing::warn!(%cause, "failed to get the data of a console page");
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, text::error::unavailable())
+    }
+
+    /// Logs the cause, which is a defect of the program.
+    pub(crate) fn internal(cause: impl Display) -> Self {
+        tracing::error!(%cause, "failed to serve a console page");
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, text::error::internal())
+    }
+
+    pub(crate) fn timeout() -> Self {
+        Self::new(StatusCode::GATEWAY_TIMEOUT, text::error::timeout())
+    }
+
+    /// Converts an error response of S3, IAM, STS or SNS.
+    pub(crate) fn of_response(response: S3Response) -> Self {
+        let document = response.xml().unwrap_or_default();
+        let error = document.child("Error").unwrap_or(&document);
+        // A copy or a completion reports a late failure with the status 200.
+        let status = if response.status.as_u16() < 400 {
+            StatusCode::INTERNAL_SERVER_ERROR
+        } else {
+            response.status
+        };
+        let message = match (status, error.text_of("Message")) {
+            (StatusCode::FORBIDDEN, "" | "Access Denied") => text::error::denied(),
+            (StatusCode::NOT_FOUND, "") => text::error::not_found(),
+            (StatusCode::SERVICE_UNAVAILABLE, "") => text::error::unavailable(),
+            (_, "") => status.canonical_reason().unwrap_or_default(),
+            (_, message) => message,
+        };
+        let details = [response.header("x-cairn-hint"), error.get("ArgumentValue1")];
+        let details = details
+            .into_iter()
+            .flatten()
+            .filter(|detail| !message.contains(detail));
+        let sentences: Vec<_> = std::iter::once(message)
+            .chain(details)
+            .map(sentence)
+            .collect();
+        Self {
+            status,
+            message: sentences.join(" "),
+            code: error.text_of("Code").to_owned(),
+            headers: Some(Box::new(response.headers)),
+        }
+    }
+
+    /// Converts an error of the admin API, which reports an unknown outcome with the status 504.
+    pub(crate) fn of_admin(status: StatusCode, reason: &str) -> Self {
+        Self::new(status, sentence(reason)).of_change(status == StatusCode::GATEWAY_TIMEOUT)
+    }
+
+    /// Adds that the outcome is unknown, if the server failed during a change.
+    pub(crate) fn of_change(mut self, is_change: bool) -> Self {
+        if is_change && self.status.is_server_error() && self.status != StatusCode::NOT_IMPLEMENTED
+        {
+            self.message = text::error::unknown_outcome(&self.message);
+        }
+        self
+    }
+
+    pub(crate) fn with_message(mut self, message: impl Into<String>) -> Self {
+        self.message = message.into();
+        self
+    }
+
+    pub(crate) const fn status(&self) -> StatusCode {
+        self.status
+    }
+
+    /// Returns the error code of S3 or IAM; empty for HEAD requests and all other errors.
+    pub(crate) fn code(&self) -> &str {
+        &self.code
+    }
+
+    /// Returns a header of the error response of S3.
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        header_text(self.headers.as_ref()?, name)
+    }
+
+    pub(crate) fn is_denied(&self) -> bool {
+        self.status == StatusCode::FORBIDDEN
+    }
+
+    pub(crate) fn is_not_found(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND
+    }
+}
+
+impl Display for PageError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl From<askama::Error> for PageError {
+    fn from(error: askama::Error) -> Self {
+        Self::internal(error)
+    }
+}
+
+impl From<ChangeError> for PageError {
+    fn from(error: ChangeError) -> Self {
+        match error {
+            ChangeError::Unavailable(cause) => Self::unavailable(cause),
+            error => Self::of_admin(cairn_admin::console::status_of(&error), &error.to_string()),
+        }
+    }
+}
+
+impl From<IdentityError> for PageError {
+    fn from(error: IdentityError) -> Self {
+        Self::unavailable(error)
+    }
+}
+
+impl From<QueryError> for PageError {
+    fn from(error: QueryError) -> Self {
+        Self::unavailable(error)
+    }
+}
+
+impl From<ApiError> for PageError {
+    fn from(error: ApiError) -> Self {
+        let code = error.code();
+        if code.status().is_server_error() {
+            return Self::unavailable(error.cause.as_deref().unwrap_or(code.name()));
+        }
+        Self {
+            code: code.name().to_owned(),
+            ..Self::new(code.status(), sentence(error.s3_error.message()))
+        }
+    }
+}
+
+/// Limits the time for a small request to the metadata, whose own deadline is too long for a person.
+pub(crate) fn in_time<T, E: Into<PageError>>(
+    request: impl Future<Output = Result<T, E>>,
+) -> impl Future<Output = Result<T, PageError>> {
+    // Boxed at once to keep the futures of handlers small.
+    let limited = Box::pin(tokio::time::timeout(LOOKUP_TIMEOUT, request));
+    async {
+        limited
+            .await
+            .map_err(PageError::unavailable)?
+            .map_err(Into::into)
+    }
+}
+
+/// Turns a message of the server, which may quote any name, into a sentence.
+pub(crate) fn sentence(message: &str) -> String {
+    let mut sentence = crate::format::name(message.trim().trim_end_matches('.')) + ".";
+    let is_word = sentence.bytes().find(|byte| !byte.is_ascii_lowercase()) == Some(b' ');
+    if is_word && let Some(first) = sentence.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    sentence
+}

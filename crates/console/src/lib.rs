@@ -1,0 +1,55 @@
+//! The web console: pages for buckets, objects, people and the health of the cluster.
+//!
+//! `router` makes the checks that all requests share, and calls the handler of a `Route`. A handler has no
+//! rights of its own: its `Context` sends S3, IAM and admin requests as the person who is signed in. The bytes of
+//! objects go directly between browser and S3 API.
+//!
+//! Every page is one path segment with its state in the query, and all links are relative, so the console works
+//! below any path of a proxy.
+
+mod access;
+mod assets;
+mod buckets;
+mod chart;
+mod cluster;
+mod command;
+mod config;
+mod context;
+mod cookie;
+mod error;
+mod format;
+mod layout;
+mod link;
+mod notice;
+mod objects;
+mod pages;
+mod people;
+mod preview;
+mod response;
+mod route;
+mod router;
+mod s3;
+mod seal;
+mod session;
+mod settings;
+mod sign_in;
+mod uploads;
+mod usage;
+mod xml;
+
+/// One function for each entry of `texts/en.toml`, so that the compiler finds missing and unused texts.
+mod text {
+    include!(concat!(env!("OUT_DIR"), "/texts.rs"));
+}
+
+use command::Command;
+pub use config::{BaseUrl, Config, UrlError};
+use context::Context;
+use error::PageError;
+use link::Link;
+pub use pages::{Pages, Services};
+pub use preview::{PARQUET_COMMAND, decode_parquet};
+use response::Response;
+use route::{Route, routes};
+use s3::{S3Request, S3Response, URL_LIFETIME};
+use xml::Xml;
