@@ -1,0 +1,52 @@
+//! Limits on failed sign-ins. They count by client, so that nobody can lock a person out from elsewhere.
+
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_federation::Throttle;
+use cairn_runtime::SharedClock;
+use http::StatusCode;
+
+use crate::{PageError, text};
+
+pub(crate) struct Failures {
+    by_client_and_name: Throttle,
+    /// Generous, because a whole office may share an address.
+    by_client: Throttle,
+}
+
+impl Failures {
+    pub(crate) fn new(clock: &SharedClock) -> Self {
+        Self {
+            by_client_and_name: Throttle::new(10, Duration::from_secs(30), Arc::clone(clock)),
+            by_client: Throttle::new(100, Duration::from_secs(1), Arc::clone(clock)),
+        }
+    }
+
+    /// Fails if the client has to wait before it tries `name` again.
+    pub(super) fn check(&self, client: Option<IpAddr>, name: &str) -> Result<(), PageError> {
+        let client = client.map(network);
+        if self.by_client.permits(client) && self.by_client_and_name.permits((client, name)) {
+            return Ok(());
+        }
+        Err(PageError::new(
+            StatusCode::TOO_MANY_REQUESTS,
+            text::sign_in::throttled(),
+        ))
+    }
+
+    pub(super) fn record(&self, client: Option<IpAddr>, name: &str) {
+        let client = client.map(network);
+        self.by_client.record(client);
+        self.by_client_and_name.record((client, name));
+    }
+}
+
+/// Drops the half of an IPv6 address that a client can choose.
+fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        address @ IpAddr::V4(_) => address,
+    }
+}
