@@ -15,6 +15,9 @@ use crate::access::policy;
 use crate::command::hyphenated;
 use crate::{Command, Context, PageError, S3Request, format, text};
 
+/// Maximum number of values in a typed document, which bounds its memory. It leaves 50 for each lifecycle rule.
+const VALUES_MAX: usize = 50_000;
+
 /// API through which a setting is read and changed.
 pub(crate) enum Store {
     S3(Subresource),
@@ -225,10 +228,24 @@ pub(super) fn parse(typed: &str) -> Result<Value, PageError> {
     if typed.trim().is_empty() {
         return Ok(Value::Null);
     }
+    if typed.matches([',', '[', '{']).count() > VALUES_MAX {
+        return Err(PageError::invalid(text::settings::too_large()));
+    }
     let members = serde_json::from_str(typed).map(Value::Object);
     members.map_err(|error| PageError::invalid(text::settings::not_json(error)))
 }
 
 pub(super) fn changed_meanwhile() -> PageError {
     PageError::conflict(text::settings::changed_meanwhile())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn document_that_would_expand_without_bound_is_rejected() {
+        assert!(parse(&json!({"Rules": vec![1; VALUES_MAX]}).to_string()).is_err());
+        assert!(xml_mapping::malformed_name(&json!({"A".repeat(100): [1, 1]})).is_some());
+    }
 }

@@ -71,6 +71,9 @@ const UNQUOTED: [&str; 14] = [
 /// Elements that are objects also without children.
 const OBJECTS: [&str; 3] = ["Filter", "And", "S3Key"];
 
+/// Maximum length of a name, which XML repeats for each element of a list.
+const NAME_LEN_MAX: usize = 40;
+
 /// Returns the JSON for a document; `null` if its root is empty.
 pub(super) fn to_json(root: &Xml) -> Value {
     let root = root.child(TAG_SET).unwrap_or(root);
@@ -94,8 +97,8 @@ pub(super) fn malformed_name(value: &Value) -> Option<&str> {
     match value {
         Value::Array(elements) => elements.iter().find_map(malformed_name),
         Value::Object(members) => members.iter().find_map(|(name, member)| {
-            let is_plain =
-                !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric());
+            let is_plain = (1..=NAME_LEN_MAX).contains(&name.len())
+                && name.bytes().all(|byte| byte.is_ascii_alphanumeric());
             if is_plain {
                 malformed_name(member)
             } else {
