@@ -1,0 +1,119 @@
+//! Steps of an upload, called by `transfer.js`. The bytes go from the browser directly to S3.
+//!
+//! The browser keeps the ETags of its parts. So an upload needs no permission but `s3:PutObject`, consists
+//! only of parts that this browser sent, and its completion can be repeated after a lost response.
+
+use std::collections::BTreeMap;
+
+use cairn_iam::Resource;
+use http::Method;
+use serde_json::json;
+
+use super::upload_request;
+use crate::{Context, PageError, Response, S3Request, URL_LIFETIME, Xml, link, response};
+
+/// Highest part number that S3 accepts.
+const MAX_PARTS: u16 = 10_000;
+
+/// Checks whether the upload would replace an object, and creates a multipart upload if one is requested.
+pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
+    let (bucket, key) = (context.bucket()?, context.key()?);
+    let object = Resource::Object(&bucket, &key);
+    context.require("s3:PutObject", object).await?;
+    if !context.is_checked("replace") && is_listed(context).await? {
+        return Ok(response::json(&json!({ "exists": true })));
+    }
+    if !context.is_checked("multipart") {
+        return Ok(response::json(&json!({})));
+    }
+    let request = S3Request::object(Method::POST, &bucket, key.as_str())
+        .flag("uploads")
+        .header("content-type", content_type(context));
+    let created = context.s3(request).await?.xml()?;
+    Ok(response::json(
+        &json!({ "upload": created.text_of("UploadId") }),
+    ))
+}
+
+/// Presigns the upload of one part, or of a whole small file. The signature covers the checksum.
+pub(super) async fn sign(context: &Context) -> Result<Response, PageError> {
+    let (bucket, key) = (context.bucket()?, context.key()?);
+    let object = Resource::Object(&bucket, &key);
+    context.require("s3:PutObject", object).await?;
+    let mut headers = BTreeMap::from([("x-amz-checksum-crc32", context.field("checksum"))]);
+    let mut request = if context.is_checked("multipart") {
+        upload_request(context, Method::PUT)?.query("partNumber", context.field("part"))
+    } else {
+        headers.insert("content-type", content_type(context));
+        headers.extend(condition(context));
+        S3Request::object(Method::PUT, &bucket, key.as_str())
+    };
+    for (name, value) in &headers {
+        request = request.header(name, value);
+    }
+    let url = context.presign_for_script(&request, URL_LIFETIME)?;
+    Ok(response::json(&json!({ "url": url, "headers": headers })))
+}
+
+/// Joins the parts. S3 compares their ETags and their total length with the values from the browser.
+pub(super) async fn complete(context: &Context) -> Result<Response, PageError> {
+    let etags = context.field("etags").split(',');
+    let parts = (1..=MAX_PARTS).zip(etags).map(|(number, etag)| {
+        Xml::new("Part")
+            .with_text("PartNumber", number)
+            .with_text("ETag", etag)
+    });
+    let mut request = upload_request(context, Method::POST)?
+        .header("x-amz-mp-object-size", context.field("size"))
+        .xml(&Xml::new("CompleteMultipartUpload").with_all(parts));
+    if let Some((name, value)) = condition(context) {
+        request = request.header(name, value);
+    }
+    context.s3(request).await?;
+    Ok(response::json(&json!({})))
+}
+
+/// Aborts the upload unless it has already ended.
+pub(super) async fn cancel(context: &Context) -> Result<Response, PageError> {
+    let request = upload_request(context, Method::DELETE)?;
+    context.s3_optional(request).await?;
+    Ok(response::json(&json!({})))
+}
+
+/// Returns the header that protects an existing object, unless the person has chosen to replace it.
+fn condition(context: &Context) -> Option<(&'static str, &'static str)> {
+    (!context.is_checked("replace")).then_some(("if-none-match", "*"))
+}
+
+/// Returns whether the person can see an object with the key of the upload. `HeadObject` would count as a
+/// failed request for every new file.
+async fn is_listed(context: &Context) -> Result<bool, PageError> {
+    let (bucket, key) = (context.bucket()?, context.key()?);
+    if !context.may_list(&bucket, key.as_str()).await {
+        return Ok(false);
+    }
+    let request = S3Request::bucket(Method::GET, &bucket)
+        .query("list-type", 2)
+        .query("encoding-type", "url")
+        .query("prefix", key.as_str())
+        .query("delimiter", "/")
+        .query("max-keys", 1);
+    let listing = context.s3(request).await?.xml()?;
+    Ok(link::decode(listing.text_of("Contents/Key"))? == key.as_str())
+}
+
+/// Returns the type that the browser reported, except for formats that browsers report wrongly or not at all.
+fn content_type(context: &Context) -> &str {
+    let (_, extension) = context.query("key").rsplit_once('.').unwrap_or_default();
+    match (
+        extension.to_ascii_lowercase().as_str(),
+        context.field("type"),
+    ) {
+        // Windows reports the type of Excel files.
+        ("csv", _) => "text/csv",
+        ("parquet", _) => "application/vnd.apache.parquet",
+        ("jsonl" | "log" | "md" | "toml" | "yaml" | "yml", "") => "text/plain",
+        (_, "") => "application/octet-stream",
+        (_, reported) => reported,
+    }
+}
