@@ -1,0 +1,116 @@
+//! First rows of a Parquet file, decoded by a child process.
+//!
+//! A damaged file can make the Parquet library allocate gigabytes or overflow its stack. Either would end the
+//! gateway. The child gets no credentials: the gateway reads ranges for it, with the person's permissions.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use http::{Method, StatusCode};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, Command};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::object_request;
+use super::pipe::{MAX_READ_LEN, Message, Table};
+use crate::{Context, PageError, Response, S3Request, format, response, text};
+
+/// Subcommand with which the running program must call [`decode_parquet`](crate::decode_parquet).
+pub const PARQUET_COMMAND: &str = "parquet-head";
+
+pub(super) const DECODE_TIMEOUT: Duration = Duration::from_secs(20);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(25);
+/// Limits on the ranges that are read for one preview.
+const MAX_READS: usize = 2000;
+const MAX_TOTAL_READ_LEN: u64 = 256 << 20;
+/// Limit on all messages of one decoder together.
+const MAX_OUTPUT_LEN: u64 = 8 << 20;
+
+/// Permits for decoders. A gateway runs one at a time, which bounds their memory.
+#[derive(Debug)]
+pub(crate) struct ParquetSlots(Semaphore);
+
+impl Default for ParquetSlots {
+    fn default() -> Self {
+        Self(Semaphore::new(1))
+    }
+}
+
+pub(super) async fn head(context: &Context) -> Result<Response, PageError> {
+    let stored = context.s3(object_request(context, Method::HEAD)?).await?;
+    let len = stored.header("content-length").unwrap_or_default();
+    let len = len.parse::<u64>().map_err(PageError::internal)?;
+    let etag = stored.header("etag").unwrap_or_default();
+    let request = object_request(context, Method::GET)?.header("if-match", etag);
+
+    let slots = &context.state().areas.parquet_slots.0;
+    let Ok(Ok(_slot)) = timeout(QUEUE_TIMEOUT, slots.acquire()).await else {
+        return Err(PageError::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            text::preview::parquet_busy(),
+        ));
+    };
+    let mut decoder = start_decoder().map_err(PageError::internal)?;
+    let table = timeout(DECODE_TIMEOUT, serve(context, &mut decoder, &request, len)).await;
+    decoder.kill().await.map_err(PageError::internal)?;
+    Ok(response::json(&table.map_err(|_| over_limit())??))
+}
+
+fn start_decoder() -> std::io::Result<Child> {
+    // Unlike the path of the program, this link stays valid when an upgrade replaces the file.
+    Command::new("/proc/self/exe")
+        .arg0("cairn")
+        .arg(PARQUET_COMMAND)
+        .env_clear()
+        // By default, the allocator reserves 1 GiB before the decoder can limit its memory.
+        .env("MIMALLOC_ARENA_RESERVE", "32MiB")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+}
+
+/// Passes ranges of the object to the decoder until it reports its result. A closed pipe means that the
+/// decoder has crashed or exceeded a limit.
+async fn serve(
+    context: &Context,
+    decoder: &mut Child,
+    request: &S3Request,
+    object_len: u64,
+) -> Result<Table, PageError> {
+    let mut input = decoder.stdin.take().expect("started with a pipe");
+    let output = decoder.stdout.take().expect("started with a pipe");
+    let mut lines = BufReader::new(output.take(MAX_OUTPUT_LEN)).lines();
+    input
+        .write_u64(object_len)
+        .await
+        .map_err(|_| over_limit())?;
+    let mut budget = MAX_TOTAL_READ_LEN;
+    for _ in 0..MAX_READS {
+        let line = lines.next_line().await.ok().flatten().unwrap_or_default();
+        match serde_json::from_str(&line).map_err(|_| over_limit())? {
+            Message::Table(table) => return Ok(table),
+            Message::Invalid { reason } => {
+                let message = text::preview::parquet_invalid(format::name(reason));
+                return Err(PageError::invalid(message));
+            }
+            Message::Read { offset, len } if (1..=MAX_READ_LEN.min(budget)).contains(&len) => {
+                budget -= len;
+                let range = format!("bytes={offset}-{}", offset.saturating_add(len - 1));
+                let read = context.s3(request.clone().header("range", range)).await?;
+                input
+                    .write_all(&read.body)
+                    .await
+                    .map_err(|_| over_limit())?;
+            }
+            Message::Read { .. } => break,
+        }
+    }
+    Err(over_limit())
+}
+
+fn over_limit() -> PageError {
+    PageError::invalid(text::preview::parquet_limit())
+}
