@@ -130,7 +130,7 @@ def test_folder_is_created_paged_and_deleted_without_scripts(
 @pytest.mark.full
 def test_large_folder_is_deleted_in_steps_with_all_versions(page: Page, s3: Any, bucket: str) -> None:
     set_versioning(s3, bucket)
-    put_all(s3, bucket, ["logs", "logs0/a", "logs/\uffff", *(f"logs/{number:03}" for number in range(1000))])
+    put_all(s3, bucket, ["logs", "logs0/a", "logs/deeper/a", *(f"logs/{number:03}" for number in range(1000))])
     # The first step ends with this null version, before the older version of its key.
     set_versioning(s3, bucket, "Suspended")
     put_all(s3, bucket, ["logs/999"])

@@ -41,6 +41,10 @@ pub(super) struct Head(HeaderMap);
 
 impl Lookup {
     pub(super) async fn of(context: &Context, object: &Object) -> Result<Self, PageError> {
+        // S3 rejects these characters with the same status as a missing SSE-C key.
+        if object.key.as_str().contains(['\0', '\u{fffe}', '\u{ffff}']) {
+            return Ok(Self::Missing);
+        }
         let request = object
             .request(Method::HEAD)
             .header("x-amz-checksum-mode", "ENABLED");

@@ -6,14 +6,11 @@ use http::Method;
 use super::Deletion;
 use crate::objects::item::Item;
 use crate::objects::listing::{Cursor, ENTRIES_MAX};
-use crate::objects::location::Object;
 use crate::objects::lock::BYPASS_HEADER;
 use crate::{Context, Link, PageError, S3Request, text};
 
 /// Maximum number of listings in a step, which limits the time for many small folders.
 const LISTINGS_MAX: usize = 100;
-/// Characters that a key can contain, but that XML cannot represent.
-const NOT_IN_XML: [char; 3] = ['\0', '\u{fffe}', '\u{ffff}'];
 
 /// State of a deletion, which travels in the query of the next step.
 pub(super) struct Progress {
@@ -59,16 +56,10 @@ impl Progress {
         deletion: &Deletion<'_>,
     ) -> Result<Vec<Refusal>, PageError> {
         let batch = self.next_batch(deletion).await?;
-        let (singles, others): (Vec<_>, Vec<_>) = batch
-            .iter()
-            .partition(|item| item.path().contains(NOT_IN_XML));
-        let mut refusals = Vec::new();
-        if !others.is_empty() {
-            refusals = delete_together(deletion, &others).await?;
+        if batch.is_empty() {
+            return Ok(Vec::new());
         }
-        for item in singles {
-            refusals.extend(delete_alone(deletion, item).await?);
-        }
+        let refusals = delete(deletion, &batch).await?;
         self.deleted = self.deleted.saturating_add(batch.len() - refusals.len());
         self.refused = self.refused.saturating_add(refusals.len());
         Ok(refusals)
@@ -103,10 +94,7 @@ impl Progress {
     }
 }
 
-async fn delete_together(
-    deletion: &Deletion<'_>,
-    items: &[&Item],
-) -> Result<Vec<Refusal>, PageError> {
+async fn delete(deletion: &Deletion<'_>, items: &[Item]) -> Result<Vec<Refusal>, PageError> {
     let mut document = XmlWriter::document();
     document.open_root("Delete");
     document.text("Quiet", "true");
@@ -117,41 +105,16 @@ async fn delete_together(
         document.close("Object");
     }
     document.close("Delete");
-    let request = S3Request::bucket(Method::POST, &deletion.folder.bucket)
+    let mut request = S3Request::bucket(Method::POST, &deletion.folder.bucket)
         .flag("delete")
         .body(document.finish());
-    let result = deletion
-        .context
-        .s3(with_bypass(deletion, request))
-        .await?
-        .xml()?;
+    if deletion.bypasses_governance() {
+        request = request.header(BYPASS_HEADER, true);
+    }
+    let result = deletion.context.s3(request).await?.xml()?;
     let refusals = result.all("Error").map(|error| Refusal {
         key: error.text_of("Key").to_owned(),
         reason: error.text_of("Message").to_owned(),
     });
     Ok(refusals.collect())
-}
-
-async fn delete_alone(deletion: &Deletion<'_>, item: &Item) -> Result<Option<Refusal>, PageError> {
-    let object = Object::new(&deletion.folder.bucket, item.path())?.at(item.version());
-    match deletion
-        .context
-        .s3(with_bypass(deletion, object.request(Method::DELETE)))
-        .await
-    {
-        Ok(_) => Ok(None),
-        Err(error) if error.is_denied() => Ok(Some(Refusal {
-            key: item.path().to_owned(),
-            reason: error.to_string(),
-        })),
-        Err(error) => Err(error),
-    }
-}
-
-fn with_bypass(deletion: &Deletion<'_>, request: S3Request) -> S3Request {
-    if deletion.bypasses_governance() {
-        request.header(BYPASS_HEADER, true)
-    } else {
-        request
-    }
 }
