@@ -72,7 +72,7 @@ def test_no_policy_makes_an_operator(server: DevServer) -> None:
 
 def test_every_response_has_the_exact_policy_and_no_cors(server: DevServer, s3: Any, bucket: str) -> None:
     policy = (
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' S3; media-src S3; "
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' S3; media-src 'self' S3; "
         "connect-src 'self' S3; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
     ).replace("S3", server.s3_url)
     s3.put_object(Bucket=bucket, Key="key")

@@ -55,7 +55,7 @@ pub(crate) fn with_type(content_type: &'static str, body: impl Into<Bytes>) -> R
 /// Adds the security headers. `s3` is the only other source that a page may load from.
 pub(crate) fn protect(response: &mut Response, s3: &str) {
     let policy = format!(
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' {s3}; media-src {s3}; \
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' {s3}; media-src 'self' {s3}; \
          connect-src 'self' {s3}; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
     );
     let policy = HeaderValue::try_from(policy).expect("the source is from a checked URL");
