@@ -259,6 +259,7 @@ fn related_variables(section: &str) -> Option<String> {
 fn was_accepted(short: &str, setting: &Setting) -> bool {
     let is_newer = match setting.section.as_str() {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
+        "console" => setting.key != "address",
         "active_storage" | "tls" => true,
         "access_log" | "audit" | "backup" | "encryption" | "iam" | "ldap" | "lifecycle"
         | "outbound" | "vault" => {
@@ -343,6 +344,7 @@ mod tests {
             "CAIRN_CACHE",
             "CAIRN_TEST_SEED",
             "CAIRN_PUBLIC_URL",
+            "CAIRN_PAGES",
             "CAIRN_CONTAINER",
             "CAIRN_OUTPUT",
             "CAIRN_ENABLED",
