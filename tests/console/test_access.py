@@ -10,6 +10,7 @@ from browsing import Browsers, check_page, notice, press, refusal, shown_command
 from editing import fill, propose, review, save
 from playwright.sync_api import Locator, Page, expect
 from servers import DevServer, unique
+from visitor import Visitor
 
 SUBMIT_AT_ONCE = """(button, prefixes) => Promise.all(prefixes.map(async (prefix) => {
     const body = new URLSearchParams(new FormData(button.form));
@@ -137,6 +138,19 @@ def test_owner_learns_no_names_without_the_right_to_list_users(browsers: Browser
     page.goto(f"give-access?bucket={bucket}")
     expect(page.get_by_label("Name or ARN")).to_be_visible()
     assert reader.name not in page.content()
+
+
+def test_readers_show_no_keys_of_other_buckets(server: DevServer, s3: Any, bucket: str) -> None:
+    person = server.iam_user([reading("elsewhere-*/merger/*.pdf")])
+    s3.put_bucket_policy(Bucket=bucket, Policy=policy_of(reading(f"{bucket}/*.pdf", Principal={"AWS": person.arn})))
+    text = Visitor(server, server.root).get(f"access?bucket={bucket}").text
+    assert person.name in text
+    assert "merger/" not in text
+
+
+def test_prefix_longer_than_a_key_is_rejected(server: DevServer, bucket: str) -> None:
+    form = {"name": server.iam_user().name, "prefix": "a" * 1025}
+    assert Visitor(server, server.root).send("POST", f"give-access?bucket={bucket}", form).status == 400
 
 
 def test_public_access_needs_a_review_and_can_be_removed(page: Page, s3: Any, bucket: str) -> None:

@@ -39,6 +39,12 @@ impl Command {
 
     pub(crate) fn option(self, name: &str, value: impl Display) -> Self {
         let value = value.to_string();
+        // The AWS CLI replaces such a value with the contents of a local file, and has no escape for that.
+        if self.line.starts_with("aws ")
+            && matches!(value.split_once("://"), Some(("file" | "fileb", _)))
+        {
+            return self.flag(&format!("{name} file://<(printf %s {})", quote(&value)));
+        }
         // As a word of its own, such a value would be read as another option.
         let separator = if value.starts_with('-') { '=' } else { ' ' };
         self.flag(&format!("{name}{separator}{}", quote(&value)))
@@ -132,6 +138,15 @@ mod tests {
                 format!("[{word}]")
             );
         }
+    }
+
+    #[test]
+    fn value_does_not_name_a_local_file() {
+        let command = Command::new("aws s3api").option("--key", "file://~/a");
+        assert_eq!(
+            command.to_string(),
+            "aws s3api --key file://<(printf %s 'file://~/a')"
+        );
     }
 
     #[test]

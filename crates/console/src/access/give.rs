@@ -2,6 +2,7 @@
 
 use askama::Template;
 use cairn_identity::Directory;
+use cairn_types::name::ObjectKey;
 use serde_json::Value;
 
 use super::grant::Grant;
@@ -9,6 +10,7 @@ use super::meaning::Meaning;
 use super::policy::POLICY;
 use super::principals::{Principal, Visibility};
 use super::readers::decide_read;
+use crate::error::sentence;
 use crate::layout::{BucketTab, Layout};
 use crate::settings::store::Stored;
 use crate::settings::{change, json};
@@ -66,6 +68,10 @@ pub(super) async fn save(context: &Context) -> Result<Response, PageError> {
     let prefix = context
         .optional("prefix")
         .unwrap_or(context.field("prefix"));
+    if !prefix.is_empty() {
+        ObjectKey::parse(prefix)
+            .map_err(|error| PageError::invalid(sentence(&error.to_string())))?;
+    }
     if context.field("step") == "publish" {
         let policy = Grant::public(&stored.bucket, prefix).added_to(&stored.document)?;
         let review = change::review(context, &POLICY, &stored, &policy.to_string()).await?;

@@ -262,7 +262,11 @@ fn key_patterns(policy: &Value, bucket: &BucketName) -> BTreeSet<String> {
         let (name, key) = path
             .split_once('/')
             .or_else(|| Some((path, path.get(path.find('*')?..)?)))?;
-        (name == bucket.as_str() || name.contains(['*', '?', '$'])).then(|| key.to_owned())
+        // The page shows the keys, so those of other buckets would reveal parts of identity policies.
+        let can_match = name
+            .split_once(['*', '?', '$'])
+            .is_some_and(|(start, _)| bucket.as_str().starts_with(start));
+        (name == bucket.as_str() || can_match).then(|| key.to_owned())
     };
     resources.filter_map(key_of).collect()
 }

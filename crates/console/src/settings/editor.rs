@@ -3,7 +3,7 @@
 use askama::Template;
 
 use super::change::Review;
-use super::form::{FilledField, Input};
+use super::form::{FIELD_VALUES_MAX, FilledField, Input};
 use super::json;
 use super::sections::{NEW_RULE, Section, Sentence, events};
 use super::store::Stored;
@@ -50,6 +50,7 @@ impl<'a> Editor<'a> {
                 filled.values = context
                     .fields(filled.field.pointer)
                     .into_iter()
+                    .take(FIELD_VALUES_MAX)
                     .map(str::to_owned)
                     .collect();
             }

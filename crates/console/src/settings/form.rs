@@ -7,6 +7,9 @@ use serde_json::Value;
 use super::json;
 use crate::{PageError, text};
 
+/// Maximum number of values or lines in one field, which bounds the memory and the time for a form.
+pub(super) const FIELD_VALUES_MAX: usize = 1_000;
+
 const SIZE_UNITS: [(&str, u64); 9] = [
     ("TiB", 1 << 40),
     ("TB", 1_000_000_000_000),
@@ -99,6 +102,9 @@ impl Form {
         (self.prepare)(&mut changed);
         for field in self.rows.iter().copied().flatten() {
             let (values, shown) = (submitted(field.pointer), field.show(&changed));
+            if values.iter().copied().flat_map(str::lines).count() > FIELD_VALUES_MAX {
+                return Err(PageError::invalid(text::error::too_large()));
+            }
             if field.comparable(&values) != field.comparable(&shown) {
                 json::set(&mut changed, field.pointer, field.parse(&values)?);
             }
