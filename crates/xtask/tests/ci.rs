@@ -4,7 +4,7 @@
 //! while another test forks.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
@@ -30,6 +30,8 @@ struct Case {
     name: &'static str,
     codes: [(&'static str, u8); 3],
     tests: &'static str,
+    /// Output and exit code of the console's tests.
+    browser: (&'static str, u8),
     last_line: &'static str,
     succeeds: bool,
 }
@@ -39,6 +41,7 @@ const CASES: &[Case] = &[
         name: "all is well",
         codes: [("fmt", 0), ("clippy", 0), ("test", 0)],
         tests: TWO_BINARIES,
+        browser: ("", 0),
         last_line: "42 passed, 0 failed",
         succeeds: true,
     },
@@ -46,6 +49,7 @@ const CASES: &[Case] = &[
         name: "a test fails",
         codes: [("fmt", 0), ("clippy", 0), ("test", 101)],
         tests: ONE_FAILURE,
+        browser: ("", 0),
         last_line: "41 passed, 1 failed",
         succeeds: false,
     },
@@ -53,6 +57,7 @@ const CASES: &[Case] = &[
         name: "a test binary crashes and leaves no line",
         codes: [("fmt", 0), ("clippy", 0), ("test", 101)],
         tests: TWO_BINARIES,
+        browser: ("", 0),
         last_line: "42 passed, 1 failed",
         succeeds: false,
     },
@@ -60,6 +65,7 @@ const CASES: &[Case] = &[
         name: "the tests do not compile",
         codes: [("fmt", 0), ("clippy", 0), ("test", 101)],
         tests: "error: could not compile\n",
+        browser: ("", 0),
         last_line: "0 passed, 1 failed",
         succeeds: false,
     },
@@ -67,6 +73,7 @@ const CASES: &[Case] = &[
         name: "there are no tests",
         codes: [("fmt", 0), ("clippy", 0), ("test", 0)],
         tests: "",
+        browser: ("", 0),
         last_line: "0 passed, 0 failed",
         succeeds: false,
     },
@@ -74,23 +81,50 @@ const CASES: &[Case] = &[
         name: "the formatting and a lint are off",
         codes: [("fmt", 1), ("clippy", 101), ("test", 0)],
         tests: TWO_BINARIES,
+        browser: ("", 0),
         last_line: "42 passed, 2 failed",
+        succeeds: false,
+    },
+    Case {
+        name: "a test of the console fails",
+        codes: [("fmt", 0), ("clippy", 0), ("test", 0)],
+        tests: TWO_BINARIES,
+        browser: ("test result: 5 passed; 1 failed;", 1),
+        last_line: "47 passed, 1 failed",
+        succeeds: false,
+    },
+    Case {
+        name: "the tests of the console do not start",
+        codes: [("fmt", 0), ("clippy", 0), ("test", 101)],
+        tests: ONE_FAILURE,
+        browser: ("", 2),
+        last_line: "41 passed, 2 failed",
         succeeds: false,
     },
 ];
 
+fn install(program: &Path, script: &str) {
+    fs::create_dir_all(program.parent().expect("a parent")).expect("a directory");
+    fs::write(program, script).expect("written");
+    fs::set_permissions(program, fs::Permissions::from_mode(0o755)).expect("made executable");
+}
+
 #[test]
 fn last_line_and_exit_code_report_every_failure() {
     let home = tempfile::tempdir().expect("a directory");
-    let program = home.path().join("bin/cargo");
-    fs::create_dir(home.path().join("bin")).expect("a directory for the fake cargo");
-    fs::write(&program, CARGO).expect("the fake cargo");
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("made executable");
-    let tools = home.path().join("venv/bin");
-    fs::create_dir_all(&tools).expect("a directory for the fake ruff");
-    symlink("/bin/true", tools.join("ruff")).expect("the fake ruff");
+    install(&home.path().join("bin/cargo"), CARGO);
+    for linter in [
+        "venv/bin/ruff",
+        "console-tools/node_modules/.bin/tsc",
+        "console-tools/node_modules/.bin/prettier",
+    ] {
+        install(&home.path().join(linter), "#!/bin/sh\n");
+    }
 
     for case in CASES {
+        let (summary, exit_code) = case.browser;
+        let python = format!("#!/bin/sh\necho '{summary}'\nexit {exit_code}\n");
+        install(&home.path().join("venv-console/bin/python"), &python);
         for (subcommand, code) in case.codes {
             let output = if subcommand == "test" { case.tests } else { "" };
             fs::write(home.path().join(format!("{subcommand}.output")), output).expect("written");
@@ -107,6 +141,7 @@ fn last_line_and_exit_code_report_every_failure() {
             .env("CARGO_HOME", home.path())
             .env("CARGO_TARGET_DIR", home.path().join("target"))
             .env("CAIRN_CACHE", home.path())
+            .env("CAIRN_BIN", home.path().join("cairn"))
             .output()
             .expect("bash runs");
 
