@@ -97,6 +97,10 @@ def test_link_to_a_pdf_never_returns_another_type(
 @pytest.mark.full
 def test_text_is_decoded_and_limited(page: Page, show: Show) -> None:
     expect(show("Grüße".encode("latin-1"), "text/plain; charset=ISO-8859-1", "a/../b?#")).to_have_text("Grüße")
+    for encoding in ("utf-8", "utf-8-sig", "utf-16", "cp1252"):
+        expect(show(f"Grüße, 5 € in {encoding}".encode(encoding), "text/plain")).to_have_text(
+            f"Grüße, 5 € in {encoding}"
+        )
     long = b"a line of a log\n" * 100_000
     for body, options in ((long, {}), (gzip.compress(long), {"ContentEncoding": "gzip"})):
         preview = show(body, "text/plain", **options)

@@ -109,18 +109,35 @@ class ObjectPreview extends HTMLElement {
  * @param {Response} response
  */
 async function readBeginning({ headers, body }) {
-  const charset = /charset="?(iso-8859-15?|windows-125[0-8]|utf-16(?:le|be)?)\b/i.exec(
-    headers.get("content-type") ?? "",
-  );
-  const reader = body?.pipeThrough(new TextDecoderStream(charset?.[1])).getReader();
+  const reader = body?.getReader();
+  let decoder;
   let text = "";
   while (reader && text.length <= MAX_TEXT_LEN) {
     const { done, value } = await reader.read();
-    if (done) return { text, isCut: false };
-    text += value;
+    if (done) return { text: text + (decoder?.decode() ?? ""), isCut: false };
+    decoder ??= new TextDecoder(encodingOf(value, headers.get("content-type") ?? ""));
+    text += decoder.decode(value, { stream: true });
   }
   await reader?.cancel();
   return { text: text.slice(0, MAX_TEXT_LEN), isCut: true };
+}
+
+/**
+ * Returns the encoding by byte-order mark, declared charset or content. Spreadsheets often save UTF-16 or Windows-1252.
+ * @param {Uint8Array} start
+ * @param {string} contentType
+ */
+function encodingOf(start, contentType) {
+  if (start[0] === 0xff && start[1] === 0xfe) return "utf-16le";
+  if (start[0] === 0xfe && start[1] === 0xff) return "utf-16be";
+  const declared = /charset="?(iso-8859-15?|windows-125[0-8]|utf-8|utf-16(?:le|be)?)\b/i.exec(contentType);
+  if (declared) return declared[1];
+  try {
+    new TextDecoder("utf-8", { fatal: true }).decode(start, { stream: true });
+    return "utf-8";
+  } catch {
+    return "windows-1252";
+  }
 }
 
 /** @param {Response} response Error of the console or, after the redirect, of S3. */
