@@ -74,6 +74,16 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     expect(rows(page, "Placement groups").last).to_contain_text(f"{disk['disk'][:4]} (unavailable)")
 
 
+@pytest.mark.full
+def test_header_of_an_idle_page_follows_the_cluster(start_cluster: Callable[..., Cluster], browsers: Browsers):
+    cluster = start_cluster(*SMALL, "--gateways", "1")
+    page = browsers.open(cluster.gateways[0], cluster.gateways[0].root)
+    page.goto("./")
+    for process, sentence in (("storage-1", "Storage node unreachable: storage-1"), ("gateway-1", "Health unknown")):
+        cluster.run("kill", process)
+        expect(page.get_by_role("link", name=sentence)).to_be_visible(timeout=120_000)
+
+
 def test_commands_of_the_pages_run(page: Page, server: DevServer):
     outputs = {"cluster": "nodes up", "nodes": "no forecast yet", "placement-groups": "MEMBERS", "activity": "request"}
     for path, expected in outputs.items():

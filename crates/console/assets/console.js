@@ -2,6 +2,7 @@
 // Entry point of every page. The layout adds the module `NAME.js` for each element `<cairn-NAME>`.
 
 import "./controls.js";
+import "./headline.js";
 import "./navigation.js";
 import "./shortcuts.js";
 import "./theme.js";

@@ -13,10 +13,11 @@ mod problems;
 use cairn_admin::ClusterStatus;
 use cairn_admin::console::api::STATUS;
 
-use crate::{Context, PageError, Route, routes, text};
+use crate::{Context, PageError, Response, Route, response, routes, text};
 
 pub(crate) const ROUTES: &[Route] = routes![
     GET "cluster" Operator => health::show,
+    GET "headline" Operator => send_headline,
     GET "nodes" Operator => nodes::overview,
     GET "node" Operator => nodes::node,
     GET "disk" Operator => nodes::disk,
@@ -27,6 +28,7 @@ pub(crate) const ROUTES: &[Route] = routes![
 ];
 
 /// State of the cluster in a few words.
+#[derive(serde::Serialize)]
 pub(crate) struct Headline {
     /// Class of the color in the stylesheet.
     pub(crate) tone: &'static str,
@@ -45,6 +47,10 @@ pub(crate) fn headline(context: &Context) -> Option<Headline> {
             sentence: text::health::checking().to_owned(),
         },
     })
+}
+
+fn send_headline(context: &Context) -> impl Future<Output = Result<Response, PageError>> {
+    std::future::ready(Ok(response::json(&headline(context))))
 }
 
 async fn status(context: &Context) -> Result<ClusterStatus, PageError> {
