@@ -15,6 +15,9 @@ pub const REPAIR_RECORD: &str = "repair";
 /// Maximum length of a work record in bytes.
 const MAX_RECORD_LEN: usize = 256 * 1024;
 
+/// Maximum number of gone disks in the record of repair; 50 bytes each.
+const MAX_RECORDED_GRACES: usize = 2000;
+
 /// Maximum number of buckets in the record of a census.
 const MAX_RECORDED_BUCKETS: usize = 100;
 
@@ -110,6 +113,9 @@ pub struct RepairReport {
     pub open_moves: u64,
     /// Reasons why some work cannot be done without an operator.
     pub stuck: Vec<Obstacle>,
+    /// For the id of each gone disk that may still return, the time at which other disks take its place, in
+    /// milliseconds since 1970.
+    pub grace_ends_ms: BTreeMap<String, u64>,
     /// Time of the report, in milliseconds since 1970.
     pub updated_ms: u64,
 }
@@ -198,10 +204,12 @@ impl Census {
 }
 
 impl RepairReport {
-    /// Encodes the report for its work record, with its first 20 obstacles.
+    /// Encodes the report for its work record, with its first 20 obstacles and 2,000 graces.
     pub fn to_record(&self) -> Bytes {
         let mut report = self.clone();
         report.stuck.truncate(MAX_RECORDED_OBSTACLES);
+        let graces = report.grace_ends_ms.into_iter();
+        report.grace_ends_ms = graces.take(MAX_RECORDED_GRACES).collect();
         encode(&report)
     }
 

@@ -53,6 +53,16 @@ impl Absences {
         *known = gone;
     }
 
+    /// Returns the disks whose grace has not ended, each with the time that is left.
+    pub(crate) fn remaining(&self, now: Duration) -> Vec<(DiskId, Duration)> {
+        let gone = lock(&self.gone);
+        let remaining = gone.iter().map(|(disk, absence)| {
+            let elapsed = now.saturating_sub(absence.first_seen);
+            (*disk, self.grace.saturating_sub(elapsed))
+        });
+        remaining.filter(|(_, left)| !left.is_zero()).collect()
+    }
+
     /// Returns whether a disk with this condition has been gone for the whole grace.
     pub(crate) fn has_expired(&self, condition: &DiskCondition, now: Duration) -> bool {
         lock(&self.gone)
@@ -88,6 +98,11 @@ mod tests {
         absences.record(&[gone(1)], start + GRACE / 2);
         assert!(!absences.has_expired(&gone(1), start + GRACE / 2));
         assert!(absences.has_expired(&gone(1), start + GRACE));
+        assert_eq!(
+            absences.remaining(start + GRACE / 4),
+            [(DiskId::new(1), GRACE * 3 / 4)]
+        );
+        assert_eq!(absences.remaining(start + GRACE), []);
 
         // The disk came back and left again between two looks at the topology.
         assert!(!absences.has_expired(&gone(2), start + GRACE));

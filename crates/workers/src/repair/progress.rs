@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_census::RepairReport;
 use cairn_census::reports::{Obstacle, REPAIR_RECORD};
+use cairn_runtime::millis;
 
 use crate::coordinator::{Term, lock};
 
@@ -110,6 +111,24 @@ fn update(term: &Term<'_>, report: &mut RepairReport, window: &mut RateWindow, e
     let mut obstacles = term.queue.obstacles();
     obstacles.extend(lock(&term.progress.obstacles).iter().cloned());
     report.stuck = summarize(obstacles);
+    report.grace_ends_ms = grace_ends(term, &report.grace_ends_ms);
+}
+
+/// Converts the graces from the monotonic clock to the wall clock. Keeps a time in `reported` that is still
+/// right, so that rounding causes no write.
+fn grace_ends(term: &Term<'_>, reported: &BTreeMap<String, u64>) -> BTreeMap<String, u64> {
+    let now_ms = term.clock.now().as_millis();
+    let remaining = term.absences.remaining(term.now()).into_iter();
+    let layout = term.topology.current();
+    // A drain does not wait for the disk.
+    let remaining = remaining.filter(|(disk, _)| !layout.condition(*disk).is_draining());
+    let ends = remaining.map(|(disk, left)| {
+        let (disk, end) = (disk.to_string(), now_ms.saturating_add(millis(left)));
+        let kept = reported.get(&disk).copied();
+        let kept = kept.filter(|kept| kept.abs_diff(end) < millis(REPORT_INTERVAL));
+        (disk, kept.unwrap_or(end))
+    });
+    ends.collect()
 }
 
 /// Joins equal obstacles, each of which blocks one placement group.
