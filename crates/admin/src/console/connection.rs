@@ -47,6 +47,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 struct Connection {
     console: Arc<Console>,
     audit: AuditLog,
+    general_slots: Arc<Semaphore>,
     slot: Mutex<OwnedSemaphorePermit>,
     /// Whether the head of a request has arrived.
     is_used: AtomicBool,
@@ -68,12 +69,11 @@ impl Console {
                 }
             };
             let connection = Connection::new(Arc::clone(&self), audit.clone(), slot);
-            let slots = Arc::clone(&slots);
             tasks.spawn("console connection", async move {
                 let served = tokio::select! {
                     biased;
                     served = connection.serve(stream, address) => served,
-                    true = connection.is_displaced(&slots) => Ok(()),
+                    true = connection.is_displaced() => Ok(()),
                 };
                 if let Err(error) = served {
                     tracing::debug!(%error, "failed to serve a console connection");
@@ -84,21 +84,22 @@ impl Console {
 }
 
 impl Connection {
-    const fn new(console: Arc<Console>, audit: AuditLog, slot: OwnedSemaphorePermit) -> Self {
+    fn new(console: Arc<Console>, audit: AuditLog, slot: OwnedSemaphorePermit) -> Self {
         Self {
             console,
             audit,
+            general_slots: Arc::clone(slot.semaphore()),
             slot: Mutex::new(slot),
             is_used: AtomicBool::new(false),
         }
     }
 
     /// Waits until the connection has a request, or has to give up its slot. Cancel safe.
-    async fn is_displaced(&self, general_slots: &Semaphore) -> bool {
+    async fn is_displaced(&self) -> bool {
         loop {
             tokio::time::sleep(UNUSED_GRACE).await;
             let is_used = self.is_used.load(Ordering::Relaxed);
-            if is_used || general_slots.available_permits() == 0 {
+            if is_used || self.general_slots.available_permits() == 0 {
                 return !is_used;
             }
         }
@@ -153,9 +154,12 @@ impl Connection {
             return self.respond_with_page(mounted, request, peer).await;
         }
         let call = AuditedCall::of_request(&self.audit, &mut request, peer.address.ip());
-        let response = self.console.respond(request).await;
+        let mut response = self.console.respond(request).await;
         if let Some(call) = call {
             call.end(response.status(), response.body().size_hint().lower());
+        }
+        if is_crowded(&self.general_slots, MAX_CONNECTIONS) {
+            close_after(&mut response);
         }
         response
     }
@@ -173,11 +177,8 @@ impl Connection {
             let reason = "too many browsers are connected: try again in a moment\n";
             text(StatusCode::SERVICE_UNAVAILABLE, reason)
         };
-        // Idle connections keep at most half of the slots.
-        if !has_slot || mounted.slots.available_permits() < mounted.slot_count / 2 {
-            response
-                .headers_mut()
-                .insert(header::CONNECTION, HeaderValue::from_static("close"));
+        if !has_slot || is_crowded(&mounted.slots, mounted.slot_count) {
+            close_after(&mut response);
         }
         response
     }
@@ -191,6 +192,16 @@ impl Connection {
                 .map(|new| *slot = new)
                 .is_ok()
     }
+}
+
+/// Whether a connection must not wait for another request. Idle connections keep at most half of the slots.
+fn is_crowded(slots: &Semaphore, slot_count: usize) -> bool {
+    slots.available_permits() < slot_count / 2
+}
+
+fn close_after(response: &mut Response<Full<Bytes>>) {
+    let headers = response.headers_mut();
+    headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
 }
 
 #[cfg(test)]
@@ -273,11 +284,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn idle_browsers_leave_room_for_further_ones() {
+    async fn idle_connections_leave_room_for_further_ones() {
         let (tasks, mut open) = (Tasks::new(), Vec::new());
         let (address, _) = start(8, &tasks).await;
-        for _ in 0..20 {
-            let mut stream = get(address, "/page").await;
+        for path in ["/page", "/-/ready"].repeat(MAX_CONNECTIONS + 1) {
+            let mut stream = get(address, path).await;
             assert_eq!(status(&mut stream).await, "200");
             open.push(stream);
         }
