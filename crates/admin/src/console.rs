@@ -33,6 +33,7 @@ pub use stop::{StopControl, StopState, StopStatus};
 use crate::activity;
 use crate::buckets::BucketAdmin;
 use crate::explain::Explainer;
+use crate::iam::IamHandler;
 use crate::manage::{ChangeError, ClusterManager};
 use crate::master_key::MasterKeys;
 use crate::monitor::Monitor;
@@ -123,7 +124,7 @@ pub struct Admin {
     pub outbound: Arc<OnceLock<Outbound>>,
 }
 
-/// A gateway's clients of the receivers of events and replicas, and its failed requests.
+/// A gateway's clients of the receivers of events and replicas, its failed requests, and its IAM API.
 pub struct Outbound {
     /// Targets of events.
     pub targets: Targets,
@@ -131,6 +132,8 @@ pub struct Outbound {
     pub replication: Replication,
     /// Latest failed requests.
     pub failures: RecentFailures,
+    /// Runs the actions of IAM.
+    pub iam: Box<dyn IamHandler>,
 }
 
 impl Admin {

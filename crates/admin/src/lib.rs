@@ -20,6 +20,7 @@ pub mod drain;
 pub mod events;
 pub mod explain;
 pub mod feeds;
+pub mod iam;
 pub mod keys;
 pub mod manage;
 pub mod master_key;

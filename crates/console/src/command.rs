@@ -50,7 +50,7 @@ impl Command {
         self.flag(&format!("{name}{separator}{}", quote(&value)))
     }
 
-    /// Appends an option of `aws` with JSON. A long document is replaced by the name of a file.
+    /// Appends an option with JSON. A long document is replaced by the name of a file.
     pub(crate) fn document(self, name: &str, json: impl Display) -> Self {
         let inline = quote(&json.to_string().replace("\r\n", "\n"));
         let file = format!("file://{}.json", name.trim_start_matches('-'));

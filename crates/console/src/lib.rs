@@ -52,4 +52,4 @@ pub use preview::{PARQUET_COMMAND, decode_parquet};
 use response::Response;
 use route::{Route, routes};
 use s3::{S3Request, S3Response, URL_LIFETIME};
-use xml::Xml;
+pub use xml::Xml;

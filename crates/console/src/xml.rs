@@ -12,10 +12,13 @@ const DEPTH_MAX: usize = 16;
 
 /// Element with either text or children. A path is a list of names with slashes, such as `Owner/ID`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Xml {
-    pub(crate) name: String,
-    pub(crate) text: String,
-    pub(crate) children: Vec<Xml>,
+pub struct Xml {
+    /// Name without its namespace.
+    pub name: String,
+    /// Unescaped text.
+    pub text: String,
+    /// Nested elements, in order.
+    pub children: Vec<Xml>,
 }
 
 impl Xml {
@@ -27,7 +30,7 @@ impl Xml {
     }
 
     /// Parses a response of the gateway; `None` if it is not XML.
-    pub(crate) fn parse(document: &str) -> Option<Self> {
+    pub fn parse(document: &str) -> Option<Self> {
         let mut reader = Reader::from_str(document);
         reader.config_mut().expand_empty_elements = true;
         let (mut parents, mut current) = (Vec::new(), Self::default());

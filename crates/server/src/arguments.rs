@@ -279,6 +279,9 @@ pub(crate) enum AdminCommand {
     /// Manage accounts, each of which has its own root, IAM users, roles and buckets.
     #[command(subcommand)]
     Account(crate::operator::AccountCommand),
+    /// Manage the groups, roles, policies and IAM users of the default account, with the words of `aws iam`.
+    #[command(subcommand)]
+    Iam(crate::operator::IamCommand),
     /// Show whether a request would be allowed, and which statement decides. Exits with 2 if it would be denied.
     Explain(crate::operator::ExplainArguments),
     /// Manage the keys that encrypt objects.

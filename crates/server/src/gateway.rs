@@ -20,6 +20,7 @@ use cairn_types::namespace::feed::ConsumerKind;
 use crate::clients::{Clients, ProcessContext};
 use crate::config::Config;
 use crate::remotes::Remotes;
+use crate::root_iam::RootIam;
 use crate::web_pages::WebPages;
 
 /// Parts of a process on which its gateway builds.
@@ -53,12 +54,12 @@ impl GatewayParts<'_> {
         let notifier_config = config.notifier(self.remotes.targets.clone());
         let meta = self.clients.meta.clone();
         let notifier = Notifier::new(notifier_config, meta, identities.clone(), metrics.clone());
+        let with_api = || {
+            self.clients
+                .gateway_identities(config, identities.clone(), federation.clone())
+        };
         let services = Services {
-            identities: self.clients.gateway_identities(
-                config,
-                identities.clone(),
-                federation.clone(),
-            ),
+            identities: with_api(),
             keys: self.admin.keys.clone(),
             remotes: self.remotes.replication.clone(),
             notifier: notifier.clone(),
@@ -82,7 +83,16 @@ impl GatewayParts<'_> {
         let gateway =
             Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
         gateway.watch_limits(tasks);
-        self.start_consumers(&gateway, notifier, tasks);
+        let replication = self.start_consumers(&gateway, notifier, tasks);
+        self.admin.outbound.get_or_init(|| Outbound {
+            targets: self.remotes.targets.clone(),
+            replication,
+            failures: gateway.recent_failures(),
+            iam: Box::new(RootIam {
+                identities: with_api(),
+                clock: Arc::clone(&self.context.clock),
+            }),
+        });
         if let Some(pages) = self.pages {
             pages.open(self.create_pages(&gateway, s3_port, federation));
         }
@@ -123,7 +133,12 @@ impl GatewayParts<'_> {
         Pages::new(config, services)
     }
 
-    fn start_consumers(&self, gateway: &Arc<Gateway>, notifier: Notifier, tasks: &Tasks) {
+    fn start_consumers(
+        &self,
+        gateway: &Arc<Gateway>,
+        notifier: Notifier,
+        tasks: &Tasks,
+    ) -> Replication {
         let root = &self.admin.users.service().config().root;
         let replication = Replication::new(Dependencies {
             engine: self.engine.clone(),
@@ -133,16 +148,11 @@ impl GatewayParts<'_> {
             root_owner: root.identity.id.to_string(),
             metrics: self.context.metrics.clone(),
         });
-        self.admin.outbound.get_or_init(|| Outbound {
-            targets: self.remotes.targets.clone(),
-            replication: replication.clone(),
-            failures: gateway.recent_failures(),
-        });
         notifier.start(tasks);
         let logs = gateway.start_access_logs(tasks);
         let handlers: [(_, Arc<dyn Handler>); 4] = [
             (ConsumerKind::Notification, Arc::new(notifier)),
-            (ConsumerKind::Replication, Arc::new(replication)),
+            (ConsumerKind::Replication, Arc::new(replication.clone())),
             (ConsumerKind::Journal, Arc::clone(&logs)),
             (ConsumerKind::AccessLog, logs),
         ];
@@ -151,5 +161,6 @@ impl GatewayParts<'_> {
             handlers: BTreeMap::from(handlers),
         };
         cairn_feed::start(runner, tasks);
+        replication
     }
 }

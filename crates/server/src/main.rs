@@ -25,6 +25,7 @@ mod provisioning;
 mod remotes;
 mod replicas;
 mod roles;
+mod root_iam;
 mod salvage;
 mod signals;
 mod testing;

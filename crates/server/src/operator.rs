@@ -11,6 +11,7 @@ mod disks;
 mod drain;
 mod events;
 mod explain;
+mod iam;
 mod keys;
 mod move_group;
 mod progress;
@@ -52,6 +53,7 @@ pub(crate) use disks::{AddDiskArguments, ReplaceDiskArguments};
 pub(crate) use drain::{DrainArguments, RemoveDiskArguments, RemoveNodeArguments};
 pub(crate) use events::EventsCommand;
 pub(crate) use explain::ExplainArguments;
+pub(crate) use iam::IamCommand;
 pub(crate) use keys::KeyCommand;
 pub(crate) use move_group::MoveGroupArguments;
 pub(crate) use rebalance::{RebalanceArguments, WeightArguments};
@@ -149,6 +151,7 @@ pub(crate) fn admin(arguments: &AdminArguments) -> Result<ExitCode> {
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
         AdminCommand::User(command) => users::run(&target()?, json, command)?,
         AdminCommand::Account(command) => accounts::run(&target()?, json, command)?,
+        AdminCommand::Iam(command) => iam::run(&target()?, json, command)?,
         AdminCommand::Explain(question) => return explain::run(&target()?, json, question),
         AdminCommand::Key(command) => return keys::run(&target()?, json, command),
         AdminCommand::StorageClass(command) => storage_classes::run(&target()?, json, command)?,

@@ -28,6 +28,12 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
     assert_refused(&server, &["user", "remove", "nobody"], "nobody");
     fetch(server.options().console, "/admin/v1/users?hush", TIMEOUT).unwrap();
     admin_json(&server, &["reset"]);
+    let policy = r#"{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}"#;
+    let long = format!("--policy-document={policy:40000}");
+    admin_json(
+        &server,
+        &["iam", "create-policy", "--policy-name=all", &long],
+    );
     server.scrape();
     assert!(server.terminate(TIMEOUT).success());
 
@@ -48,10 +54,12 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
             ["remove-user", "failed", ACCESS_KEY],
             ["users", "denied", null],
             ["reset", "success", null],
+            ["CreatePolicy", "success", ACCESS_KEY],
         ])
     );
     assert_eq!(records[1]["parameters"]["account"]["id"], "111122223333");
     assert_eq!(records[3]["parameters"], json!({"id": "nobody"}));
+    assert_eq!(records[6]["parameters"], json!({"PolicyName": "all"}));
     assert_eq!(records[4]["client"], "127.0.0.1");
     assert!(records[4]["principal"].is_null() && records[5]["principal"].is_string());
 }

@@ -12,6 +12,7 @@ use hyper::body::Incoming;
 use serde_json::{Map, Value};
 
 use super::{api, controls};
+use crate::iam::{self, IamCall};
 
 /// Maximum length of a body whose fields are recorded, in bytes.
 const PARAMETERS_LEN_MAX: usize = 32 * 1024;
@@ -117,7 +118,17 @@ impl SharedRecord {
     fn add_body(&self, body: &[u8]) {
         let mut record = self.lock();
         record.received_bytes = body.len() as u64;
-        if body.len() <= PARAMETERS_LEN_MAX {
+        if record.path == iam::PATH
+            && let Ok(call) = serde_json::from_slice::<IamCall>(body)
+        {
+            // As on the S3 endpoint, so that one filter finds all changes of identities.
+            (record.api, record.operation) = ("iam", format!("{:.64}", call.action));
+            let names = call
+                .parameters
+                .into_iter()
+                .filter(|(name, _)| ["Name", "Arn", "Id"].iter().any(|end| name.ends_with(end)));
+            record.parameters = names.map(|(name, value)| (name, value.into())).collect();
+        } else if body.len() <= PARAMETERS_LEN_MAX {
             record.parameters = serde_json::from_slice(body).unwrap_or_default();
             remove_secrets(&mut record.parameters);
         }

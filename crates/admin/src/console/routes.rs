@@ -62,6 +62,7 @@ routes! {
     POST crate::feeds::cursor::ACKNOWLEDGE_PATH => crate::feeds::cursor::acknowledge,
     POST crate::feeds::cursor::MOVE_PATH => crate::feeds::cursor::change,
     POST crate::feeds::limits::EDIT_PATH => crate::feeds::limits::edit,
+    POST crate::iam::PATH => crate::iam::run,
     GET crate::keys::LIST_PATH => crate::keys::list,
     POST crate::keys::CHANGE_PATH => crate::keys::change,
     POST crate::keys::reseal::STEP_PATH => crate::keys::reseal::step,

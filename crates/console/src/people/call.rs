@@ -62,7 +62,13 @@ impl Call {
     }
 
     pub(super) fn command(&self, context: &Context) -> Command {
-        let command = context.aws(&format!("iam {}", hyphenated(self.action)));
+        let words = format!("iam {}", hyphenated(self.action));
+        // Only operators have a key that `cairn admin` accepts.
+        let command = if context.is_operator() {
+            Command::admin(&words)
+        } else {
+            context.aws(&words)
+        };
         self.parameters
             .iter()
             .fold(command, |command, (name, value)| {

@@ -1,0 +1,96 @@
+//! Runs the IAM calls of the admin API, and converts their results to JSON.
+
+use cairn_admin::iam::{IamCall, IamHandler, IamOutput};
+use cairn_admin::manage::ChangeError;
+use cairn_console::Xml;
+use cairn_gateway::Identities;
+use cairn_iam::context::Context;
+use cairn_identity_api::{ApiAction, Call, ErrorCode, Params, QueryError, Service};
+use cairn_runtime::SharedClock;
+use futures::future::BoxFuture;
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+
+/// The IAM API with the credentials of the root user.
+pub(crate) struct RootIam {
+    pub(crate) identities: Identities,
+    pub(crate) clock: SharedClock,
+}
+
+impl IamHandler for RootIam {
+    fn call(&self, call: IamCall) -> BoxFuture<'_, Result<IamOutput, ChangeError>> {
+        Box::pin(async move {
+            let Identities { service, api } = &self.identities;
+            let unknown = || ChangeError::NoSuch(format!("IAM has no action {:?}", call.action));
+            let action = ApiAction::all()
+                .find(|action| action.service() == Service::Iam && action.name() == call.action);
+            let root = service.signer(&service.config().root_key, None).await.ok();
+            let form = form_urlencoded::Serializer::new(String::new())
+                .extend_pairs(&call.parameters)
+                .finish();
+            let call = Call {
+                action: action.ok_or_else(unknown)?,
+                params: &Params::parse(None, form.as_bytes()).map_err(|error| failure(&error))?,
+                signer: root.as_deref(),
+                // No policy, and so no condition, applies to the root user.
+                context: &Context::new(),
+                now: self.clock.now(),
+                request_id: "",
+            };
+            let response = api.handle(&call).await.map_err(|error| failure(&error))?;
+            let document = Xml::parse(&String::from_utf8_lossy(response.body()));
+            let unreadable = || {
+                ChangeError::Incomplete(
+                    "the action succeeded, but its result is not XML".to_owned(),
+                )
+            };
+            let parts = document.ok_or_else(unreadable)?.children;
+            let result = parts.iter().find(|part| part.name.ends_with("Result"));
+            Ok(result.map(members).unwrap_or_default())
+        })
+    }
+}
+
+fn failure(error: &QueryError) -> ChangeError {
+    let message = format!("{:?}: {}", error.code(), error.message());
+    match error.code() {
+        ErrorCode::NoSuchEntity => ChangeError::NoSuch(message),
+        ErrorCode::ServiceUnavailable => ChangeError::Unavailable(message),
+        ErrorCode::ServiceFailure => ChangeError::Incomplete(message),
+        _ => ChangeError::Refused(message),
+    }
+}
+
+fn members(element: &Xml) -> IamOutput {
+    let children = element.children.iter();
+    children
+        .map(|child| (child.name.clone(), value(child)))
+        .collect()
+}
+
+/// XML has no types, but the names that IAM uses imply them.
+fn value(element: &Xml) -> Value {
+    let Xml {
+        name,
+        text,
+        children,
+    } = element;
+    let is_json = name.starts_with("Is")
+        || ["Count", "Duration", "Document"]
+            .iter()
+            .any(|end| name.ends_with(end));
+    match children.first().map(|first| first.name.as_str()) {
+        Some("member" | "entry") => children.iter().map(value).collect(),
+        Some(_) => members(element).into(),
+        None if text.is_empty()
+            && (name.ends_with('s') || name.ends_with("List") || name == "AccessKeyMetadata") =>
+        {
+            Value::Array(Vec::new())
+        }
+        None if is_json => {
+            let decoded = percent_decode_str(text).decode_utf8_lossy();
+            decoded.parse().unwrap_or_else(|_| decoded.into())
+        }
+        None => text.as_str().into(),
+    }
+}
