@@ -42,7 +42,7 @@ impl Mark {
     }
 }
 
-/// Removes expired and redundant marks, and replaces those of each overfull scope by one.
+/// Removes expired and redundant marks, and merges those of each overfull scope.
 pub(super) fn compact(mut marks: Vec<Mark>, now: Timestamp) -> Vec<Mark> {
     marks.retain(|mark| mark.expires_ms > now.as_millis());
     marks.sort_by_key(|mark| {
@@ -59,28 +59,50 @@ pub(super) fn compact(mut marks: Vec<Mark>, now: Timestamp) -> Vec<Mark> {
         }
     }
     for (len, limit) in LIMITS {
-        let mut groups = BTreeMap::<Vec<u32>, Vec<Mark>>::new();
-        for mark in kept.drain(..) {
-            groups
-                .entry(mark.scope.iter().copied().take(len).collect())
-                .or_default()
-                .push(mark);
-        }
-        for (scope, group) in groups {
-            if group.len() <= limit {
-                kept.extend(group);
-            } else {
-                let started_ms = group.iter().map(|mark| mark.started_ms).fold(0, u64::max);
-                let expires_ms = group.iter().map(|mark| mark.expires_ms).fold(0, u64::max);
-                kept.push(Mark {
-                    scope,
-                    started_ms,
-                    expires_ms,
-                });
-            }
-        }
+        let groups = by_scope(kept, len).into_iter();
+        kept = groups.flat_map(|group| shrink(group, len, limit)).collect();
     }
     kept
+}
+
+/// Groups marks by the first `len` parts of their scopes.
+fn by_scope(marks: Vec<Mark>, len: usize) -> Vec<Vec<Mark>> {
+    let mut groups = BTreeMap::<Vec<u32>, Vec<Mark>>::new();
+    for mark in marks {
+        let scope = mark.scope.iter().copied().take(len).collect();
+        groups.entry(scope).or_default().push(mark);
+    }
+    groups.into_values().collect()
+}
+
+/// Reduces the marks of one scope of length `len` to at most `limit`. Merges the fullest inner scopes first, and
+/// the whole scope only if it has more than `limit` inner ones.
+fn shrink(marks: Vec<Mark>, len: usize, limit: usize) -> Vec<Mark> {
+    let mut count = marks.len();
+    let mut inner = by_scope(marks, len + 1);
+    if inner.len() > limit {
+        return merge(inner.concat(), len);
+    }
+    inner.sort_by_key(|group| std::cmp::Reverse(group.len()));
+    let shrunk = inner.into_iter().flat_map(|group| {
+        if count <= limit {
+            return group;
+        }
+        count -= group.len() - 1;
+        merge(group, len + 1)
+    });
+    shrunk.collect()
+}
+
+/// Replaces marks by one for their common scope of length `len`.
+fn merge(marks: Vec<Mark>, len: usize) -> Vec<Mark> {
+    let merged = marks.into_iter().reduce(|mut merged, mark| {
+        merged.scope.truncate(len);
+        merged.started_ms = merged.started_ms.max(mark.started_ms);
+        merged.expires_ms = merged.expires_ms.max(mark.expires_ms);
+        merged
+    });
+    merged.into_iter().collect()
 }
 
 #[cfg(test)]
@@ -99,6 +121,8 @@ mod tests {
         for (accounts, people, bystander) in [
             (1, 1, mark(0, 1, 0)),
             (1, 500, mark(1, 0, 0)),
+            (1, 20, mark(0, 20, 0)),
+            (3, 500, mark(3, 0, 0)),
             (500, 1, mark(0, 0, 500)),
         ] {
             let ended: Vec<_> = (0..500)
