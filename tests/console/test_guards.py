@@ -3,8 +3,10 @@
 import re
 import select
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 from servers import DevServer, unique
@@ -123,3 +125,20 @@ def test_notice_is_shown_once_and_only_in_its_session(server: DevServer) -> None
     assert name not in visitor.get("no-such-page", **{"X-Cairn-Refresh": "1"}).text
     assert name in visitor.get("no-such-page").text
     assert name not in visitor.get("no-such-page").text
+
+
+def test_stalled_sign_ins_of_one_client_keep_few_connections(start_server: Callable[..., DevServer]) -> None:
+    server = start_server()
+    visitor, address = Visitor(server), urlsplit(server.console_url)
+    head = f"POST /sign-in HTTP/1.1\r\nHost: {address.netloc}\r\nOrigin: {visitor.origin}\r\nContent-Length: 9\r\n\r\n"
+    with ExitStack() as stack:
+        stalled = []
+        for _ in range(10):
+            connection = socket.create_connection((address.hostname, address.port), source_address=("127.0.0.2", 0))
+            stalled.append(stack.enter_context(connection))
+            connection.sendall(head.encode())
+        for _ in range(4):
+            [refused, *_], _, _ = select.select(stalled, [], [], 60)
+            assert refused.recv(12) == b"HTTP/1.1 429"
+            stalled.remove(refused)
+        assert visitor.sign_in(server.root).status == 303

@@ -13,7 +13,7 @@ use cairn_runtime::SharedClock;
 use crate::Config;
 use crate::seal::Sealer;
 use crate::session::SignOuts;
-use crate::sign_in::Failures;
+use crate::sign_in::{Failures, PendingForms};
 
 /// Parts of the process that pages use.
 pub struct Services {
@@ -42,6 +42,7 @@ pub struct Pages {
     pub(crate) sealer: Sealer,
     pub(crate) sign_outs: SignOuts,
     pub(crate) failures: Failures,
+    pub(crate) pending_forms: PendingForms,
     pub(crate) areas: AreaState,
 }
 
@@ -62,6 +63,7 @@ impl Pages {
             sealer,
             sign_outs: SignOuts::new(&services.meta),
             failures: Failures::new(&services.clock),
+            pending_forms: PendingForms::default(),
             areas: AreaState::default(),
             config,
             services,

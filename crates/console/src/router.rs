@@ -94,12 +94,16 @@ async fn dispatch(
     admit(context, audience).await?;
     let route = route.ok_or_else(|| PageError::not_found(text::error::no_page()))?;
     if route.is_post {
-        let limit = if context.is_signed_in() {
-            BODY_LEN_MAX
+        let form = if context.is_signed_in() {
+            receive(body, BODY_LEN_MAX).await?
         } else {
-            SIGN_IN_BODY_LEN_MAX
+            let _pending = context
+                .state()
+                .pending_forms
+                .admit(context.browser.address())?;
+            receive(body, SIGN_IN_BODY_LEN_MAX).await?
         };
-        context.read_form(&receive(body, limit).await?)?;
+        context.read_form(&form)?;
         let token = context
             .header("x-csrf-token")
             .unwrap_or_else(|| context.field("csrf"));

@@ -1,6 +1,7 @@
 //! Signing in and out.
 
 mod failures;
+mod pending_forms;
 mod single_sign_on;
 
 use askama::Template;
@@ -15,6 +16,7 @@ use crate::seal::random_token;
 use crate::session::{self, Session, SessionKey};
 use crate::{Context, Link, PageError, Response, Route, response, routes, text};
 pub(crate) use failures::Failures;
+pub(crate) use pending_forms::PendingForms;
 
 pub(crate) const ROUTES: &[Route] = routes![
     GET "sign-in" Anybody => page,
