@@ -1,11 +1,13 @@
 """Every page passes axe in both themes, and fits a screen of 360 pixels."""
 
 from collections.abc import Callable, Iterator
+from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
 import samples
 from browsing import Browsers, check_page, page_findings
+from contents import put_all
 from playwright.sync_api import Page, expect
 from servers import DevServer
 
@@ -67,6 +69,23 @@ def test_longest_names_fit_a_narrow_screen(page: Page, server: DevServer) -> Non
     for url in (f"objects?bucket={bucket}&prefix={prefix}", f"object?bucket={bucket}&key={prefix}{'W' * 700}"):
         page.goto(url)
         check_page(page)
+
+
+@pytest.mark.full
+def test_listing_fills_a_4k_screen_and_is_a_table_for_screen_readers(page: Page, s3: Any, bucket: str) -> None:
+    put_all(s3, bucket, [f"key-{number:03}" for number in range(150)])
+    page.set_viewport_size({"width": 3840, "height": 2160})
+    page.goto(f"objects?bucket={bucket}")
+    assert page.get_by_role("table").evaluate("(table) => table.offsetWidth") > 3840 / 2
+    page.evaluate("scrollTo(0, 500)")
+    expect(page.get_by_role("table")).to_have_attribute("aria-rowcount", "151")
+    page.evaluate("scrollTo(0, 5000)")
+    expect(page.get_by_role("link", name="key-080", exact=True)).to_be_in_viewport()
+    for y in (0, 2159):
+        assert page.evaluate(f"document.elementFromPoint(1920, {y}).closest('tr') !== null")
+    # The browser's own tree, because styles can remove roles that the markup has.
+    nodes = page.context.new_cdp_session(page).send("Accessibility.getFullAXTree")["nodes"]
+    assert {node["role"]["value"] for node in nodes} >= {"table", "row", "columnheader", "cell"}
 
 
 @pytest.mark.full

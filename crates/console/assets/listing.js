@@ -9,7 +9,7 @@ import { find } from "./dom.js";
 import { RequestError, get } from "./requests.js";
 
 /** Rows in the document above and below the screen. */
-const MARGIN_ROWS = 40;
+const MARGIN_ROWS = 20;
 /** Distance from the last fetched row at which further rows are fetched. */
 const PREFETCH_ROWS = 1500;
 /** Characters of markup after which a link leads to the rest: about 180,000 rows with short names. */
@@ -96,12 +96,14 @@ class Listing extends HTMLElement {
     const topRow = Math.max(0, Math.min(this.#first - Math.ceil(top / height), count - 1));
     const bottomRow = topRow + Math.ceil(innerHeight / height);
     const [first, end] = [Math.max(0, topRow - MARGIN_ROWS), Math.min(count, bottomRow + MARGIN_ROWS)];
+    // Read before any change, because reading the position forces a layout.
+    const wantedRow = bottomRow + (scrollY > 0 ? PREFETCH_ROWS : 0);
     this.#show(first, end);
     this.#table.style.marginBlock = `${first * height}px ${(count - end) * height}px`;
     this.#table.ariaRowCount = String(this.#rows.next ? -1 : count + 1);
     link.setAttribute("href", this.#rows.next ?? "");
     link.toggleAttribute("hidden", this.#canGrow || !this.#rows.next);
-    if (bottomRow + (scrollY > 0 ? PREFETCH_ROWS : 0) >= count) this.#grow();
+    if (wantedRow >= count) this.#grow();
   };
 
   /**
@@ -126,11 +128,15 @@ class Listing extends HTMLElement {
    */
   #parse(first, end) {
     if (first >= end) return [];
-    const table = `<table>${this.#rows.markup.slice(first, end).join("")}</table>`;
-    const rows = [...new DOMParser().parseFromString(table, "text/html").querySelectorAll("tr")];
+    const body = document.createElement("tbody");
+    // The server has escaped all names in this markup.
+    body.innerHTML = this.#rows.markup.slice(first, end).join("");
+    const rows = [...body.rows];
     // The header is row 1.
     rows.forEach((row, offset) => (row.ariaRowIndex = String(first + offset + 2)));
-    for (const box of checkboxes(rows)) box.checked = this.#selected.has(box.value);
+    const boxes = checkboxes(rows);
+    for (const box of boxes) box.checked = this.#selected.has(box.value);
+    if (boxes.length > 0) this.#table.classList.toggle("without-checkboxes", false);
     return rows;
   }
 
