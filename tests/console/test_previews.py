@@ -114,6 +114,10 @@ def test_csv_becomes_a_table(page: Page, show: Show) -> None:
     expect(preview.get_by_role("columnheader")).to_have_text(["name", "a,b,c"])
     expect(preview.get_by_role("cell")).to_have_text(['x;"y"\nz', "", '5" disk', "1,5"])
 
+    for body in ("sep=;\na;b\n1,5;2", "Sales, 2026\n\na;b\n3;4\n1,5;2", "a|b\n1,5|2", 'a, b\n "1,5", "2"'):
+        expect(show(body, "text/csv").get_by_role("row").last.get_by_role("cell")).to_have_text(["1,5", "2"])
+
+    expect(show("id,a|b,c", "text/csv").get_by_role("columnheader")).to_have_text(["id", "a|b", "c"])
     expect(show("a,b\n" * 500, "text/csv").get_by_role("row")).to_have_count(101)
     expect(page.get_by_text("Only the beginning is shown")).to_be_visible()
     check_page(page)
