@@ -7,6 +7,7 @@ from browsing import Browsers, check_page, notice, press, refusal, settle, shown
 from contents import download, go, listed_names, open_object, put_all, set_versioning, stored_keys
 from playwright.sync_api import Page, expect
 from servers import Server
+from waiting import wait_until
 
 # Keys and their names in a listing.
 HOSTILE = {
@@ -167,3 +168,27 @@ def test_object_that_may_only_be_listed_shows_its_size(
     expect(page.get_by_text("You may not read this object")).to_be_visible()
     expect(page.get_by_role("definition").first).to_have_text("7 bytes")
     expect(page.get_by_role("link", name="Download")).to_have_count(0)
+
+
+@pytest.mark.full
+def test_forward_returns_to_the_same_place(page: Page, s3: Any, bucket: str) -> None:
+    put_all(s3, bucket, [f"key-{number:02}" for number in range(50)])
+    go(page, bucket)
+    settle(page)
+    page.evaluate("scrollTo(0, 900)")
+    wait_until(lambda: page.evaluate("history.state.scroll") == 900, "the position is stored", timeout_seconds=60)
+    page.go_back()
+    expect(page.get_by_role("heading", name="Buckets")).to_be_visible()
+    page.go_forward()
+    expect(page.get_by_role("link", name="key-25", exact=True)).to_be_in_viewport()
+
+
+@pytest.mark.full
+def test_command_for_a_key_like_a_file_url_reads_no_file(page: Page, server: Server, s3: Any, bucket: str) -> None:
+    page.goto(f"objects?bucket={bucket}&prefix=file://")
+    unfold(page, "New folder")
+    page.get_by_label("Folder name").fill("notes")
+    press(page, "Create folder")
+    s3.delete_object(Bucket=bucket, Key="file://notes/")
+    server.shell(shown_command(page))
+    assert stored_keys(s3, bucket) == ["file://notes/"]

@@ -8,6 +8,9 @@ import { find, on, openDialog, text } from "./dom.js";
 import { isInUse, patch } from "./patch.js";
 import { readPage, send } from "./requests.js";
 
+/** Time without scrolling after which the position is stored. Browsers limit the rate of changes to the history. */
+const SCROLL_REST_MS = 300;
+
 const root = document.documentElement;
 const directory = new URL("./", location.href).href;
 /** Number of the latest navigation. The responses to earlier ones are dropped. */
@@ -16,6 +19,7 @@ let latest = 0;
 let isResultOfForm = false;
 /** @type {HTMLFormElement | undefined} */
 let submittedForm;
+let scrollTimer = 0;
 
 /**
  * Shows another page of the console.
@@ -102,8 +106,12 @@ function importModules(next) {
  */
 function record(url, isReturn) {
   if (isReturn || url === location.href) return history.replaceState(history.state, "", url);
-  history.replaceState({ ...history.state, scroll: scrollY }, "");
+  storeScroll();
   history.pushState({}, "", url);
+}
+
+function storeScroll() {
+  history.replaceState({ ...history.state, scroll: scrollY }, "");
 }
 
 /**
@@ -176,6 +184,12 @@ on("submit", "form:not([method=dialog], [target], [data-native])", (form, event)
     find("#question", HTMLElement, dialog).textContent = question;
     find("[value=confirmed]", HTMLElement, dialog).addEventListener("click", () => submit(form, button));
   });
+});
+
+// After Back or Forward, it is too late to store the position of the page that was left.
+addEventListener("scroll", () => {
+  clearTimeout(scrollTimer);
+  scrollTimer = setTimeout(() => root.hasAttribute("data-loading") || storeScroll(), SCROLL_REST_MS);
 });
 
 addEventListener("popstate", (event) => {
