@@ -94,6 +94,11 @@ def interrupt(page: Page, bucket: str, file: Path) -> None:
     expect(panel(page)).to_contain_text("Interrupted at 24.0 MiB")
 
 
+def lose_response(route: Route) -> None:
+    assert route.fetch().ok
+    route.abort()
+
+
 def sent_parts(browsers: Browsers) -> list[int]:
     return sorted(int(part) for url in browsers.urls for part in parse_qs(urlsplit(url).query).get("partNumber", []))
 
@@ -241,10 +246,6 @@ def test_file_that_changes_fails_and_cancel_deletes_its_parts(page: Page, s3: An
 
 @pytest.mark.full
 def test_lost_response_of_the_completion_creates_one_version(page: Page, s3: Any, bucket: str, large: Path) -> None:
-    def lose_response(route: Route) -> None:
-        assert route.fetch().ok
-        route.abort()
-
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     retention = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}
     s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=retention)
@@ -255,6 +256,23 @@ def test_lost_response_of_the_completion_creates_one_version(page: Page, s3: Any
 
     expect(panel(page)).to_contain_text("1 of 1 uploaded")
     assert len(s3.list_object_versions(Bucket=bucket)["Versions"]) == 1
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("stored", "outcome"), [(b"mine", "1 of 1 uploaded"), (b"your", "with this key exists")])
+def test_repeated_put_recognizes_only_its_own_object(
+    page: Page, s3: Any, bucket: str, tmp_path: Path, stored: bytes, outcome: str
+) -> None:
+    def store_without_response(route: Route) -> None:
+        s3.put_object(Bucket=bucket, Key="small", Body=stored, ChecksumAlgorithm="CRC32")
+        route.abort()
+
+    (file := tmp_path / "small").write_bytes(b"mine")
+    page.goto(f"objects?bucket={bucket}")
+    page.route(re.compile(f"/{bucket}/small"), store_without_response, times=1)
+    choose(page, file)
+    expect(panel(page)).to_contain_text(outcome)
+    assert s3.get_object(Bucket=bucket, Key="small")["Body"].read() == stored
 
 
 def test_existing_object_is_replaced_only_on_request(page: Page, s3: Any, bucket: str, tmp_path: Path) -> None:

@@ -146,10 +146,32 @@ export class Transfer {
       parts[index] = null;
       const signed = await this.#call("sign-upload", { part: String(index + 1), checksum });
       const sending = put(signed, body, signal, (sent) => this.#progress(index, sent));
-      parts[index] = { etag: await sending.finally(() => this.#inFlight.delete(index)), checksum };
+      const etag = await sending
+        .catch((error) => this.#recover(error, checksum))
+        .finally(() => this.#inFlight.delete(index));
+      parts[index] = { etag, checksum };
       if (upload) save(this.checkpoint);
     });
     this.#verified.add(index);
+  }
+
+  /**
+   * Throws the error of a PUT, unless it is only about an earlier attempt whose response was lost.
+   * @param {TransferError} error
+   * @param {string} checksum
+   * @returns {Promise<string>} An empty ETag. Only parts need one, and they have no precondition.
+   */
+  async #recover(error, checksum) {
+    if (error.code !== "PreconditionFailed") throw error;
+    const fields = { checksum, size: String(this.checkpoint.size) };
+    const { isEqual } = await this.#call("compare-upload", fields).catch((failure) => {
+      if (TRANSIENT_STATUSES.includes(failure.status)) throw failure;
+      // The person may be allowed to write, but not to read.
+      return {};
+    });
+    if (isEqual) return "";
+    if (isEqual === undefined && this.#isUncertain) error.text = "perhapsOwn";
+    throw error;
   }
 
   /**

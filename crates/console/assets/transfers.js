@@ -167,7 +167,7 @@ export class TransfersPanel extends HTMLElement {
       const isRunning = state === "sending" || state === "finishing";
       const values = { sent: formatSize(sent), size: formatSize(size), reason: error ? this.#explain(error) : "" };
       row.dataset.state = isRunning && error ? "retrying" : state;
-      find(row, "p").textContent = this.#text(row.dataset.state, values);
+      find(row, "p").textContent = this.#text((state === "exists" && error?.text) || row.dataset.state, values);
       if (state === "done") find(row, "a").href = `object?${new URLSearchParams({ bucket, key })}`;
       showProgress(find(row, "progress"), [transfer], isRunning || state === "paused");
       showButtons(row, (action) => ACTIONS[action].includes(state));

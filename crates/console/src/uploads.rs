@@ -13,6 +13,7 @@ pub(crate) const ROUTES: &[Route] = routes![
     POST "start-upload" SignedIn => transfer::start,
     POST "sign-upload" SignedIn => transfer::sign,
     POST "complete-upload" SignedIn => transfer::complete,
+    POST "compare-upload" SignedIn => transfer::compare,
     POST "cancel-upload" SignedIn => transfer::cancel,
 ];
 

@@ -73,6 +73,17 @@ pub(super) async fn complete(context: &Context) -> Result<Response, PageError> {
     Ok(response::json(&json!({})))
 }
 
+/// Reports whether the object has the length and the checksum of a small file.
+pub(super) async fn compare(context: &Context) -> Result<Response, PageError> {
+    let request = S3Request::object(Method::HEAD, &context.bucket()?, context.key()?.as_str());
+    let stored = context
+        .s3(request.header("x-amz-checksum-mode", "ENABLED"))
+        .await?;
+    let is_equal = stored.header("content-length") == Some(context.field("size"))
+        && stored.header("x-amz-checksum-crc32") == Some(context.field("checksum"));
+    Ok(response::json(&json!({ "isEqual": is_equal })))
+}
+
 /// Aborts the upload unless it has already ended.
 pub(super) async fn cancel(context: &Context) -> Result<Response, PageError> {
     let request = upload_request(context, Method::DELETE)?;
