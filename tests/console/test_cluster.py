@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from botocore.exceptions import ClientError
@@ -50,10 +51,11 @@ def page_command(page: Page) -> str:
 
 
 def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callable[..., Cluster], browsers: Browsers):
-    cluster = start_cluster(*SMALL, "--gateways", "1")
+    cluster = start_cluster(*SMALL, "--gateways", "1", env={"CAIRN_CLUSTER_AWAY_GRACE": "2h"})
     gateway = cluster.gateways[0]
     fill(gateway)
     disk = max(gateway.admin("disks"), key=lambda disk: disk["live_bytes"])
+    killed = datetime.now(UTC).replace(microsecond=0)
     cluster.run("kill", disk["node"])
     page = browsers.open(gateway, gateway.root)
     sentence = page.get_by_role("link", name=f"Storage node unreachable: {disk['node']}")
@@ -64,6 +66,8 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     expect(fact(problem, "Cause")).to_contain_text(f"{disk['node']} is unreachable")
     expect(fact(problem, "Consequence")).to_contain_text("parity")
     expect(fact(problem, "Being done")).to_contain_text("waits for it to return")
+    end = datetime.fromisoformat(fact(problem, "Waiting until").locator("time").get_attribute("datetime") or "")
+    assert killed <= end - timedelta(hours=2) <= datetime.now(UTC)
     expect(fact(page, "Reads")).to_have_text("Working")
     expect(fact(page, "Writes")).to_have_text("Working")
     expect(fact(page, "Disks in service")).to_have_text("3 of 4")
@@ -72,6 +76,25 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     expect(fact(page, "State")).to_have_text("Gone")
     follow(page, "Placement groups")
     expect(rows(page, "Placement groups").last).to_contain_text(f"{disk['disk'][:4]} (unavailable)")
+
+
+@pytest.mark.full
+def test_effects_are_folded_away_and_a_drain_ends_the_wait(start_cluster: Callable[..., Cluster], browsers: Browsers):
+    cluster = start_cluster(*SMALL, "--gateways", "1")
+    gateway = cluster.gateways[0]
+    fill(gateway)
+    cluster.run("kill", "storage-1")
+    page = browsers.open(gateway, gateway.root)
+    page.goto("cluster")
+    effects = page.locator("summary").filter(has_text="Objects with missing shards")
+    expect(effects).to_be_visible()
+    card = page.get_by_role("region", name="Objects with missing shards")
+    expect(card).to_be_hidden()
+    effects.click()
+    expect(card).to_be_visible()
+    expect(fact(page, "Waiting until")).to_be_visible()
+    gateway.admin("drain", "storage-1")
+    expect(fact(page, "Waiting until")).to_have_count(0)
 
 
 @pytest.mark.full

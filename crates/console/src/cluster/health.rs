@@ -5,6 +5,7 @@ use cairn_admin::ClusterStatus;
 use cairn_admin::status::{FindingKind, NodeState};
 
 use super::action::Action;
+use super::guide::Rank;
 use super::labels;
 use super::problems::{self, Problem};
 use crate::layout::{Layout, Place};
@@ -16,6 +17,8 @@ struct HealthPage<'a> {
     csrf: &'a str,
     status: &'a ClusterStatus,
     problems: Vec<Problem<'a>>,
+    /// Problems that usually follow from one of `problems`. They are folded away.
+    effects: Vec<Problem<'a>>,
     repair_work: String,
 }
 
@@ -63,6 +66,15 @@ impl HealthPage<'_> {
         }
     }
 
+    fn effect_titles(&self) -> String {
+        let titles: Vec<_> = self
+            .effects
+            .iter()
+            .map(|effect| effect.guide.title)
+            .collect();
+        titles.join(" · ")
+    }
+
     /// Returns the actions that take effect with one click.
     fn switches(&self) -> Vec<Action> {
         let Some(repair) = &self.status.repair else {
@@ -85,10 +97,16 @@ impl HealthPage<'_> {
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let status = &super::status(context).await?;
+    let all = problems::list(status, None);
+    let has_cause = all.iter().any(|problem| problem.guide.rank < Rank::Effect);
+    let (effects, problems) = all
+        .into_iter()
+        .partition(|problem| has_cause && problem.guide.rank == Rank::Effect);
     let page = HealthPage {
         csrf: context.csrf(),
         status,
-        problems: problems::list(status, None),
+        problems,
+        effects,
         repair_work: problems::repair_work(status)
             .unwrap_or_else(|| text::repair::idle().to_owned()),
     };

@@ -58,11 +58,8 @@ impl Problem<'_> {
     /// Describes the work that the cluster does about the problem, with its end if that is known.
     pub(super) fn remedy(&self) -> String {
         let repair = repair_work(self.status);
-        let is_gone = |subject| matches!(subject, Subject::Disk(disk) if disk.condition == "gone");
         match self.guide.remedy {
-            Remedy::Repair
-                if self.kind != FindingKind::DiskReplaced && self.subjects().any(is_gone) =>
-            {
+            Remedy::Repair if self.grace_end().is_some() => {
                 format!("{} {}", text::remedy::grace(), repair.unwrap_or_default())
             }
             Remedy::Repair => repair.unwrap_or_else(|| text::remedy::repair_waits().to_owned()),
@@ -70,6 +67,22 @@ impl Problem<'_> {
             Remedy::Resumes => text::remedy::resumes().to_owned(),
             Remedy::Operator => text::remedy::operator().to_owned(),
         }
+    }
+
+    /// Returns the time at which the cluster stops waiting for the first of the disks that are gone.
+    pub(super) fn grace_end(&self) -> Option<Timestamp> {
+        let repair = self
+            .status
+            .repair
+            .as_ref()
+            .filter(|_| self.kind != FindingKind::DiskReplaced)?;
+        let ends = self.subjects().filter_map(|subject| match subject {
+            Subject::Disk(disk) if disk.condition == "gone" => {
+                repair.report.grace_ends_ms.get(&disk.disk)
+            }
+            _ => None,
+        });
+        ends.min().copied().map(Timestamp::from_millis)
     }
 
     pub(super) fn command(&self) -> Command {
