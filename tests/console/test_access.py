@@ -66,6 +66,61 @@ def test_colleague_gets_a_prefix_in_three_clicks(
     theirs.goto(page.get_by_role("region", name="Link to send").get_by_role("code").inner_text())
     sign_in(theirs, colleague)
     expect(theirs.get_by_role("link", name="q3.txt", exact=True)).to_be_visible()
+    theirs.get_by_role("link", name="Objects", exact=True).click()
+    theirs.get_by_role("link", name="reports/", exact=True).click()
+    expect(theirs.get_by_role("link", name="q3.txt", exact=True)).to_be_visible()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("create", [DevServer.user, DevServer.iam_user])
+def test_page_of_a_user_gives_and_shows_access(
+    page: Page, server: DevServer, s3: Any, bucket: str, create: Any
+) -> None:
+    person, other = create(server), server.iam_user()
+    s3.put_bucket_policy(Bucket=bucket, Policy=policy_of(reading(f"{bucket}/other/*", Principal={"AWS": other.arn})))
+    page.goto(address := f"identity?kind=user&name={person.name}")
+    page.get_by_label("Bucket to share").select_option(bucket)
+    press(page, "Give access")
+    fill(page, {"Prefix": "reports/"})
+    press(page, "Save")
+    expect(notice(page)).to_have_text(f"Gave {person.name} read access to s3://{bucket}/reports/.")
+    server.client("s3", person).list_objects_v2(Bucket=bucket, Prefix="reports/")
+
+    page.goto(address)
+    shares = page.get_by_role("region", name="Shared buckets")
+    expect(shares).to_contain_text(f"read objects under s3://{bucket}/reports/")
+    expect(shares).not_to_contain_text("other/")
+    check_page(page)
+    without_policies = server.iam_user([{"Effect": "Allow", "Action": ["iam:*", "s3:List*"], "Resource": "*"}])
+    reply = Visitor(server, without_policies).get(address)
+    assert reply.status == 200
+    assert bucket not in reply.text
+
+
+def test_closed_folder_names_only_the_folders_that_the_person_may_open(server: DevServer, s3: Any, bucket: str) -> None:
+    def listing(*prefixes: str, **members: Any) -> dict[str, Any]:
+        return reading(bucket, Action="s3:ListBucket", Condition={"StringLike": {"s3:prefix": prefixes}}, **members)
+
+    person, other = server.iam_user([listing("home/${aws:username}/*", "team/*", "*/public/*")]), server.iam_user()
+    s3.put_bucket_policy(
+        Bucket=bucket, Policy=policy_of(listing("merger/public/*", "team/plans/*", Principal={"AWS": other.arn}))
+    )
+    text = Visitor(server, person).get(f"objects?bucket={bucket}").text
+    assert f">home/{person.name}/<" in text
+    assert ">team/<" in text
+    assert "merger" not in text
+    assert "plans" not in text
+
+
+def test_actions_are_offered_if_any_name_is_allowed(server: DevServer, bucket: str) -> None:
+    narrow = [reading(f"{bucket}/photos/*.jpg", Action="s3:PutObject"), reading("team-*", Action="s3:CreateBucket")]
+    visitor = Visitor(server, server.iam_user(narrow))
+    assert "New bucket<" in visitor.get("").text
+    assert "New bucket<" not in Visitor(server, server.iam_user([reading("team-*")])).get("").text
+    for prefix, may_upload in (("photos/", True), ("photos/2026/", True), ("", False), ("other/", False)):
+        text = visitor.get(f"objects?bucket={bucket}&prefix={prefix}").text
+        assert ("<cairn-upload" in text) == may_upload, prefix
+        assert "New folder" not in text
 
 
 @pytest.mark.full

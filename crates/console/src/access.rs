@@ -3,9 +3,12 @@
 mod give;
 mod grant;
 pub(crate) mod meaning;
+pub(crate) mod own;
+mod patterns;
 pub(crate) mod policy;
 mod principals;
 mod readers;
+pub(crate) mod shares;
 
 use askama::Template;
 use cairn_iam::Resource;

@@ -4,6 +4,8 @@ mod change;
 mod list;
 pub(crate) mod pins;
 
+pub(crate) use list::names;
+
 use crate::{Route, routes};
 
 pub(crate) const ROUTES: &[Route] = routes![

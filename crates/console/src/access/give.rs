@@ -28,6 +28,25 @@ struct GivePage<'a> {
     may_publish: bool,
 }
 
+impl GivePage<'_> {
+    /// Returns the ARN of the selected choice. The parameter `to` selects one in advance.
+    fn person(&self) -> &str {
+        self.context
+            .typed("give-access", "person", self.context.query("to"))
+    }
+
+    /// Returns the content of the field for people who are not among the choices.
+    fn other_name(&self) -> &str {
+        let requested = self.context.query("to");
+        let is_choice = self.choices.iter().any(|(arn, _)| arn == requested);
+        self.context.typed(
+            "give-access",
+            "name",
+            if is_choice { "" } else { requested },
+        )
+    }
+}
+
 #[derive(Template)]
 #[template(path = "access/given.html")]
 struct GivenPage {
@@ -88,11 +107,13 @@ pub(super) async fn save(context: &Context) -> Result<Response, PageError> {
         .with("prefix", prefix)
         .with("person", arn)
         .with("level", level);
-    Ok(context.done(
-        &result,
-        text::give::saved(format::name(person.label())),
-        command,
-    ))
+    let (name, prefix) = (format::name(person.label()), format::name(prefix));
+    let notice = if level == "write" {
+        text::give::saved_write(name, &stored.bucket, prefix)
+    } else {
+        text::give::saved_read(name, &stored.bucket, prefix)
+    };
+    Ok(context.done(&result, notice, command))
 }
 
 async fn changeable_policy(context: &Context) -> Result<Stored, PageError> {

@@ -1,5 +1,6 @@
 //! The bucket policy as a setting.
 
+use cairn_gateway::BucketRights;
 use cairn_iam::policy::{Attachment, Policy};
 use cairn_s3::operations::Operation;
 use cairn_types::name::BucketName;
@@ -50,6 +51,21 @@ pub(crate) async fn explain(
         return error.with_message(text::access::public_blocked());
     }
     error
+}
+
+/// Returns the policy of a bucket, or `null`. Does not check whether the person may read it.
+pub(crate) fn of(bucket: &BucketRights) -> Value {
+    let stored = bucket.settings().policy.as_ref();
+    stored
+        .and_then(|policy| serde_json::from_slice(policy.text.text()).ok())
+        .unwrap_or_default()
+}
+
+/// Returns the ARNs and canonical ids of a statement's principals.
+pub(super) fn named_in(statement: &Value) -> Vec<String> {
+    ["/Principal/AWS", "/Principal/CanonicalUser"]
+        .map(|pointer| json::texts(statement, pointer))
+        .concat()
 }
 
 pub(super) fn statements(policy: &Value) -> &[Value] {

@@ -5,7 +5,9 @@ use cairn_iam::{Identity, Resource};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, Entity, Group, ManagedPolicy, Role, User, UserKind,
 };
+use serde_json::Value;
 
+use super::policy::named_in;
 use crate::{Context, PageError, text};
 
 /// User, root of an account, or role.
@@ -52,6 +54,14 @@ impl<'a> Principal<'a> {
             Self::User(user) => &user.entity,
             Self::Role(role) => &role.entity,
         }
+    }
+
+    /// Whether a statement of a bucket policy names this principal, in any spelling.
+    pub(super) fn is_named_in(self, statement: &Value, directory: &Directory) -> bool {
+        named_in(statement)
+            .iter()
+            .filter_map(|name| Principal::find(directory, DEFAULT_ACCOUNT, name))
+            .any(|named| named.entity().id == self.entity().id)
     }
 
     pub(super) fn is_account_root(self) -> bool {

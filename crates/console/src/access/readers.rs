@@ -1,7 +1,7 @@
 //! The principals that can read objects of a bucket now.
 //!
 //! The gateway's decision function gives every answer. The text of the policies only selects the keys that are
-//! tried: each pattern of a resource serves as a key, because it matches itself.
+//! tried.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,13 +13,12 @@ use cairn_iam::context::Context as Conditions;
 use cairn_iam::{Action, Identity};
 use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_runtime::timer_now;
-use cairn_types::name::{BucketName, ObjectKey};
-use serde_json::Value;
+use cairn_types::name::ObjectKey;
 use tokio::time::Instant;
 
-use super::policy::{statements, unescape};
+use super::patterns::{key_patterns, keys_for};
+use super::policy::{named_in, statements};
 use super::principals::{Principal, Visibility};
-use crate::settings::json::texts;
 use crate::settings::sections::all_of;
 use crate::settings::store::Stored;
 use crate::{Context, PageError, text};
@@ -73,9 +72,10 @@ impl Readers {
         let rights = context.bucket_rights(&policy.bucket).await?;
         let visibility = Visibility::of(context, &directory).await?;
         // The names in the policy and that of the owner are no secret to a reader of the policy.
-        let known: BTreeSet<&str> = named_in(&policy.document)
+        let known: BTreeSet<&str> = statements(&policy.document)
             .iter()
-            .filter_map(|name| Principal::find(&directory, DEFAULT_ACCOUNT, name))
+            .flat_map(named_in)
+            .filter_map(|name| Principal::find(&directory, DEFAULT_ACCOUNT, &name))
             .chain(
                 directory
                     .stored_user(rights.iam_facts().owner)
@@ -226,61 +226,6 @@ pub(super) fn decide_read(
         Some(&key),
         &Conditions::new(),
     ))
-}
-
-/// Returns keys that a pattern can match. The variables of a standalone user depend on the kind of the policy, so
-/// both values are tried.
-fn keys_for(pattern: &str, identity: Option<&Identity>, name: &str) -> BTreeSet<String> {
-    let Some(identity) = identity else {
-        return [unescape(pattern)].into();
-    };
-    let values = [
-        (name, identity.user_id()),
-        (&identity.display_name, identity.id.as_str()),
-    ];
-    let key = |(name, id)| {
-        unescape(
-            &pattern
-                .replace("${aws:username}", name)
-                .replace("${aws:userid}", id),
-        )
-    };
-    values.map(key).into()
-}
-
-/// Returns the keys in those resources of a policy that can be in the bucket.
-fn key_patterns(policy: &Value, bucket: &BucketName) -> BTreeSet<String> {
-    let resources = statements(policy).iter().flat_map(|statement| {
-        [
-            texts(statement, "/Resource"),
-            texts(statement, "/NotResource"),
-        ]
-        .concat()
-    });
-    let key_of = |arn: String| {
-        let path = arn.splitn(6, ':').last()?;
-        let (name, key) = path
-            .split_once('/')
-            .or_else(|| Some((path, path.get(path.find('*')?..)?)))?;
-        // The page shows the keys, so those of other buckets would reveal parts of identity policies.
-        let can_match = name
-            .split_once(['*', '?', '$'])
-            .is_some_and(|(start, _)| bucket.as_str().starts_with(start));
-        (name == bucket.as_str() || can_match).then(|| key.to_owned())
-    };
-    resources.filter_map(key_of).collect()
-}
-
-/// Returns the ARNs and canonical ids of a policy's principals.
-fn named_in(policy: &Value) -> Vec<String> {
-    let names = |statement| {
-        [
-            texts(statement, "/Principal/AWS"),
-            texts(statement, "/Principal/CanonicalUser"),
-        ]
-        .concat()
-    };
-    statements(policy).iter().flat_map(names).collect()
 }
 
 const fn reason_in_words(reason: &AllowReason) -> &'static str {

@@ -11,6 +11,7 @@ use cairn_types::time::Timestamp;
 use futures::future::join_all;
 
 use super::pins;
+use crate::access::own;
 use crate::layout::{Layout, Place};
 use crate::objects::{Folder, Rights};
 use crate::{Context, Link, PageError, Response, S3Request, text};
@@ -19,7 +20,7 @@ use crate::{Context, Link, PageError, Response, S3Request, text};
 const PAGE_LEN: u32 = 50;
 /// Time after which a bucket is shown without its details, so that one data group cannot hold up the page.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(5);
-/// Name for which the permission to create buckets is checked, unless the search text is a valid name.
+/// Name for which the permission to create buckets is checked, besides the names in the person's policies.
 const SAMPLE_NAME: &str = "new-bucket";
 
 #[derive(Template)]
@@ -50,29 +51,21 @@ struct Details {
 
 /// Names and creation times of a page of buckets.
 #[derive(Default)]
-struct Names {
-    entries: Vec<(BucketName, Option<Timestamp>)>,
-    is_truncated: bool,
+pub(crate) struct Names {
+    pub(crate) entries: Vec<(BucketName, Option<Timestamp>)>,
+    pub(crate) is_truncated: bool,
 }
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let search = context.query("search").trim().to_ascii_lowercase();
-    let may_list = context.may("s3:ListAllMyBuckets", Resource::Service).await;
-    let names = if context.is_operator() {
-        names_of_all(context, &search).await?
-    } else if may_list {
-        own_names(context, &search).await?
-    } else {
-        Names::default()
-    };
+    let names = names(context, &search, context.query("after"), PAGE_LEN).await?;
+    let (may_list, names) = (names.is_some(), names.unwrap_or_default());
     let last = names.entries.last().filter(|_| names.is_truncated);
     let next = last.map(|(name, _)| Link::to("").with("search", &search).with("after", name));
     let rows = names
         .entries
         .into_iter()
         .map(|(name, created)| row(context, name, created));
-    let sample = BucketName::parse(&search).or_else(|_| BucketName::parse(SAMPLE_NAME));
-    let sample = sample.map_err(PageError::internal)?;
     let page = BucketsPage {
         context,
         search: &search,
@@ -80,22 +73,57 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         rows: join_all(rows).await,
         next,
         may_list,
-        may_create: context
-            .may("s3:CreateBucket", Resource::Bucket(&sample))
-            .await,
+        may_create: may_create(context, &search).await?,
     };
     Layout::new(Place::Buckets, text::buckets::title())
         .render(context, &page)
         .await
 }
 
+/// Whether the person may create a bucket with some name.
+async fn may_create(context: &Context, search: &str) -> Result<bool, PageError> {
+    if context.is_operator() {
+        return Ok(true);
+    }
+    let usual = [search, SAMPLE_NAME].map(|name| BucketName::parse(name).ok());
+    let (mentioned, budget) = (own::buckets(context).await?, own::Budget::new());
+    for name in usual.into_iter().flatten().chain(mentioned) {
+        if budget.remains().await
+            && context
+                .may("s3:CreateBucket", Resource::Bucket(&name))
+                .await
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns a page of the buckets whose names begin with `search`; `None` if the person may not list buckets.
+pub(crate) async fn names(
+    context: &Context,
+    search: &str,
+    after: &str,
+    len: u32,
+) -> Result<Option<Names>, PageError> {
+    if context.is_operator() {
+        names_of_all(context, search, after, len).await.map(Some)
+    } else if context.may("s3:ListAllMyBuckets", Resource::Service).await {
+        own_names(context, search, after, len).await.map(Some)
+    } else {
+        Ok(None)
+    }
+}
+
 /// Lists the buckets of all owners, as `cairn admin bucket list` does.
-async fn names_of_all(context: &Context, search: &str) -> Result<Names, PageError> {
+async fn names_of_all(
+    context: &Context,
+    search: &str,
+    after: &str,
+    len: u32,
+) -> Result<Names, PageError> {
     let buckets = &context.services().buckets;
-    let page = buckets
-        .list(context.query("after"), search, PAGE_LEN)
-        .await?
-        .value;
+    let page = buckets.list(after, search, len).await?.value;
     Ok(Names {
         is_truncated: page.truncated,
         entries: page
@@ -106,14 +134,16 @@ async fn names_of_all(context: &Context, search: &str) -> Result<Names, PageErro
     })
 }
 
-async fn own_names(context: &Context, search: &str) -> Result<Names, PageError> {
+async fn own_names(
+    context: &Context,
+    search: &str,
+    after: &str,
+    len: u32,
+) -> Result<Names, PageError> {
     let request = S3Request::service()
         .query("prefix", search)
-        .query("max-buckets", PAGE_LEN)
-        .query(
-            "continuation-token",
-            list_token::encode(None, context.query("after")),
-        );
+        .query("max-buckets", len)
+        .query("continuation-token", list_token::encode(None, after));
     let page = context.s3(request).await?.xml()?;
     let entries = page.all("Buckets/Bucket").map(|bucket| {
         let name = BucketName::parse(bucket.text_of("Name")).map_err(PageError::internal)?;

@@ -24,6 +24,9 @@ struct FolderPage<'a> {
     /// `None` if the person may not list the folder.
     rows: Option<Vec<Row<'a>>>,
     next: Option<Cursor>,
+    /// Other places in the bucket, for a person who may not list this one.
+    open_prefixes: Vec<String>,
+    may_upload: bool,
 }
 
 #[derive(Template)]
@@ -38,27 +41,25 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let folder = &Folder::of(context)?;
     let rights = &Rights::of(context, &folder.bucket).await?;
     let mut layout = Layout::bucket(&folder.bucket, BucketTab::Objects, folder.path());
-    let (rows, next) = match rows(context, folder, rights, PAGE_LEN).await {
-        Ok((rows, next)) => (Some(rows), next),
+    let (rows, next, open_prefixes) = match rows(context, folder, rights, PAGE_LEN).await {
+        Ok((rows, next)) => (Some(rows), next, Vec::new()),
         // The person may still be allowed to upload here, or to list a longer prefix.
         Err(error) if error.is_denied() => {
             layout = layout.status(StatusCode::FORBIDDEN);
-            (None, None)
+            (None, None, rights.open_prefixes().await?)
         }
         Err(error) => return Err(error),
     };
-    layout
-        .render(
-            context,
-            &FolderPage {
-                context,
-                folder,
-                rights,
-                rows,
-                next,
-            },
-        )
-        .await
+    let page = FolderPage {
+        context,
+        folder,
+        rights,
+        rows,
+        next,
+        open_prefixes,
+        may_upload: rights.may_upload(&folder.prefix).await?,
+    };
+    layout.render(context, &page).await
 }
 
 /// Returns the markup of the rows after the cursor, and the link to the page that follows them.

@@ -1,6 +1,7 @@
 //! The gateway's decisions for one person in one bucket. They select the actions that a page offers; the
 //! requests themselves are authorized again.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_gateway::BucketRights;
@@ -9,9 +10,11 @@ use cairn_iam::{Action, Identity, Resource};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::Counters;
 use cairn_types::version::Versioning;
+use serde_json::Value;
 
 use super::item::Item;
 use super::location::Object;
+use crate::access::{own, policy};
 use crate::{Context, PageError};
 
 /// Snapshot of a bucket's rules, so that a decision for each row of a page needs no query.
@@ -103,7 +106,52 @@ impl<'a> Rights<'a> {
         }
     }
 
-    pub(super) fn may_give_access(&self) -> bool {
+    /// Whether the person may upload to a folder, perhaps only files with certain names such as `*.jpg`.
+    pub(super) async fn may_upload(&self, prefix: &str) -> Result<bool, PageError> {
+        if self.in_folder("s3:PutObject", prefix) {
+            return Ok(true);
+        }
+        let keys = own::keys(self.context, &self.bucket).await?;
+        let names: BTreeSet<_> = keys
+            .iter()
+            .filter_map(|key| key.rsplit('/').next())
+            .collect();
+        let budget = own::Budget::new();
+        for name in names.into_iter().filter(|name| !name.is_empty()) {
+            if budget.remains().await
+                && self.on_key("s3:PutObject", &format!("{prefix}{name}"), None)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the outermost prefixes that a policy mentions and that the person may list.
+    pub(super) async fn open_prefixes(&self) -> Result<Vec<String>, PageError> {
+        let keys = own::keys(self.context, &self.bucket).await?;
+        let prefixes: BTreeSet<_> = keys.iter().map(|key| key.trim_end_matches('*')).collect();
+        let budget = own::Budget::new();
+        let mut open: Vec<String> = Vec::new();
+        for prefix in prefixes
+            .into_iter()
+            .filter(|prefix| !prefix.is_empty() && !prefix.contains('*'))
+        {
+            let is_nested = open.last().is_some_and(|outer| prefix.starts_with(outer));
+            if !is_nested && budget.remains().await && self.may_open(prefix, false) {
+                open.push(prefix.to_owned());
+            }
+        }
+        Ok(open)
+    }
+
+    /// Returns the bucket's policy, or `null`; `None` unless the person may read it.
+    pub(crate) fn policy(&self) -> Option<Value> {
+        self.on_bucket("s3:GetBucketPolicy")
+            .then(|| policy::of(&self.bucket))
+    }
+
+    pub(crate) fn may_give_access(&self) -> bool {
         self.on_bucket("s3:GetBucketPolicy") && self.on_bucket("s3:PutBucketPolicy")
     }
 

@@ -9,6 +9,7 @@ use super::kind::{Entity, Kind, action};
 use super::relations::{self, Relation};
 use super::{may, users};
 use crate::access::meaning::Meaning;
+use crate::access::shares::Shares;
 use crate::layout::{Layout, Place};
 use crate::{Context, PageError, Response, Xml, link, text};
 
@@ -24,6 +25,7 @@ struct IdentityPage<'a> {
     trust: Option<Meaning>,
     keys: Option<Keys<'a>>,
     relations: Vec<Relation>,
+    shares: Option<Shares>,
     check: Option<Check<'a>>,
     may_delete: bool,
 }
@@ -64,6 +66,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         trust: trust.as_deref().map(Meaning::of),
         keys,
         relations,
+        shares: Shares::find(context, arn).await?,
         check: Check::load(context, entity, arn).await,
         may_delete: may(context, action!(entity.kind, "Delete"), arn).await,
     };

@@ -1,0 +1,131 @@
+//! Names to try when a person's rights are too narrow for a page's usual check.
+//!
+//! The policies that apply to the person only suggest the names. The caller lets the gateway decide each one, and
+//! shows only those that it allows.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cairn_gateway::BucketRights;
+use cairn_iam::{Identity, Subject};
+use cairn_identity::Directory;
+use cairn_runtime::timer_now;
+use cairn_types::name::BucketName;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::patterns::{key_patterns, keys_for};
+use super::policy::{self, named_in, statements};
+use super::principals::Principal;
+use crate::settings::json::{at, elements, plain, texts};
+use crate::{Context, PageError};
+
+/// Time after which no further names are tried. Whoever writes a policy can make each decision slow.
+const SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Time for trying names.
+pub(crate) struct Budget(Instant);
+
+impl Budget {
+    pub(crate) fn new() -> Self {
+        Self(timer_now() + SEARCH_TIMEOUT)
+    }
+
+    /// Lets other requests run, and returns whether there is time for another decision.
+    pub(crate) async fn remains(&self) -> bool {
+        if timer_now() > self.0 {
+            return false;
+        }
+        tokio::task::yield_now().await;
+        true
+    }
+}
+
+/// Returns the keys and prefixes in a bucket that the policies mention, with their wildcards.
+pub(crate) async fn keys(
+    context: &Context,
+    bucket: &BucketRights,
+) -> Result<BTreeSet<String>, PageError> {
+    let (identity, directory) = (
+        context.identity()?,
+        context.services().identities.current().await?,
+    );
+    let shared = policy::of(bucket);
+    // The paths in the statements for others may be secret.
+    let own = statements(&shared)
+        .iter()
+        .filter(|statement| is_grant_to(statement, identity, &directory));
+    let mut policies = identity_policies(identity, &directory);
+    policies.push(json!({ "Statement": own.collect::<Vec<_>>() }));
+    let patterns = policies.iter().flat_map(|policy| {
+        key_patterns(policy, &bucket.entry().name)
+            .into_iter()
+            .chain(listed_prefixes(policy))
+    });
+    Ok(with_variables(identity, patterns))
+}
+
+/// Returns a name for each pattern of buckets in the person's own policies.
+pub(crate) async fn buckets(context: &Context) -> Result<Vec<BucketName>, PageError> {
+    let (identity, directory) = (
+        context.identity()?,
+        context.services().identities.current().await?,
+    );
+    let policies = identity_policies(identity, &directory);
+    let resources = policies
+        .iter()
+        .flat_map(statements)
+        .flat_map(|statement| texts(statement, "/Resource"));
+    let paths = resources.filter_map(|arn| Some(arn.splitn(6, ':').nth(5)?.to_owned()));
+    let example =
+        |path: String| BucketName::parse(&path.replace('*', "new").replace('?', "0")).ok();
+    Ok(with_variables(identity, paths)
+        .into_iter()
+        .filter_map(example)
+        .collect())
+}
+
+fn with_variables(identity: &Identity, patterns: impl Iterator<Item = String>) -> BTreeSet<String> {
+    patterns
+        .flat_map(|pattern| keys_for(&pattern, Some(identity), &identity.subject_arn().name))
+        .collect()
+}
+
+fn principal<'a>(identity: &Identity, directory: &'a Directory) -> Option<Principal<'a>> {
+    match identity.subject() {
+        Subject::Standalone { id, .. } => directory.get(id.as_str()).map(Principal::User),
+        Subject::User(user) => directory.get(&user.id).map(Principal::User),
+        Subject::Role(role) => directory.get(&role.id).map(Principal::Role),
+        Subject::ClusterRoot(_) | Subject::AccountRoot(_) => None,
+    }
+}
+
+fn identity_policies(identity: &Identity, directory: &Directory) -> Vec<Value> {
+    let documents = principal(identity, directory)
+        .into_iter()
+        .flat_map(|principal| principal.policies(directory));
+    documents
+        .filter_map(|document| document.parse().ok())
+        .collect()
+}
+
+/// Whether a statement of a bucket policy allows something to this identity or to everybody.
+fn is_grant_to(statement: &Value, identity: &Identity, directory: &Directory) -> bool {
+    at(statement, "/Effect") == "Allow"
+        && (at(statement, "/Principal") == "*"
+            || named_in(statement)
+                .iter()
+                .any(|name| name == "*" || name == identity.arn())
+            || principal(identity, directory)
+                .is_some_and(|own| own.is_named_in(statement, directory)))
+}
+
+/// Returns the values that the conditions of a policy compare with `s3:prefix`.
+fn listed_prefixes(policy: &Value) -> impl Iterator<Item = String> {
+    statements(policy)
+        .iter()
+        .filter_map(|statement| at(statement, "/Condition").as_object())
+        .flat_map(|operators| operators.values().filter_map(Value::as_object).flatten())
+        .filter(|(key, _)| key.eq_ignore_ascii_case("s3:prefix"))
+        .flat_map(|(_, values)| elements(values).iter().map(plain))
+}

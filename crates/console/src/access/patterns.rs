@@ -1,0 +1,53 @@
+//! Keys that the resources of a policy mention. A pattern serves as a key, because it matches itself.
+
+use std::collections::BTreeSet;
+
+use cairn_iam::Identity;
+use cairn_types::name::BucketName;
+use serde_json::Value;
+
+use super::policy::{statements, unescape};
+use crate::settings::json::texts;
+
+/// Returns keys that a pattern can match. The variables of a standalone user depend on the kind of the policy, so
+/// both values are tried.
+pub(super) fn keys_for(pattern: &str, identity: Option<&Identity>, name: &str) -> BTreeSet<String> {
+    let Some(identity) = identity else {
+        return [unescape(pattern)].into();
+    };
+    let values = [
+        (name, identity.user_id()),
+        (&identity.display_name, identity.id.as_str()),
+    ];
+    let key = |(name, id)| {
+        unescape(
+            &pattern
+                .replace("${aws:username}", name)
+                .replace("${aws:userid}", id),
+        )
+    };
+    values.map(key).into()
+}
+
+/// Returns the keys in those resources of a policy that can be in the bucket.
+pub(super) fn key_patterns(policy: &Value, bucket: &BucketName) -> BTreeSet<String> {
+    let resources = statements(policy).iter().flat_map(|statement| {
+        [
+            texts(statement, "/Resource"),
+            texts(statement, "/NotResource"),
+        ]
+        .concat()
+    });
+    let key_of = |arn: String| {
+        let path = arn.splitn(6, ':').last()?;
+        let (name, key) = path
+            .split_once('/')
+            .or_else(|| Some((path, path.get(path.find('*')?..)?)))?;
+        // The page shows the keys, so those of other buckets would reveal parts of identity policies.
+        let can_match = name
+            .split_once(['*', '?', '$'])
+            .is_some_and(|(start, _)| bucket.as_str().starts_with(start));
+        (name == bucket.as_str() || can_match).then(|| key.to_owned())
+    };
+    resources.filter_map(key_of).collect()
+}
