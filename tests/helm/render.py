@@ -623,6 +623,8 @@ class Servers(Case):
                 signed += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "Host: console.example.com"]
                 status = server.execute("curl", "-s", *signed, "http://127.0.0.1:9001/admin/v1/status")
                 self.assertIn('"findings"', status.stdout)
+                page = server.execute("curl", "-sfk", f"{scheme}://127.0.0.1:9001/sign-in")
+                self.assertIn("Secret key", page.stdout)
                 failed = server.execute("env", "CAIRN_ROOT_SECRET_KEY=another-secret", *command)
                 self.assertEqual(failed.returncode, 1)
                 self.assertIn("SignatureDoesNotMatch", failed.stderr)
