@@ -82,6 +82,7 @@ fn value(element: &Xml) -> Value {
     match children.first().map(|first| first.name.as_str()) {
         Some("member" | "entry") => children.iter().map(value).collect(),
         Some(_) => members(element).into(),
+        None if name.ends_with("LastUsed") => IamOutput::new().into(),
         None if text.is_empty()
             && (name.ends_with('s') || name.ends_with("List") || name == "AccessKeyMetadata") =>
         {
