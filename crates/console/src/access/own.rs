@@ -93,7 +93,7 @@ fn with_variables(identity: &Identity, patterns: impl Iterator<Item = String>) -
 
 fn principal<'a>(identity: &Identity, directory: &'a Directory) -> Option<Principal<'a>> {
     match identity.subject() {
-        Subject::Standalone { id, .. } => directory.get(id.as_str()).map(Principal::User),
+        Subject::Standalone { id, .. } => directory.stored_user(id).map(Principal::User),
         Subject::User(user) => directory.get(&user.id).map(Principal::User),
         Subject::Role(role) => directory.get(&role.id).map(Principal::Role),
         Subject::ClusterRoot(_) | Subject::AccountRoot(_) => None,
