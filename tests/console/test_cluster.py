@@ -90,6 +90,7 @@ def test_effects_are_folded_away_and_a_drain_ends_the_wait(start_cluster: Callab
     expect(effects).to_be_visible()
     card = page.get_by_role("region", name="Objects with missing shards")
     expect(card).to_be_hidden()
+    expect(page.get_by_text("may have no parity left")).to_be_visible()
     effects.click()
     expect(card).to_be_visible()
     expect(fact(page, "Waiting until")).to_be_visible()

@@ -66,6 +66,26 @@ impl HealthPage<'_> {
         }
     }
 
+    /// Returns a lower bound of the parity that objects have left, because the census does not count by pool.
+    /// `None` unless it is current, and has found lost shards but no unreadable object.
+    fn spare_shards(&self) -> Option<usize> {
+        let counts = &self
+            .status
+            .census
+            .as_ref()
+            .filter(|census| !census.is_outdated)?
+            .counts;
+        let most_lost = counts
+            .versions_by_lost_shards
+            .iter()
+            .rposition(|versions| *versions > 0)?;
+        let pools = self.status.pools.iter();
+        let parity: usize = pools
+            .map(|pool| pool.profile.split_once('+')?.1.parse().ok())
+            .min()??;
+        (most_lost > 0 && counts.unreadable_versions == 0).then(|| parity.saturating_sub(most_lost))
+    }
+
     fn effect_titles(&self) -> String {
         let titles: Vec<_> = self
             .effects
