@@ -37,6 +37,7 @@ def give_access(page: Page) -> None:
     page.get_by_role("radio", name="maria").click()
     save(page, "give-access")
     page.get_by_role("button", name="Save", exact=True).click()
+    page.get_by_role("link", name="Who can read now").click()
     save(page, "access")
 
 
@@ -50,6 +51,8 @@ def find_a_fault(page: Page, cluster: Cluster) -> None:
     save(page, "nodes")
     page.emulate_media(color_scheme="light")
     sentence.click()
+    for text in ("Waiting until", "no parity left"):
+        expect(page.get_by_text(text)).to_be_visible()
     save(page, "health")
 
 

@@ -94,11 +94,6 @@ def interrupt(page: Page, bucket: str, file: Path) -> None:
     expect(panel(page)).to_contain_text("Interrupted at 24.0 MiB")
 
 
-def lose_response(route: Route) -> None:
-    assert route.fetch().ok
-    route.abort()
-
-
 def sent_parts(browsers: Browsers) -> list[int]:
     return sorted(int(part) for url in browsers.urls for part in parse_qs(urlsplit(url).query).get("partNumber", []))
 
@@ -246,6 +241,10 @@ def test_file_that_changes_fails_and_cancel_deletes_its_parts(page: Page, s3: An
 
 @pytest.mark.full
 def test_lost_response_of_the_completion_creates_one_version(page: Page, s3: Any, bucket: str, large: Path) -> None:
+    def lose_response(route: Route) -> None:
+        assert route.fetch().ok
+        route.abort()
+
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     retention = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}
     s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=retention)
