@@ -3,11 +3,10 @@
 The variable KEYS sets the size of the folder.
 """
 
-import http.client
+import asyncio
 import json
 import os
 import re
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
 from statistics import median, quantiles
@@ -24,7 +23,7 @@ KEYS = int(os.environ.get("KEYS", "100000"))
 SCROLLED_KEYS = min(KEYS, 100_000)
 UPLOAD_GIB = 2
 ROUNDS = 15
-WRITERS = 16
+WRITERS = 128
 # Half a screen in each frame: 600 rows a second.
 PIXELS_PER_FRAME = 400
 
@@ -66,7 +65,7 @@ def key(number: int) -> str:
     return f"sample-{number:07}.json"
 
 
-def fill_folder(server: Server) -> None:
+async def fill_folder(server: Server) -> None:
     """Stores the keys by anonymous requests, because boto3 would take longer to sign than the server to store."""
     s3 = server.client("s3")
     s3.create_bucket(Bucket="many")
@@ -74,15 +73,19 @@ def fill_folder(server: Server) -> None:
     statement = {"Effect": "Allow", "Principal": "*", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::many/*"}
     s3.put_bucket_policy(Bucket="many", Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
 
-    def write(first: int) -> None:
-        with closing(http.client.HTTPConnection(urlsplit(server.s3_url).netloc)) as connection:
-            for number in range(first, KEYS, WRITERS):
-                connection.request("PUT", f"/many/{key(number)}", b"")
-                error = connection.getresponse().read()
-                assert not error, error
+    address = urlsplit(server.s3_url)
 
-    with ThreadPoolExecutor(WRITERS) as pool:
-        list(pool.map(write, range(WRITERS)))
+    async def write(first: int) -> None:
+        reader, writer = await asyncio.open_connection(address.hostname, address.port)
+        with closing(writer):
+            for number in range(first, KEYS, WRITERS):
+                writer.write(
+                    f"PUT /many/{key(number)} HTTP/1.1\r\nHost: {address.netloc}\r\nContent-Length: 0\r\n\r\n".encode()
+                )
+                head = await reader.readuntil(b"\r\n\r\n")
+                assert head.startswith(b"HTTP/1.1 200"), head
+
+    await asyncio.gather(*map(write, range(WRITERS)))
 
 
 def measure_load(page: Page, name: str, url: str) -> None:
@@ -137,10 +140,10 @@ def measure_upload(page: Page, browser: Browser, file: Path) -> None:
 
 
 def main() -> None:
-    with TemporaryDirectory() as directory, DevServer(Path(directory)) as server, chromium() as browser:
+    with TemporaryDirectory() as directory, DevServer(Path(directory)) as server:
         samples.fill(server)
-        fill_folder(server)
-        with closing(Browsers(browser)) as browsers:
+        asyncio.run(fill_folder(server))
+        with chromium() as browser, closing(Browsers(browser)) as browsers:
             # The browser's own share of all times below.
             measure_load(browsers.open(server), "five bytes of text", "-/live")
             measure_load(browsers.open(server), "sign-in", "sign-in")
