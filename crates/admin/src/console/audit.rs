@@ -17,6 +17,9 @@ use crate::iam::{self, IamCall};
 /// Maximum length of a body whose fields are recorded, in bytes.
 const PARAMETERS_LEN_MAX: usize = 32 * 1024;
 
+/// Endings of the names of those parameters of IAM that are recorded.
+const IAM_ENDINGS: [&str; 6] = ["Arn", "Boundary", "Id", "Name", "Path", "Status"];
+
 /// The only caller that the admin API admits.
 const ROOT: &str = "arn:aws:iam::000000000000:root";
 
@@ -126,7 +129,7 @@ impl SharedRecord {
             let names = call
                 .parameters
                 .into_iter()
-                .filter(|(name, _)| ["Name", "Arn", "Id"].iter().any(|end| name.ends_with(end)));
+                .filter(|(name, _)| IAM_ENDINGS.iter().any(|end| name.ends_with(end)));
             record.parameters = names.map(|(name, value)| (name, value.into())).collect();
         } else if body.len() <= PARAMETERS_LEN_MAX {
             record.parameters = serde_json::from_slice(body).unwrap_or_default();
