@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
 use std::time::Duration;
 
-pub use cairn_logging::FailedRequest;
+pub use cairn_request_log::FailedRequest;
 use cairn_runtime::warnings;
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};

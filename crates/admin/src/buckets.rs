@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::{Buckets, MutateError, QueryError};
-use cairn_iam::CanonicalId;
-use cairn_iam::public_access::PublicAccessBlock;
+use cairn_policy::CanonicalId;
+use cairn_policy::public_access::PublicAccessBlock;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::xml::ownership_controls::write_ownership_controls;
 use cairn_s3::xml::public_access_block::write_public_access_block;

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use serde::Deserialize;
 
 use crate::command::{AdminClient, Keys};

@@ -22,7 +22,7 @@ use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, Buckets, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
 };
-use cairn_kms::KeyId;
+use cairn_crypto::KeyId;
 use cairn_types::cluster::{ChosenVoters, StorageNode};
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::data;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_runtime::Secret;
 use cairn_s3::auth::{Purpose, sign_request};
 use cairn_s3::code::Code;

@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use cairn_keys::Keys;
-use cairn_logging::RecentFailures;
+use cairn_request_log::RecentFailures;
 use cairn_replication::Replication;
 use cairn_runtime::Metrics;
 use cairn_targets::Targets;

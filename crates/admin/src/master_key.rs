@@ -20,8 +20,8 @@ use std::time::Duration;
 
 use cairn_client::reports::Role;
 use cairn_client::{Accounts, Identities, MetaClient, Reports};
-use cairn_kms::package::sealed_under;
-use cairn_kms::{KeyId, KeyRing, MasterKey};
+use cairn_crypto::package::sealed_under;
+use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_types::encryption::ClusterKey;
 use futures::future::BoxFuture;
 

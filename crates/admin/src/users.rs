@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use cairn_client::Identities;
 use cairn_identity::{Directory, IdentityError, IdentityService, UserKind};
-use cairn_kms::{KeyRing, OpenError, Purpose};
+use cairn_crypto::{KeyRing, OpenError, Purpose};
 use cairn_runtime::{Secret, random};
 use cairn_types::account::{
     AccessKeyId, Account, CanonicalId, EmailAddress, IssuedKey, SealedSecret,
@@ -573,7 +573,7 @@ fn refused(reason: String) -> ChangeError {
 
 #[cfg(test)]
 mod tests {
-    use cairn_kms::MasterKey;
+    use cairn_crypto::MasterKey;
 
     use super::*;
 

@@ -11,7 +11,7 @@ mod readers;
 pub(crate) mod shares;
 
 use askama::Template;
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 use cairn_types::name::BucketName;
 
 use crate::layout::{BucketTab, Layout};

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use cairn_gateway::Browser;
-use cairn_iam::Identity;
+use cairn_policy::Identity;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::time::Timestamp;
 use http::Method;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use askama::Template;
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 use cairn_types::name::BucketName;
 use http::StatusCode;
 

@@ -7,7 +7,7 @@ use cairn_client::{Buckets, MetaClient};
 use cairn_federation::Federation;
 use cairn_gateway::Gateway;
 use cairn_identity::IdentityService;
-use cairn_logging::AuditLog;
+use cairn_request_log::AuditLog;
 use cairn_runtime::SharedClock;
 
 use crate::Config;

@@ -14,7 +14,7 @@ mod managed;
 mod relations;
 mod users;
 
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 
 use crate::{Context, Route, routes};
 

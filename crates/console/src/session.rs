@@ -7,7 +7,7 @@ mod sign_outs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_iam::Subject;
+use cairn_policy::Subject;
 use cairn_identity::Signer;
 use cairn_runtime::millis;
 use cairn_types::time::Timestamp;

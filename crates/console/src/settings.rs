@@ -14,7 +14,7 @@ pub(crate) mod store;
 mod xml_mapping;
 
 use askama::Template;
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 use cairn_types::name::BucketName;
 use futures::future::join_all;
 

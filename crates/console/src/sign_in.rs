@@ -5,7 +5,7 @@ mod pending_forms;
 mod single_sign_on;
 
 use askama::Template;
-use cairn_logging::RequestRecord;
+use cairn_request_log::RequestRecord;
 use http::StatusCode;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;

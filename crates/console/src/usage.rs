@@ -42,7 +42,7 @@ async fn show(context: &Context) -> Result<Response, PageError> {
     let bucket = context.bucket()?;
     // The counters cover all keys, so a right that is limited to a prefix is not enough.
     context
-        .require("s3:ListBucket", cairn_iam::Resource::Bucket(&bucket))
+        .require("s3:ListBucket", cairn_policy::Resource::Bucket(&bucket))
         .await?;
     let request = UsageRequest {
         bucket: bucket.to_string(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_kms::DataKey;
+use cairn_crypto::DataKey;
 use cairn_types::checksum::{ChecksumKind, ObjectChecksum};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Extent, ObjectVersion};

@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use cairn_client::{MutateError, QueryError, ShardError};
-use cairn_kms::body::DecryptError;
+use cairn_crypto::body::DecryptError;
 use cairn_types::id::BlobId;
 use cairn_types::namespace::Refusal;
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::FRAME_LEN;
-use cairn_kms::DataKey;
+use cairn_crypto::DataKey;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Extent, ObjectVersion};
 use tokio::sync::oneshot;

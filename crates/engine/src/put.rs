@@ -13,8 +13,8 @@ mod stripe;
 use std::sync::Arc;
 
 use cairn_client::{Indexed, MutateError};
-use cairn_kms::DataKey;
-use cairn_kms::body::BodyKey;
+use cairn_crypto::DataKey;
+use cairn_crypto::body::BodyKey;
 use cairn_types::checksum::{Checksum, ObjectChecksum};
 use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::etag::ETag;

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use cairn_client::shards::Decoding;
 use cairn_compute::{DecodeError, Encoding, LengthError, Operation, Output, Reduction};
-use cairn_kms::DataKey;
+use cairn_crypto::DataKey;
 use cairn_runtime::{LowPriorityPool, Metrics};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::root::BucketEntry;

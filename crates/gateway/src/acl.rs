@@ -1,8 +1,8 @@
 //! Handling of the ACLs in requests: resolves their grantees to accounts, and rejects ACLs that the bucket
 //! does not allow.
 
-use cairn_iam::acl::{Acl, CannedAcl, Grant};
-use cairn_iam::ownership::AclRefusal;
+use cairn_policy::acl::{Acl, CannedAcl, Grant};
+use cairn_policy::ownership::AclRefusal;
 use cairn_identity::{Directory, User};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -269,8 +269,8 @@ fn resolve_acl_among(
 
 #[cfg(test)]
 mod tests {
-    use cairn_iam::acl::{Group, Permission};
-    use cairn_iam::ownership::Ownership;
+    use cairn_policy::acl::{Group, Permission};
+    use cairn_policy::ownership::Ownership;
     use cairn_types::id::{BucketId, Epoch};
     use cairn_types::name::BucketName;
     use cairn_types::namespace::root::{BucketEntry, BucketState};
@@ -296,7 +296,7 @@ mod tests {
         let settings = BucketSettings::from(InitialSettings::default());
         BucketRules::parse(
             &bucket,
-            cairn_iam::AccountNumber::default(),
+            cairn_policy::AccountNumber::default(),
             settings,
             ownership,
         )

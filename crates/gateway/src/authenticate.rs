@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use cairn_iam::Credential;
+use cairn_policy::Credential;
 use cairn_identity::{LookupError, Signer};
 use cairn_identity_api::sts::SessionCheckError;
 use cairn_s3::auth::{RequestClaim, Verified};

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use cairn_logging::RequestRecord;
+use cairn_request_log::RequestRecord;
 use http::{HeaderMap, header};
 
 use crate::TrustedProxies;

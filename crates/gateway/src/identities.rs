@@ -1,6 +1,6 @@
 //! Look-up of accounts and their names.
 
-use cairn_iam::{AccountNumber, CanonicalId};
+use cairn_policy::{AccountNumber, CanonicalId};
 use cairn_identity::{Directory, IdentityService};
 use cairn_identity_api::IdentityApi;
 use cairn_s3::output::Owner;

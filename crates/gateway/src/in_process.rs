@@ -6,7 +6,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
+use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_replication::LocalGateway;
 use futures::FutureExt;
 use futures::future::BoxFuture;

@@ -53,8 +53,8 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use cairn_engine::{Engine, Target};
-use cairn_iam::acl::Acl;
-use cairn_iam::{Action, CanonicalId, Identity};
+use cairn_policy::acl::Acl;
+use cairn_policy::{Action, CanonicalId, Identity};
 use cairn_s3::auth::Verified;
 use cairn_s3::body::{BodyDeclaration, VerifiedBody};
 use cairn_s3::code::Code;

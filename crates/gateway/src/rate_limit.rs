@@ -3,12 +3,15 @@
 //! An account is charged once its signature is verified, and a bucket once it has granted a permission. So
 //! nobody can use up a rate without credentials or rights.
 
-use cairn_iam::Identity;
-use cairn_quota::RateError;
+mod limiter;
+
+use cairn_policy::Identity;
 use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 
+use self::limiter::RateError;
+pub(crate) use self::limiter::RateLimiter;
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 

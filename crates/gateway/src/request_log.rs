@@ -11,7 +11,7 @@ mod target;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_feed::Handler;
-use cairn_logging::{AccessLogConfig, AccessLogs, AuditLog, BucketLog, RecentFailures};
+use cairn_request_log::{AccessLogConfig, AccessLogs, AuditLog, BucketLog, RecentFailures};
 use cairn_runtime::{SharedClock, Tasks};
 use http::{Method, Request, Response};
 use http_body::Body;

@@ -6,14 +6,14 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use cairn_iam::acl::Acl;
-use cairn_iam::authorization::BucketFacts;
-use cairn_iam::ownership::Ownership;
-use cairn_iam::policy::{Attachment, Policy};
-use cairn_iam::public_access::PublicAccessBlock;
-use cairn_iam::{AccountNumber, CanonicalId};
+use cairn_policy::acl::Acl;
+use cairn_policy::authorization::BucketFacts;
+use cairn_policy::ownership::Ownership;
+use cairn_policy::policy::{Attachment, Policy};
+use cairn_policy::public_access::PublicAccessBlock;
+use cairn_policy::{AccountNumber, CanonicalId};
 use cairn_lifecycle::Configuration;
-use cairn_logging::BucketLog;
+use cairn_request_log::BucketLog;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{BucketSettings, DocumentKind};

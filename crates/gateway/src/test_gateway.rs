@@ -8,7 +8,7 @@ use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Config, Dependencies, Engine};
 use cairn_events::{Notifier, NotifierConfig};
 use cairn_federation::{Federation, FederationConfig};
-use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
+use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_identity::{IdentityConfig, IdentityService, Limits};
 use cairn_identity_api::IdentityApi;
 use cairn_identity_api::sts::Sts;

@@ -1,6 +1,6 @@
 //! Actions of all services.
 
-use cairn_iam::Action;
+use cairn_policy::Action;
 
 use crate::iam::{self, IamAction};
 use crate::query::{ErrorCode, Params, QueryError, Service};

@@ -1,6 +1,6 @@
 //! Input of an action.
 
-use cairn_iam::context::{Context, Value};
+use cairn_policy::context::{Context, Value};
 use cairn_identity::Signer;
 use cairn_types::time::Timestamp;
 

@@ -1,6 +1,6 @@
 //! Policy documents in requests and responses.
 
-use cairn_iam::policy::{self, Attachment, Policy};
+use cairn_policy::policy::{self, Attachment, Policy};
 use cairn_s3::xml::writer::XmlWriter;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 

@@ -22,7 +22,7 @@ mod tags;
 mod target;
 mod users;
 
-use cairn_iam::Action;
+use cairn_policy::Action;
 use cairn_identity::Transaction;
 
 use self::authorize::{Check, authorize};

@@ -3,8 +3,8 @@
 
 mod attributes;
 
-use cairn_iam::Action;
-use cairn_iam::requester::Requester;
+use cairn_policy::Action;
+use cairn_policy::requester::Requester;
 use cairn_identity::{Directory, IdentityError, IdentityService, Topic, Transaction};
 
 use self::attributes::Attributes;

@@ -11,7 +11,7 @@ mod web_identity;
 use std::time::Duration;
 
 use cairn_federation::{Federation, Throttle};
-use cairn_iam::Action;
+use cairn_policy::Action;
 use cairn_runtime::SharedClock;
 
 use crate::query::{QueryError, Reply};

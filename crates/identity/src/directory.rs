@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use cairn_client::Identities;
-use cairn_iam::Convention;
+use cairn_policy::Convention;
 use cairn_types::account::{AccessKeyId, CanonicalId};
 use cairn_types::id::Epoch;
 use cairn_types::namespace::identity::{IdentityVersion, RecordKey};

@@ -1,7 +1,7 @@
 //! Users, groups, roles and sessions of a cluster, and the permissions that they have.
 //!
 //! The [`IdentityService`] keeps a [`Directory`] of all identities current, changes it by a [`Transaction`],
-//! and finds the [`Signer`] of a request. It authorizes nothing: `cairn_iam` decides.
+//! and finds the [`Signer`] of a request. It authorizes nothing: `cairn_policy` decides.
 
 mod cache;
 mod directory;

@@ -225,7 +225,7 @@ impl Tag {
         }
     }
 
-    /// Returns keys and values in the form that `cairn_iam` takes.
+    /// Returns keys and values in the form that `cairn_policy` takes.
     pub fn pairs(tags: &[Self]) -> Vec<(String, String)> {
         tags.iter()
             .map(|tag| (tag.key.clone(), tag.value.clone()))

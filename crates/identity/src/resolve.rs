@@ -1,10 +1,10 @@
-//! Resolution of users, roles and sessions into the identities that `cairn_iam` decides about.
+//! Resolution of users, roles and sessions into the identities that `cairn_policy` decides about.
 
 use std::any::Any;
 use std::sync::{Arc, Weak};
 
-use cairn_iam::policy::Policy;
-use cairn_iam::{
+use cairn_policy::policy::Policy;
+use cairn_policy::{
     AccountFacts, AccountNumber, Arn, ArnKind, Identity, NamedPolicy, Provider, Session,
     SessionKind, Subject, WebIdentity,
 };
@@ -99,7 +99,7 @@ impl<'a> Resolver<'a> {
         let (subject, permissions) = match holder {
             Holder::ClusterRoot => (
                 Subject::ClusterRoot(self.root.id.clone()),
-                cairn_iam::Permissions::default(),
+                cairn_policy::Permissions::default(),
             ),
             Holder::User(user) => (self.user_subject(user)?, self.user_permissions(user)),
             Holder::Role(role) => (
@@ -135,8 +135,8 @@ impl<'a> Resolver<'a> {
         })
     }
 
-    fn entity(&self, entity: &Entity) -> Result<cairn_iam::Entity, IdentityError> {
-        Ok(cairn_iam::Entity {
+    fn entity(&self, entity: &Entity) -> Result<cairn_policy::Entity, IdentityError> {
+        Ok(cairn_policy::Entity {
             account: self.account(&entity.account)?,
             id: entity.id.clone(),
             path: entity.path.clone(),
@@ -159,7 +159,7 @@ impl<'a> Resolver<'a> {
         })
     }
 
-    fn user_permissions(&mut self, user: &User) -> cairn_iam::Permissions {
+    fn user_permissions(&mut self, user: &User) -> cairn_policy::Permissions {
         let mut permissions = self.permissions(user);
         if self.directory.is_unreadable(user) {
             permissions.policies.push(self.denial(&user.entity.id));
@@ -173,9 +173,9 @@ impl<'a> Resolver<'a> {
         permissions
     }
 
-    fn permissions(&mut self, holder: &impl PolicyHolder) -> cairn_iam::Permissions {
+    fn permissions(&mut self, holder: &impl PolicyHolder) -> cairn_policy::Permissions {
         let boundary = holder.permissions().boundary.as_ref();
-        cairn_iam::Permissions {
+        cairn_policy::Permissions {
             policies: self.policies(holder),
             boundary: boundary.map(|id| self.managed(id)),
             tags: Tag::pairs(&holder.entity().tags),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use cairn_client::{IdentityFollower, MetaClient};
-use cairn_iam::{Convention, Credential, Identity, SecretKey};
+use cairn_policy::{Convention, Credential, Identity, SecretKey};
 use cairn_keys::{ClusterKeys, Keys};
 use cairn_runtime::Tasks;
 use cairn_types::time::Timestamp;
@@ -77,11 +77,11 @@ impl IdentityService {
             Convention::Aws
         };
         let empty = Directory::new(config.root.identity.id.clone(), convention);
-        let subject = cairn_iam::Subject::ClusterRoot(empty.root.clone());
+        let subject = cairn_policy::Subject::ClusterRoot(empty.root.clone());
         // The root user's ARN depends on the dialect.
         config.root.identity = Arc::new(Identity::new(
             subject,
-            cairn_iam::Permissions::default(),
+            cairn_policy::Permissions::default(),
             None,
             convention,
         ));

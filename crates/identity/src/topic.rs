@@ -1,10 +1,10 @@
 //! SNS topics: receivers of events that users create themselves.
 
-use cairn_iam::Action;
-use cairn_iam::authorization::{Decision, decide_topic};
-use cairn_iam::context::Context;
-use cairn_iam::policy::{Attachment, Policy};
-use cairn_iam::requester::Requester;
+use cairn_policy::Action;
+use cairn_policy::authorization::{Decision, decide_topic};
+use cairn_policy::context::Context;
+use cairn_policy::policy::{Attachment, Policy};
+use cairn_policy::requester::Requester;
 use prost::Message;
 
 use crate::{DEFAULT_ACCOUNT, Directory, Entity};

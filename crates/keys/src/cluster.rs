@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_client::{MetaClient, MutateError, SealedKeys};
-use cairn_kms::package::sealed_under;
-use cairn_kms::{KeyRing, MasterKey, OpenError, Purpose};
+use cairn_crypto::package::sealed_under;
+use cairn_crypto::{KeyRing, MasterKey, OpenError, Purpose};
 use cairn_runtime::{Secret, random};
 use cairn_types::encryption::{ClusterKey, KeyVersion};
 use cairn_types::namespace::{ENCRYPTION_VERSION, IDENTITY_VERSION, Refusal};

@@ -1,7 +1,7 @@
 //! Stored form of a data key.
 
 use bytes::Bytes;
-use cairn_kms::{DataKey, WrappingKey};
+use cairn_crypto::{DataKey, WrappingKey};
 
 use crate::provider::IssuedKey;
 

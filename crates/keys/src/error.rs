@@ -1,7 +1,7 @@
 //! Errors of key management. No error contains key material.
 
 use cairn_client::{MutateError, QueryError};
-use cairn_kms::KeyId;
+use cairn_crypto::KeyId;
 use cairn_types::encryption::ClusterKey;
 
 use crate::IDENTITY_KEY;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_client::{MetaClient, SealedKeys};
-use cairn_kms::{DataKey, WrappingKey};
+use cairn_crypto::{DataKey, WrappingKey};
 use cairn_runtime::Metrics;
 use cairn_types::encryption::{Encryption, EncryptionMode};
 

@@ -1,6 +1,6 @@
 //! Interface of the services that hold named keys.
 
-use cairn_kms::WrappingKey;
+use cairn_crypto::WrappingKey;
 use futures::future::BoxFuture;
 
 use crate::KeyError;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use cairn_kms::WrappingKey;
+use cairn_crypto::WrappingKey;
 use cairn_remote::HttpClient;
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Metrics, SharedClock, error_chain, text};

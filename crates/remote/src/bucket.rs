@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Purpose, sign_request};
 use http::request::Builder;

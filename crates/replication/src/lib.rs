@@ -23,7 +23,7 @@ mod version_status;
 use std::sync::Arc;
 
 use cairn_engine::Engine;
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_keys::Keys;
 use cairn_runtime::Metrics;
 use futures::future::BoxFuture;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_remote::{Bucket, BucketConfig, HttpClient};
 use cairn_runtime::SystemClock;
 use cairn_s3::code::Code;

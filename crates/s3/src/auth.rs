@@ -21,7 +21,7 @@ mod version_two;
 
 use std::sync::Arc;
 
-use cairn_iam::{AccessKey, Credential, Identity};
+use cairn_policy::{AccessKey, Credential, Identity};
 use cairn_types::time::Timestamp;
 use http::request::Parts;
 use subtle::ConstantTimeEq;
@@ -440,7 +440,7 @@ impl Verified {
             region: "us-east-1".to_owned(),
             service: "s3".to_owned(),
         };
-        let key = SigningKey::derive(&cairn_iam::SecretKey::new("secret"), &scope);
+        let key = SigningKey::derive(&cairn_policy::SecretKey::new("secret"), &scope);
         let date = "20261122T063800Z".to_owned();
         let chunks = ChunkChain::new(key, date, scope.text(), [7; 32]);
         Self {

@@ -4,8 +4,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cairn_iam::Convention;
-use cairn_iam::ownership::Ownership;
+use cairn_policy::Convention;
+use cairn_policy::ownership::Ownership;
 use http::StatusCode;
 
 use crate::code::Code;

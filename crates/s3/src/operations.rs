@@ -8,7 +8,7 @@
 
 use std::fmt::Write;
 
-use cairn_iam::Action;
+use cairn_policy::Action;
 use http::{HeaderMap, Method};
 
 use crate::query::Query;

@@ -14,7 +14,7 @@ mod usage;
 mod versions;
 
 use bytes::Bytes;
-use cairn_iam::Identity;
+use cairn_policy::Identity;
 use cairn_types::account::CanonicalId;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 

@@ -186,11 +186,11 @@ impl RequestTarget {
     }
 
     /// Returns the resource in the form that authorization decisions use.
-    pub const fn resource(&self) -> cairn_iam::Resource<'_> {
+    pub const fn resource(&self) -> cairn_policy::Resource<'_> {
         match self {
-            Self::Service => cairn_iam::Resource::Service,
-            Self::Bucket(bucket) => cairn_iam::Resource::Bucket(bucket),
-            Self::Object(bucket, key) => cairn_iam::Resource::Object(bucket, key),
+            Self::Service => cairn_policy::Resource::Service,
+            Self::Bucket(bucket) => cairn_policy::Resource::Bucket(bucket),
+            Self::Object(bucket, key) => cairn_policy::Resource::Object(bucket, key),
         }
     }
 

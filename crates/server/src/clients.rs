@@ -14,7 +14,7 @@ use cairn_admin::users::Users;
 use cairn_admin::{Admin, Monitor};
 use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Dependencies, Engine};
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_identity::IdentityService;
 use cairn_keys::Keys;
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, process};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cairn_admin::console::Authenticate;
 use cairn_federation::Federation;
 use cairn_gateway::Identities;
-use cairn_iam::{CanonicalId, Credential, Identity};
+use cairn_policy::{CanonicalId, Credential, Identity};
 use cairn_identity::{IdentityConfig, IdentityService};
 use cairn_identity_api::IdentityApi;
 use cairn_identity_api::sts::Sts;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use cairn_admin::master_key::UnreadableKeys;
 use cairn_client::Identities;
-use cairn_kms::{KeyRing, KeyRingError, MasterKey, parse_keys};
+use cairn_crypto::{KeyRing, KeyRingError, MasterKey, parse_keys};
 use cairn_runtime::text;
 use cairn_types::encryption::ClusterKey;
 

@@ -8,8 +8,8 @@ use cairn_admin::command::Keys;
 use cairn_admin::{Monitor, bucket_metrics, feeds};
 use cairn_client::reports::ProcessReport;
 use cairn_client::{Buckets, IdentityCache};
-use cairn_iam::SecretKey;
-use cairn_logging::{AuditConfig, AuditLog};
+use cairn_policy::SecretKey;
+use cairn_request_log::{AuditConfig, AuditLog};
 use cairn_runtime::{Metrics, Tasks};
 
 use crate::clients::{Clients, ProcessContext};

@@ -37,7 +37,7 @@ use anyhow::{Context, Result, bail};
 use cairn_admin::cluster_file;
 use cairn_admin::command::{self, AdminClient, ClusterChange, CommandError, Keys};
 use cairn_admin::status::{ClusterStatus, FullStatus, disks_table, groups_table};
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_runtime::SystemClock;
 use cairn_types::time::Timestamp;
 use serde::Serialize;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_keys::VaultConfig;
 use cairn_remote::{Bucket, BucketConfig, HttpClient};
 use cairn_replication::Remote;

@@ -28,7 +28,7 @@ use cairn_client::{MetaClient, Peers};
 use cairn_federation::Federation;
 use cairn_identity::IdentityService;
 use cairn_keys::Keys;
-use cairn_logging::AuditLog;
+use cairn_request_log::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{SystemClock, Tasks};

@@ -4,7 +4,7 @@ use cairn_admin::iam::{IamCall, IamHandler, IamOutput};
 use cairn_admin::manage::ChangeError;
 use cairn_console::Xml;
 use cairn_gateway::Identities;
-use cairn_iam::context::Context;
+use cairn_policy::context::Context;
 use cairn_identity_api::{ApiAction, Call, ErrorCode, Params, QueryError, Service};
 use cairn_runtime::SharedClock;
 use futures::future::BoxFuture;

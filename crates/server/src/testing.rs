@@ -14,7 +14,7 @@ use cairn_admin::console::{FAULTS_PATH, RESET_PATH, signed_query, status_of};
 use cairn_admin::manage::ChangeError;
 use cairn_gateway::ControlHandler;
 use cairn_gateway::faults::{Faults, Rule};
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_runtime::{Tasks, text};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};

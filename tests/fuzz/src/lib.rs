@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use cairn_iam::{CanonicalId, Credential, Identity, SecretKey};
+use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_types::time::Timestamp;
 use http::request::Parts;
 use http_body::{Body, Frame};

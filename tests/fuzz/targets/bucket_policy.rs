@@ -4,10 +4,10 @@
 #![no_main]
 
 use cairn_fuzz::NOW;
-use cairn_iam::context::{Context, Value};
-use cairn_iam::policy::{Attachment, Evaluation, Policy, PolicyRequest};
-use cairn_iam::requester::Requester;
-use cairn_iam::{Action, CanonicalId, Identity, Resource};
+use cairn_policy::context::{Context, Value};
+use cairn_policy::policy::{Attachment, Evaluation, Policy, PolicyRequest};
+use cairn_policy::requester::Requester;
+use cairn_policy::{Action, CanonicalId, Identity, Resource};
 use cairn_types::name::{BucketName, ObjectKey};
 use libfuzzer_sys::fuzz_target;
 

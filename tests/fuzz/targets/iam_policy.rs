@@ -4,10 +4,10 @@
 #![no_main]
 
 use cairn_fuzz::NOW;
-use cairn_iam::authorization::{TrustCaller, TrustRequest, decide_action, decide_trust};
-use cairn_iam::context::Context;
-use cairn_iam::policy::{Attachment, Policy, compact};
-use cairn_iam::{
+use cairn_policy::authorization::{TrustCaller, TrustRequest, decide_action, decide_trust};
+use cairn_policy::context::Context;
+use cairn_policy::policy::{Attachment, Policy, compact};
+use cairn_policy::{
     AccountFacts, AccountNumber, Action, Arn, CanonicalId, Convention, Entity, Identity,
     NamedPolicy, Permissions, Session, SessionKind, Subject,
 };

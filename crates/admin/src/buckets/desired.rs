@@ -1,6 +1,6 @@
 //! Compares the required settings of a bucket with its current settings.
 
-use cairn_iam::policy::Policy;
+use cairn_policy::policy::Policy;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
 use cairn_types::lock::BucketLock;
 use cairn_types::name::BucketName;

@@ -5,7 +5,7 @@
 use std::fmt::Write;
 use std::num::NonZeroU32;
 
-use cairn_iam::policy::{Attachment, Policy, PolicyError};
+use cairn_policy::policy::{Attachment, Policy, PolicyError};
 use cairn_runtime::text;
 use cairn_s3::code::Code;
 use cairn_s3::cors::Rules;

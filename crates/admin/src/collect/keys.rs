@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use cairn_client::reports::ProcessList;
 use cairn_client::{Identities, IdentityCache};
-use cairn_kms::{KeyId, KeyRing};
+use cairn_crypto::{KeyId, KeyRing};
 use cairn_types::encryption::ClusterKey;
 use cairn_types::time::Timestamp;
 use futures::future::join_all;

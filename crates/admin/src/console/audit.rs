@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairn_logging::{AuditLog, RequestRecord};
+use cairn_request_log::{AuditLog, RequestRecord};
 use cairn_runtime::{SharedClock, SystemClock};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, Request, StatusCode, header};

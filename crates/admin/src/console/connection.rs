@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_logging::AuditLog;
+use cairn_request_log::AuditLog;
 use cairn_runtime::Tasks;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::Full;

@@ -1,7 +1,7 @@
 //! Admin calls of the web pages, within the process.
 
 use bytes::Bytes;
-use cairn_logging::{AuditLog, RequestRecord};
+use cairn_request_log::{AuditLog, RequestRecord};
 use http::{Method, StatusCode};
 
 use super::audit::AuditedCall;

@@ -1,7 +1,7 @@
 //! Decides from the key ids of all processes which master key is used for what. Does no I/O.
 
 use cairn_client::reports::{ListedProcess, ProcessList, Role};
-use cairn_kms::KeyId;
+use cairn_crypto::KeyId;
 
 use super::SecretCounts;
 use crate::status::{MasterKeyState, MasterKeyStatus};

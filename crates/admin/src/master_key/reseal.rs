@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cairn_client::{Accounts, IdentityCache};
 use cairn_keys::ClusterKeys;
-use cairn_kms::package::sealed_under;
-use cairn_kms::{KeyRing, MasterKey, Purpose};
+use cairn_crypto::package::sealed_under;
+use cairn_crypto::{KeyRing, MasterKey, Purpose};
 use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
 use cairn_types::namespace::{AccountMutation, ResealedKey};
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use cairn_client::Identities;
 use cairn_keys::IDENTITY_KEY;
-use cairn_kms::{KeyId, KeyRing};
+use cairn_crypto::{KeyId, KeyRing};
 use cairn_types::encryption::ClusterKey;
 
 use super::{access_keys, master_keys_in_use, master_keys_of};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_iam::policy::Policy;
-use cairn_iam::{Arn, ArnKind};
+use cairn_policy::policy::Policy;
+use cairn_policy::{Arn, ArnKind};
 use cairn_identity::Directory;
 use cairn_types::account::{Account, CanonicalId};
 

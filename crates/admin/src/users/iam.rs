@@ -1,6 +1,6 @@
 //! Changes of the users that the IAM API has created. Results name such a user by its ARN.
 
-use cairn_iam::{CanonicalId, SecretKey};
+use cairn_policy::{CanonicalId, SecretKey};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, IdentityError, KeyPair, Transaction, User, UserKind,
 };

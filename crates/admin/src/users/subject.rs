@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use cairn_iam::AccountNumber;
-use cairn_iam::user_names::split_tenant;
+use cairn_policy::AccountNumber;
+use cairn_policy::user_names::split_tenant;
 use cairn_identity::Directory;
 use cairn_runtime::random;
 use cairn_types::account::{Account, AccountEntry, CanonicalId};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_compute::{DecodeError, Encoding, Output, Partial, Reduction};
-use cairn_kms::DataKey;
-use cairn_kms::body::PackageRun;
+use cairn_crypto::DataKey;
+use cairn_crypto::body::PackageRun;
 use cairn_rpc::compute::PIECES_MAX;
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::compute_client::ComputeClient;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_gateway::BucketRights;
-use cairn_iam::{Identity, Subject};
+use cairn_policy::{Identity, Subject};
 use cairn_identity::Directory;
 use cairn_runtime::timer_now;
 use cairn_types::name::BucketName;

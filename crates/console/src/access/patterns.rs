@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_iam::Identity;
+use cairn_policy::Identity;
 use cairn_types::name::BucketName;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! The bucket policy as a setting.
 
 use cairn_gateway::BucketRights;
-use cairn_iam::policy::{Attachment, Policy};
+use cairn_policy::policy::{Attachment, Policy};
 use cairn_s3::operations::Operation;
 use cairn_types::name::BucketName;
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! Users and roles of the directory, and the person's right to see their names.
 
-use cairn_iam::user_names::split_tenant;
-use cairn_iam::{Identity, Resource};
+use cairn_policy::user_names::split_tenant;
+use cairn_policy::{Identity, Resource};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, Entity, Group, ManagedPolicy, Role, User, UserKind,
 };

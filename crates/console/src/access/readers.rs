@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use askama::Template;
 use cairn_gateway::BucketRights;
-use cairn_iam::authorization::{AllowReason, Decision};
-use cairn_iam::context::Context as Conditions;
-use cairn_iam::{Action, Identity};
+use cairn_policy::authorization::{AllowReason, Decision};
+use cairn_policy::context::Context as Conditions;
+use cairn_policy::{Action, Identity};
 use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_runtime::timer_now;
 use cairn_types::name::ObjectKey;

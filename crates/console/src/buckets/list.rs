@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use askama::Template;
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 use cairn_s3::list_token;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;

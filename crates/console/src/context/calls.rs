@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cairn_admin::console::LocalCall;
 use cairn_gateway::{CallError, ORIGIN_PARAMETER};
 use cairn_identity_api::Service;
-use cairn_logging::RequestRecord;
+use cairn_request_log::RequestRecord;
 use http::{Method, Request};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

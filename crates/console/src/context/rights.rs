@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use cairn_gateway::BucketRights;
-use cairn_iam::context::Context as Conditions;
-use cairn_iam::{Action, Resource};
+use cairn_policy::context::Context as Conditions;
+use cairn_policy::{Action, Resource};
 use cairn_types::name::BucketName;
 use tokio::sync::OnceCell;
 

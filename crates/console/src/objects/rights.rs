@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_gateway::BucketRights;
-use cairn_iam::context::Context as Conditions;
-use cairn_iam::{Action, Identity, Resource};
+use cairn_policy::context::Context as Conditions;
+use cairn_policy::{Action, Identity, Resource};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::Counters;
 use cairn_types::version::Versioning;

@@ -1,7 +1,7 @@
 //! Editor for managed, inline and trust policies. A change is saved only after a review of its meaning.
 
 use askama::Template;
-use cairn_iam::policy::{self, Attachment, Policy};
+use cairn_policy::policy::{self, Attachment, Policy};
 use serde_json::json;
 
 use super::call::Call;

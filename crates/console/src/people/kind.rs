@@ -1,6 +1,6 @@
 //! Kinds of entities in IAM, and references to entities.
 
-use cairn_iam::{Arn, ArnKind};
+use cairn_policy::{Arn, ArnKind};
 
 use super::call::Call;
 use crate::{Context, Link, PageError, Xml, text};

@@ -1,6 +1,6 @@
 //! Policies, groups and members of an identity. All are lists to which a form adds, and from which buttons remove.
 
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 
 use super::call::Call;
 use super::kind::{Entity, Kind, action};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_s3::auth::{Purpose, sign_request};
 use cairn_s3::date::format_iso8601_seconds;
 use cairn_types::time::Timestamp;

@@ -1,7 +1,7 @@
 //! Reads, checks and saves the document of a setting, with the rights of the person.
 
 use cairn_gateway::SettingMode;
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 use cairn_s3::operations::Operation;
 use cairn_s3::xml::lifecycle::MINIMUM_SIZE_HEADER;
 use cairn_types::id::Epoch;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_federation::{Attempt, CodeFlow, CodeFlowError, Ldap, TokenError, WebIdentity};
-use cairn_iam::Arn;
+use cairn_policy::Arn;
 use cairn_identity::Role;
 use cairn_types::time::Timestamp;
 use http::StatusCode;

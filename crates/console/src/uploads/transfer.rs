@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 use http::Method;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Page of the multipart uploads that are neither completed nor aborted.
 
 use askama::Template;
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::time::Timestamp;
 use futures::future::try_join_all;

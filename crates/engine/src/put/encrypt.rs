@@ -1,7 +1,7 @@
 //! Encryption of inline bodies, and of blobs one stripe at a time.
 
 use bytes::Bytes;
-use cairn_kms::body::{BodyKey, Encryptor, PackageId};
+use cairn_crypto::body::{BodyKey, Encryptor, PackageId};
 use cairn_types::encryption::{PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 
 /// Encrypts the stripes of one attempt to write a blob, in order.

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use cairn_kms::DataKey;
-use cairn_kms::body::{BodyKey, Decryptor, Encryptor, PackageId, PackageRun};
+use cairn_crypto::DataKey;
+use cairn_crypto::body::{BodyKey, Decryptor, Encryptor, PackageId, PackageRun};
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::timer_now;
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};

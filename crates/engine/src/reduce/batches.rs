@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_client::shards::{CellRange, ShardAddress};
 use cairn_erasure::{CellSlice, FRAME_LEN};
-use cairn_kms::body::PackageRun;
+use cairn_crypto::body::PackageRun;
 
 use crate::engine::SharedEngine;
 use crate::get::blob::{BlobLocation, BlobRead, ReadSize};

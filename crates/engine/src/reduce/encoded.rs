@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_client::shards::{CellRange, Decoding, ShardAddress};
 use cairn_client::{Decoder, ShardClient, ShardError};
 use cairn_compute::{DecodeError, Output};
-use cairn_kms::body::PackageRun;
+use cairn_crypto::body::PackageRun;
 use cairn_types::id::{DiskId, NodeId};
 use futures::future::Either;
 use tokio::sync::mpsc;

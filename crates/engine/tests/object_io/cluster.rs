@@ -11,7 +11,7 @@ use cairn_engine::{
     BodyLength, Config, CopyFrom, DeclaredChecksums, Dependencies, Download, Engine,
     ObjectMetadata, ReadError, Source, StageError, StageOptions, Target, stored_bodies,
 };
-use cairn_kms::DataKey;
+use cairn_crypto::DataKey;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_compute::{DecodingReducer, Reducer, Reduction};
-use cairn_kms::DataKey;
-use cairn_kms::body::{BodyKey, Decryptor, PackageId, PackageRun};
+use cairn_crypto::DataKey;
+use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::compute_server::Compute;
 use cairn_rpc::proto::storage::decoded_cells::Outcome;

@@ -2,7 +2,7 @@
 
 use cairn_client::MutateError;
 use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, StageError, StageOptions};
-use cairn_kms::DataKey;
+use cairn_crypto::DataKey;
 use cairn_types::encryption::{
     EncryptionMode, KmsParameters, PACKAGE_PLAIN_LEN as PACKAGE, encrypted_len,
 };

@@ -1,7 +1,7 @@
 //! IAM actions that a request needs permission for.
 
-use cairn_iam::Action;
-use cairn_iam::authorization::AllowReason;
+use cairn_policy::Action;
+use cairn_policy::authorization::AllowReason;
 use cairn_s3::operations::Operation;
 use cairn_s3::replication::is_replica_request;
 use http::HeaderMap;

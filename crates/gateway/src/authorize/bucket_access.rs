@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use cairn_engine::Engine;
-use cairn_iam::authorization::{AllowReason, Decision, DenyReason, Request as IamRequest, decide};
-use cairn_iam::context::Context;
-use cairn_iam::{Action, CanonicalId};
+use cairn_policy::authorization::{AllowReason, Decision, DenyReason, Request as IamRequest, decide};
+use cairn_policy::context::Context;
+use cairn_policy::{Action, CanonicalId};
 use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_s3::code::Code;
 use cairn_s3::input::{UploadInput, bypasses_governance};
@@ -608,7 +608,7 @@ impl std::fmt::Debug for BucketAccess {
 mod tests {
     use std::time::Duration;
 
-    use cairn_iam::ownership::Ownership;
+    use cairn_policy::ownership::Ownership;
     use cairn_runtime::{ManualClock, SharedClock};
     use cairn_types::id::{BucketId, Epoch};
     use cairn_types::name::BucketName;
@@ -651,7 +651,7 @@ mod tests {
         let settings = BucketSettings::from(InitialSettings::default());
         let rules = BucketRules::parse(
             &entry,
-            cairn_iam::AccountNumber::default(),
+            cairn_policy::AccountNumber::default(),
             settings,
             Ownership::ObjectWriter,
         )

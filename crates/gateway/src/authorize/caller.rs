@@ -4,14 +4,14 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
-use cairn_iam::acl::CannedAcl;
-use cairn_iam::authorization::{
+use cairn_policy::acl::CannedAcl;
+use cairn_policy::authorization::{
     Decision, Request as IamRequest, decide, decide_action, disclose_action,
 };
-use cairn_iam::context::Context;
-use cairn_iam::policy::Policy;
-use cairn_iam::requester::Requester;
-use cairn_iam::{Action, CanonicalId, Identity, Resource};
+use cairn_policy::context::Context;
+use cairn_policy::policy::Policy;
+use cairn_policy::requester::Requester;
+use cairn_policy::{Action, CanonicalId, Identity, Resource};
 use cairn_s3::auth::Verified;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use cairn_iam::context::{Context, Value};
+use cairn_policy::context::{Context, Value};
 use cairn_s3::auth::SignatureMethod;
 use cairn_s3::date::{parse_amz_date, parse_iso8601};
 use cairn_s3::operations::Operation;

@@ -1,7 +1,7 @@
 //! Errors for denied requests.
 
-use cairn_iam::authorization::{Decision, DenyReason, Request as IamRequest, decide, disclose};
-use cairn_iam::{Identity, Subject};
+use cairn_policy::authorization::{Decision, DenyReason, Request as IamRequest, decide, disclose};
+use cairn_policy::{Identity, Subject};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use http::HeaderValue;

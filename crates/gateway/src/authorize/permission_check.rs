@@ -1,10 +1,10 @@
 //! Input of a permission decision: the action, and the object that it concerns.
 
-use cairn_iam::acl::Acl;
-use cairn_iam::authorization::{ObjectFacts, Request as IamRequest};
-use cairn_iam::context::Context;
-use cairn_iam::requester::Requester;
-use cairn_iam::{Action, CanonicalId, Resource};
+use cairn_policy::acl::Acl;
+use cairn_policy::authorization::{ObjectFacts, Request as IamRequest};
+use cairn_policy::context::Context;
+use cairn_policy::requester::Requester;
+use cairn_policy::{Action, CanonicalId, Resource};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::object::ObjectVersion;
 use cairn_types::version::NamedVersion;

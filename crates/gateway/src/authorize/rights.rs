@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use cairn_iam::authorization::{BucketFacts, Decision, decide};
-use cairn_iam::context::{Context, Value};
-use cairn_iam::policy::Policy;
-use cairn_iam::requester::Requester;
-use cairn_iam::{Action, Identity, Resource};
+use cairn_policy::authorization::{BucketFacts, Decision, decide};
+use cairn_policy::context::{Context, Value};
+use cairn_policy::policy::Policy;
+use cairn_policy::requester::Requester;
+use cairn_policy::{Action, Identity, Resource};
 use cairn_s3::auth::{SignatureLocation, SignatureVersion};
 use cairn_s3::operations::Operation;
 use cairn_types::name::{BucketName, ObjectKey};

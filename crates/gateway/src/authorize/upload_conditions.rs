@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use cairn_engine::Engine;
-use cairn_iam::context::Context;
+use cairn_policy::context::Context;
 use cairn_s3::code::Code;
 use cairn_s3::encryption::{AES256, AWS_KMS};
 use cairn_s3::input::UploadInput;

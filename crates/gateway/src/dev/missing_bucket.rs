@@ -1,9 +1,9 @@
 //! Automatic creation of a missing bucket when a signed request first uses it.
 
 use cairn_client::{MutateError, QueryError};
-use cairn_iam::Resource;
-use cairn_iam::context::Context;
-use cairn_iam::user_names::split_tenant;
+use cairn_policy::Resource;
+use cairn_policy::context::Context;
+use cairn_policy::user_names::split_tenant;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;
 use cairn_types::namespace::Refusal;

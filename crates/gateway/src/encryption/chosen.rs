@@ -6,7 +6,7 @@
 
 use cairn_engine::{StageOptions, StagedBody};
 use cairn_keys::Keys;
-use cairn_kms::DataKey;
+use cairn_crypto::DataKey;
 use cairn_s3::encryption::{BucketEncryption, RequestedEncryption, set_encryption_context};
 use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::storage_class::StorageClass;

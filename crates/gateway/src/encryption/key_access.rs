@@ -2,7 +2,7 @@
 //!
 //! Source: AWS, "Using server-side encryption with AWS KMS keys (SSE-KMS)", section "Permissions".
 
-use cairn_iam::Action;
+use cairn_policy::Action;
 use cairn_keys::{DEFAULT_KEY, Keys, key_name};
 use cairn_types::encryption::EncryptionMode;
 

@@ -1,6 +1,6 @@
 //! `GetBucketAcl` and `PutBucketAcl`.
 
-use cairn_iam::acl::Acl;
+use cairn_policy::acl::Acl;
 use cairn_s3::input::PutBucketAclInput;
 use cairn_s3::output::{bucket_configured, setting};
 use cairn_s3::xml::access_control::parse_access_control;

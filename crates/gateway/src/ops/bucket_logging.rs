@@ -1,7 +1,7 @@
 //! `GetBucketLogging`, `PutBucketLogging`, and Ceph's `PostBucketLogging`, which closes the log.
 
-use cairn_iam::user_names::split_tenant;
-use cairn_logging::{DeliveryError, LogRules, LogSource};
+use cairn_policy::user_names::split_tenant;
+use cairn_request_log::{DeliveryError, LogRules, LogSource};
 use cairn_s3::code::Code;
 use cairn_s3::date::format_http_date;
 use cairn_s3::dialect::Dialect;

@@ -1,7 +1,7 @@
 //! `GetBucketPolicy`, `PutBucketPolicy`, `DeleteBucketPolicy` and `GetBucketPolicyStatus`.
 
 use bytes::Bytes;
-use cairn_iam::policy::{Attachment, Policy, PolicyError};
+use cairn_policy::policy::{Attachment, Policy, PolicyError};
 use cairn_identity::Directory;
 use cairn_runtime::text;
 use cairn_s3::code::Code;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_iam::{Action, Subject};
+use cairn_policy::{Action, Subject};
 use cairn_replication::Destination;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cairn_client::Indexed;
 use cairn_engine::{CopyFrom, CopySource as CopyBytes, ReadError};
-use cairn_iam::Action;
+use cairn_policy::Action;
 use cairn_s3::code::Code;
 use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::error::S3Error;

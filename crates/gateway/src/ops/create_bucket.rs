@@ -1,9 +1,9 @@
 //! `CreateBucket`.
 
 use cairn_client::MutateError;
-use cairn_iam::acl::{Acl, CannedAcl};
-use cairn_iam::ownership::Ownership;
-use cairn_iam::public_access::PublicAccessBlock;
+use cairn_policy::acl::{Acl, CannedAcl};
+use cairn_policy::ownership::Ownership;
+use cairn_policy::public_access::PublicAccessBlock;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::BucketRecreation;
 use cairn_s3::error::S3Error;

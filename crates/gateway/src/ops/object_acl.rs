@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_engine::Engine;
-use cairn_iam::acl::Acl;
+use cairn_policy::acl::Acl;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{ObjectInput, PutObjectAclInput};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_iam::{Identity, Subject};
-use cairn_logging::{FailureCause, LoggedBucket, RequestRecord};
+use cairn_policy::{Identity, Subject};
+use cairn_request_log::{FailureCause, LoggedBucket, RequestRecord};
 use cairn_runtime::Clock;
 use cairn_s3::code::Code;
 use cairn_s3::route::RequestTarget;

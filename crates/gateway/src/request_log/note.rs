@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_identity_api::{ApiAction, Params, QueryError};
-use cairn_logging::{FailureCause, ObjectRecord};
+use cairn_request_log::{FailureCause, ObjectRecord};
 use cairn_s3::auth::Verified;
 use cairn_s3::input::CopySource;
 use cairn_s3::output::DeletedEntry;

@@ -2,9 +2,9 @@
 //!
 //! Source: AWS, "Actions, resources, and condition keys for AWS Identity and Access Management".
 
-use cairn_iam::Action;
-use cairn_iam::authorization::{Decision, DenyReason, decide_action, disclose_action};
-use cairn_iam::context::Context;
+use cairn_policy::Action;
+use cairn_policy::authorization::{Decision, DenyReason, decide_action, disclose_action};
+use cairn_policy::context::Context;
 use cairn_identity::{Directory, ManagedPolicy, Tag};
 
 use super::scope::Scope;

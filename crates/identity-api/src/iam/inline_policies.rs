@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cairn_iam::ArnKind;
-use cairn_iam::policy::Attachment;
+use cairn_policy::ArnKind;
+use cairn_policy::policy::Attachment;
 use cairn_identity::{ManagedPolicy, PolicyHolder, Transaction};
 use cairn_s3::xml::writer::XmlWriter;
 

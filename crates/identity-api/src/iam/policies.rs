@@ -1,6 +1,6 @@
 //! Actions on managed policies and their versions.
 
-use cairn_iam::policy::Attachment;
+use cairn_policy::policy::Attachment;
 use cairn_identity::{AWS_ACCOUNT, ManagedPolicy, PolicyVersion, Transaction};
 use cairn_s3::xml::writer::XmlWriter;
 

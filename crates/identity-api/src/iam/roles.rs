@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use cairn_iam::policy::Attachment;
+use cairn_policy::policy::Attachment;
 use cairn_identity::{Role, Transaction, Trust};
 use cairn_s3::xml::writer::XmlWriter;
 

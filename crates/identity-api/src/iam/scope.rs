@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use cairn_iam::context::Context;
-use cairn_iam::policy::Attachment;
-use cairn_iam::{Arn, Identity};
+use cairn_policy::context::Context;
+use cairn_policy::policy::Attachment;
+use cairn_policy::{Arn, Identity};
 use cairn_identity::{AWS_ACCOUNT, Directory, IamRecord, IdentityService, Signer};
 use cairn_s3::dialect::Dialect;
 

@@ -1,8 +1,8 @@
 //! Decisions about requests that are not made.
 
-use cairn_iam::authorization::{Decision, decide_action};
-use cairn_iam::context::Context;
-use cairn_iam::{Action, Identity};
+use cairn_policy::authorization::{Decision, decide_action};
+use cairn_policy::context::Context;
+use cairn_policy::{Action, Identity};
 use cairn_identity::{Directory, Role, Topic, User};
 use cairn_s3::xml::writer::XmlWriter;
 

@@ -1,6 +1,6 @@
 //! Table of the IAM actions.
 
-use cairn_iam::Action;
+use cairn_policy::Action;
 use cairn_identity::{Group, ManagedPolicy, OidcProvider, Role, User};
 
 use super::Handler::{Read, Write};

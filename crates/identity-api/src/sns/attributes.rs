@@ -1,6 +1,6 @@
 //! Attributes of topics.
 
-use cairn_iam::policy::Attachment;
+use cairn_policy::policy::Attachment;
 use cairn_identity::{IdentityService, PushEndpoint, Topic};
 use cairn_s3::xml::writer::XmlWriter;
 use http::Uri;

@@ -1,7 +1,7 @@
 //! `AssumeRole`: a session of a role, for the holder of an access key or of another session.
 
-use cairn_iam::Subject;
-use cairn_iam::authorization::TrustCaller;
+use cairn_policy::Subject;
+use cairn_policy::authorization::TrustCaller;
 use cairn_identity::SessionSource;
 
 use super::issue;

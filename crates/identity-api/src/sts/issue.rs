@@ -1,6 +1,6 @@
 //! Last step of each action: the credentials of an authorized session, and their XML.
 
-use cairn_iam::SessionKind;
+use cairn_policy::SessionKind;
 use cairn_identity::{Directory, IssuedSession, Role, SessionSource, SessionSubject};
 use cairn_s3::date::format_iso8601_seconds;
 

@@ -3,9 +3,9 @@
 use std::net::Ipv4Addr;
 
 use cairn_federation::{LDAP_PROVIDER, LoginError};
-use cairn_iam::authorization::TrustCaller;
-use cairn_iam::context::Value;
-use cairn_iam::{Provider, WebIdentity};
+use cairn_policy::authorization::TrustCaller;
+use cairn_policy::context::Value;
+use cairn_policy::{Provider, WebIdentity};
 use cairn_identity::{Directory, FederatedOrigin, Role, SessionSource, Signer, Tag};
 use cairn_runtime::Secret;
 

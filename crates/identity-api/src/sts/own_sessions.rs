@@ -1,8 +1,8 @@
 //! Sessions with the caller's own permissions, or fewer. They need a long-term key, so that no session can
 //! prolong itself or drop its policy.
 
-use cairn_iam::authorization::{Decision, DenyReason, decide_action, disclose_action};
-use cairn_iam::{Arn, ArnKind};
+use cairn_policy::authorization::{Decision, DenyReason, decide_action, disclose_action};
+use cairn_policy::{Arn, ArnKind};
 use cairn_identity::{SessionSource, SessionSubject};
 
 use super::issue;

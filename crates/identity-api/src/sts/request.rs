@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_iam::Action;
-use cairn_iam::context::{Context, Value};
-use cairn_iam::policy::Attachment;
+use cairn_policy::Action;
+use cairn_policy::context::{Context, Value};
+use cairn_policy::policy::Attachment;
 use cairn_identity::{AWS_ACCOUNT, Directory, ManagedPolicy, SessionDetails, Tag};
 
 use super::{SET_SOURCE_IDENTITY, TAG_SESSION};
@@ -197,7 +197,7 @@ impl<'a> SessionRequest<'a> {
     fn read_policies(&mut self, params: &'a Params) -> Result<(), QueryError> {
         if let Some(text) = params.optional("Policy", Rule::DOCUMENT)? {
             // The length comes first, because unauthenticated clients can send a policy.
-            self.details.policy = Some(cairn_iam::policy::compact(text));
+            self.details.policy = Some(cairn_policy::policy::compact(text));
         }
         for member in params.members("PolicyArns", POLICY_ARNS_MAX)? {
             self.policy_arns

@@ -1,8 +1,8 @@
 //! Admission of a caller to a role.
 
-use cairn_iam::authorization::{Decision, TrustCaller, TrustRequest, decide_trust};
-use cairn_iam::context::Context;
-use cairn_iam::{Action, Arn, ArnKind};
+use cairn_policy::authorization::{Decision, TrustCaller, TrustRequest, decide_trust};
+use cairn_policy::context::Context;
+use cairn_policy::{Action, Arn, ArnKind};
 use cairn_identity::{Directory, IdentityError, Role, Tag};
 
 use super::request::SessionRequest;

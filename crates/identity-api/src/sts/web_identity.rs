@@ -1,8 +1,8 @@
 //! `AssumeRoleWithWebIdentity`: a session of a role, for the holder of an OIDC provider's token.
 
 use cairn_federation::{Provider, TokenError, WebIdentity, WebToken};
-use cairn_iam::authorization::TrustCaller;
-use cairn_iam::{Arn, ArnKind, Convention};
+use cairn_policy::authorization::TrustCaller;
+use cairn_policy::{Arn, ArnKind, Convention};
 use cairn_identity::{Directory, FederatedOrigin, OidcProvider, SessionSource, Tag};
 
 use super::issue;
@@ -45,8 +45,8 @@ pub(super) async fn run(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, Que
         QueryError::new(ErrorCode::InvalidIdentityToken, message)
     })?;
     let mut claims = condition_values(&verified, api.dialect.convention());
-    let user = cairn_iam::WebIdentity {
-        provider: cairn_iam::Provider::Oidc(Arn::new(&account, ArnKind::OidcProvider, "/", name)),
+    let user = cairn_policy::WebIdentity {
+        provider: cairn_policy::Provider::Oidc(Arn::new(&account, ArnKind::OidcProvider, "/", name)),
         claims: Tag::pairs(&claims),
     };
     let role = Applicant::new(TrustCaller::Web(&user), call, &request).admit(&directory, arn)?;

@@ -1,7 +1,7 @@
 //! ARNs of records, and records by ARN.
 
-use cairn_iam::user_names::UserNames;
-use cairn_iam::{AccountNumber, Arn, ArnKind, Convention};
+use cairn_policy::user_names::UserNames;
+use cairn_policy::{AccountNumber, Arn, ArnKind, Convention};
 use cairn_types::account::CanonicalId;
 
 use super::{AWS_ACCOUNT, DEFAULT_ACCOUNT, Directory};

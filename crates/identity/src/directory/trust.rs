@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use cairn_iam::Arn;
-use cairn_iam::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
+use cairn_policy::Arn;
+use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
 
 use super::Directory;
 use crate::{IdentityError, Role, Trust, User};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cairn_iam::ArnKind;
+use cairn_policy::ArnKind;
 use cairn_types::account::CanonicalId;
 use cairn_types::namespace::identity::RecordKey;
 use prost::Message;

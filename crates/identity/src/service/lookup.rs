@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_iam::{Credential, Identity, SecretKey};
+use cairn_policy::{Credential, Identity, SecretKey};
 
 use super::signer::{Basis, OpenedToken};
 use super::{IdentityService, Signer, origin};

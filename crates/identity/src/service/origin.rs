@@ -1,6 +1,6 @@
 //! Revocation: a credential works only while everything that it has come from exists and is active.
 
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use sha2::{Digest, Sha256};
 
 use super::IdentityService;

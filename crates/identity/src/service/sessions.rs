@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_iam::Identity;
+use cairn_policy::Identity;
 use cairn_runtime::{Secret, millis};
 use cairn_types::time::Timestamp;
 

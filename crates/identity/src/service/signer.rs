@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use cairn_iam::Credential;
+use cairn_policy::Credential;
 use cairn_types::time::Timestamp;
 
 use crate::resolve::Dependency;

@@ -7,15 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_catalog::APPLY_VERSION;
 use cairn_client::{Accounts, MetaClient};
-use cairn_iam::authorization::decide_action;
-use cairn_iam::context::Context;
-use cairn_iam::{Action, CanonicalId, Credential, Identity, SecretKey};
+use cairn_policy::authorization::decide_action;
+use cairn_policy::context::Context;
+use cairn_policy::{Action, CanonicalId, Credential, Identity, SecretKey};
 use cairn_identity::{
     DEFAULT_ACCOUNT, IdentityConfig, IdentityError, IdentityService, KeyPair, Limits, PolicyHolder,
     Record, Signer, Transaction, User,
 };
 use cairn_keys::{Keys, KeysConfig, MasterKeys};
-use cairn_kms::{KeyRing, MasterKey};
+use cairn_crypto::{KeyRing, MasterKey};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
@@ -166,7 +166,7 @@ impl Cluster {
     /// Adds a key whose secret is `secret of ID`.
     pub(crate) async fn add_key(&self, user: &User, id: &str) -> Result<(), IdentityError> {
         let pair = KeyPair {
-            id: cairn_iam::AccessKey::parse(id).unwrap(),
+            id: cairn_policy::AccessKey::parse(id).unwrap(),
             secret: SecretKey::new(&format!("secret of {id}")),
         };
         self.service

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_client::SealedKeys;
-use cairn_iam::{CanonicalId, SessionKind};
+use cairn_policy::{CanonicalId, SessionKind};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Group, ManagedPolicy, OidcProvider, Role, SessionDetails, Tag, User,
 };

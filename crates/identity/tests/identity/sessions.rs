@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_identity::{
     FederatedOrigin, IdentityError, IdentityService, IssuedSession, LookupError, OidcProvider,
     Role, SessionDetails, SessionSource, SessionSubject, Signer, User,

@@ -2,7 +2,7 @@
 //!
 //! A failure with a cached key is never final: the key may have been enabled, rotated or sealed again since.
 
-use cairn_kms::WrappingKey;
+use cairn_crypto::WrappingKey;
 use cairn_types::encryption::ClusterKey;
 use futures::future::BoxFuture;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_runtime::{SystemClock, Tasks};
 use http::request::Parts;
 use http::{Request, Response};

@@ -5,7 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cairn_iam::Credential;
+use cairn_policy::Credential;
 use subtle::ConstantTimeEq;
 
 use super::claim::{self, ClaimLocation, ClaimV4, parse_credential, parse_signature};

@@ -1,6 +1,6 @@
 //! Request signing for Cairn's own clients.
 
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_types::time::Timestamp;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, header};
@@ -78,7 +78,7 @@ pub fn sign_request(
 mod tests {
     use std::sync::Arc;
 
-    use cairn_iam::{CanonicalId, Credential, Identity};
+    use cairn_policy::{CanonicalId, Credential, Identity};
 
     use super::*;
     use crate::auth::Authenticator;

@@ -2,7 +2,7 @@ use std::fmt::Write;
 
 use super::*;
 use crate::date;
-use cairn_iam::{CanonicalId, SecretKey};
+use cairn_policy::{CanonicalId, SecretKey};
 use http::header;
 use proptest::prelude::{any, prop, proptest};
 use sha2::{Digest, Sha256};

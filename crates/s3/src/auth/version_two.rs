@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_types::time::Timestamp;
 use hmac::{Hmac, KeyInit, Mac};
 use http::header;

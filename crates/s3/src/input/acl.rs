@@ -1,6 +1,6 @@
 //! ACLs in requests: `x-amz-acl`, `x-amz-grant-*` headers or an XML document.
 
-use cairn_iam::acl::{Acl, CannedAcl, Grant, Grantee, Group, Permission};
+use cairn_policy::acl::{Acl, CannedAcl, Grant, Grantee, Group, Permission};
 use cairn_types::account::CanonicalId;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::version::NamedVersion;

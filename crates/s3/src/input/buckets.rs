@@ -1,6 +1,6 @@
 //! `ListBuckets` and `CreateBucket`.
 
-use cairn_iam::ownership::Ownership;
+use cairn_policy::ownership::Ownership;
 use cairn_types::name::BucketName;
 use cairn_types::tag::Tags;
 

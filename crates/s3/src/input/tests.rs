@@ -11,7 +11,7 @@ use crate::route::{Addressing, Route};
 use crate::xml::complete_upload::parse_complete;
 use crate::xml::create_bucket::{BucketConfiguration, parse_create_bucket};
 use crate::xml::delete_objects::parse_delete;
-use cairn_iam::{AccessKey, CanonicalId, Identity};
+use cairn_policy::{AccessKey, CanonicalId, Identity};
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind};
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, UploadId, VersionId};

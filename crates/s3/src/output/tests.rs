@@ -245,7 +245,7 @@ fn list_uploads_response_matches_s3() {
         owners: owners(),
         uploads: &[ListedUpload {
             owner: None,
-            initiator: Some(cairn_iam::CanonicalId::parse("other").unwrap()),
+            initiator: Some(cairn_policy::CanonicalId::parse("other").unwrap()),
             key: key("k"),
             upload: id,
             initiated: TIME,
@@ -458,12 +458,12 @@ fn read(object: &ObjectVersion, query: &str, headers: &[(&str, &str)]) -> Respon
         request = request.header(*name, *value);
     }
     let parts = request.body(()).unwrap().into_parts().0;
-    let identity = cairn_iam::Identity::standalone(
-        cairn_iam::CanonicalId::parse(&"a".repeat(64)).unwrap(),
+    let identity = cairn_policy::Identity::standalone(
+        cairn_policy::CanonicalId::parse(&"a".repeat(64)).unwrap(),
         "",
         "tester",
     );
-    let access_key = cairn_iam::AccessKey::parse("key").unwrap();
+    let access_key = cairn_policy::AccessKey::parse("key").unwrap();
     let caller = Caller::Signed(access_key, identity.into());
     let request = Request {
         parts: &parts,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cairn_iam::acl::{Acl, Grant, Grantee, Group, Permission};
+use cairn_policy::acl::{Acl, Grant, Grantee, Group, Permission};
 use cairn_types::account::CanonicalId;
 
 use crate::code::Code;
@@ -161,7 +161,7 @@ fn read_grantee(grantee: &Element) -> Result<NamedGrantee, Malformed> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cairn_iam::acl::Grant;
+    use cairn_policy::acl::Grant;
 
     const XSI: &str = "xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\"";
 

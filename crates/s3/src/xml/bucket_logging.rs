@@ -1,6 +1,6 @@
 //! `BucketLoggingStatus` document, with Ceph's elements for the roll time and the journal.
 
-use cairn_iam::acl::Acl;
+use cairn_policy::acl::Acl;
 use cairn_types::name::BucketName;
 
 use crate::code::Code;

@@ -1,6 +1,6 @@
 //! `OwnershipControls`.
 
-use cairn_iam::ownership::Ownership;
+use cairn_policy::ownership::Ownership;
 
 use crate::code::Code;
 use crate::error::S3Error;

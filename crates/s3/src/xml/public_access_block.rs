@@ -1,6 +1,6 @@
 //! `PublicAccessBlockConfiguration`.
 
-use cairn_iam::public_access::PublicAccessBlock;
+use cairn_policy::public_access::PublicAccessBlock;
 
 use crate::code::Code;
 use crate::error::S3Error;

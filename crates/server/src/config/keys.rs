@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use cairn_iam::AccessKey;
+use cairn_policy::AccessKey;
 use cairn_runtime::{Secret, text};
 
 use super::aliases::KeyNames;

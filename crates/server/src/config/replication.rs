@@ -1,6 +1,6 @@
 //! Settings of the servers to which buckets may be replicated: the sections `[replication.remotes.NAME]`.
 
-use cairn_iam::CanonicalId;
+use cairn_policy::CanonicalId;
 
 use super::named::Family;
 use super::{Config, ConfigError, RemoteBucket, values};

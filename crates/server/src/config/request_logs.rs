@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_logging::AccessLogConfig;
+use cairn_request_log::AccessLogConfig;
 use serde::{Deserialize, Serialize};
 
 use super::{Config, Period};

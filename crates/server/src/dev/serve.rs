@@ -12,7 +12,7 @@ use cairn_federation::Federation;
 use cairn_gateway::faults::Faults;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener};
 use cairn_gateway::{DevOptions, Gateway};
-use cairn_logging::AuditLog;
+use cairn_request_log::AuditLog;
 use cairn_runtime::{SystemClock, Tasks};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 

@@ -2,7 +2,7 @@
 
 use cairn_admin::manage::ChangeError;
 use cairn_admin::users::Subject;
-use cairn_iam::{Arn, ArnKind, Identity};
+use cairn_policy::{Arn, ArnKind, Identity};
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService, Role, User};
 
 /// Caller of a described request.

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use cairn_admin::explain::ConditionKeys;
 use cairn_admin::manage::ChangeError;
-use cairn_iam::Action;
-use cairn_iam::context::Context;
+use cairn_policy::Action;
+use cairn_policy::context::Context;
 use cairn_types::time::Timestamp;
 
 use super::{is_of_s3, refused};

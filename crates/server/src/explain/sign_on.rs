@@ -1,7 +1,7 @@
 //! Callers who sign on with a web token or a password.
 
 use cairn_admin::manage::ChangeError;
-use cairn_iam::{Action, Arn, ArnKind, Provider, WebIdentity};
+use cairn_policy::{Action, Arn, ArnKind, Provider, WebIdentity};
 
 use super::refused;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_admin::master_key::{ClusterKeyList, SecretCounts, secret_counts};
 use cairn_client::{Accounts, MetaClient};
-use cairn_kms::{KeyId, KeyRing, MasterKey};
+use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_runtime::{Tasks, error_chain};
 
 use super::{LoadedKeys, read_copies};

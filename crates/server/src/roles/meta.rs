@@ -638,7 +638,7 @@ mod tests {
                     missing_key_files: Vec::new(),
                 },
                 remotes: crate::remotes::Remotes::default(),
-                audit: cairn_logging::AuditLog::default(),
+                audit: cairn_request_log::AuditLog::default(),
                 console: Console::new(context.metrics.clone(), readiness.probe(stop.clone())),
                 context,
                 readiness,

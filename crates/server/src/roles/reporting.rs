@@ -9,7 +9,7 @@ use cairn_admin::Readiness;
 use cairn_admin::master_key::MasterKeys;
 use cairn_client::reports::ProcessReport;
 use cairn_client::{MetaClient, Reports};
-use cairn_kms::{KeyId, KeyRing};
+use cairn_crypto::{KeyId, KeyRing};
 use cairn_runtime::Tasks;
 use cairn_types::namespace::APPLY_VERSION;
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_admin::console::{Authenticate, StopControl, StopState, StopStatus};
-use cairn_iam::{CanonicalId, Credential, Identity};
+use cairn_policy::{CanonicalId, Credential, Identity};
 use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Authenticator, Caller};
 use cairn_s3::query::Query;

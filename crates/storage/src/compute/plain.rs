@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_client::shards::{CellRange, ReducedCells, ShardAddress};
 use cairn_compute::{ReduceError, Reducer, Reduction};
-use cairn_kms::body::{DecryptError, Decryptor};
+use cairn_crypto::body::{DecryptError, Decryptor};
 use cairn_runtime::LowPriorityPool;
 use cairn_types::encryption::PACKAGE_LEN;
 

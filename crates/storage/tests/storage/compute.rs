@@ -9,8 +9,8 @@ use cairn_compute::{
     Compression, DataType, DecodeError, Encoding, Filter, Operation, Reducer, Reduction,
     ReductionSpec,
 };
-use cairn_kms::DataKey;
-use cairn_kms::body::{BodyKey, Encryptor, PackageId, PackageRun};
+use cairn_crypto::DataKey;
+use cairn_crypto::body::{BodyKey, Encryptor, PackageId, PackageRun};
 use cairn_rpc::bytes::from_u128;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{InProcess, Services, in_process};

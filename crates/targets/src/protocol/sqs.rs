@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_iam::SecretKey;
+use cairn_policy::SecretKey;
 use cairn_remote::HttpClient;
 use cairn_remote::xml::elements;
 use cairn_runtime::{SharedClock, random};

@@ -1,7 +1,7 @@
 //! Event notifications.
 
 use cairn_admin::events::{TARGETS_PATH, Target};
-use cairn_iam::Resource;
+use cairn_policy::Resource;
 use cairn_s3::operations::Operation;
 use serde_json::{Value, json};
 

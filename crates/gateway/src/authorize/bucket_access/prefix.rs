@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use cairn_iam::Action;
-use cairn_iam::authorization::Decision;
+use cairn_policy::Action;
+use cairn_policy::authorization::Decision;
 use cairn_types::name::ObjectKey;
 
 use super::BucketAccess;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use cairn_client::Indexed;
 use cairn_engine::Engine;
-use cairn_iam::Action;
-use cairn_iam::authorization::Decision;
-use cairn_iam::context::Context;
+use cairn_policy::Action;
+use cairn_policy::authorization::Decision;
+use cairn_policy::context::Context;
 use cairn_s3::code::Code;
 use cairn_s3::input::UploadInput;
 use cairn_types::name::ObjectKey;

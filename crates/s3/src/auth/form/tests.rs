@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use cairn_iam::{CanonicalId, Identity, SecretKey};
+use cairn_policy::{CanonicalId, Identity, SecretKey};
 
 use super::*;
 use crate::form::PostPolicy;

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use cairn_iam::{CanonicalId, Credential, Identity};
+use cairn_policy::{CanonicalId, Credential, Identity};
 
 use super::*;
 use crate::auth::{Authenticator, Caller, SignatureLocation, SignatureVersion, Verified};

@@ -3,8 +3,8 @@
 use super::*;
 use crate::xml::access_control::{AclDocument, NamedGrant, NamedGrantee};
 use crate::xml::lock::{DefaultRetentionLine, PeriodUnit};
-use cairn_iam::acl::{CannedAcl, Grantee, Group, Permission};
-use cairn_iam::ownership::Ownership;
+use cairn_policy::acl::{CannedAcl, Grantee, Group, Permission};
+use cairn_policy::ownership::Ownership;
 use cairn_types::lock::{LegalHold, Retention, RetentionMode, RetentionPeriod};
 use cairn_types::tag::Tags;
 

@@ -5,13 +5,13 @@
 
 #![cfg(test)]
 
-use cairn_iam::acl::CannedAcl;
-use cairn_iam::authorization::{BucketFacts, Decision, DenyReason, ObjectFacts, Request, decide};
-use cairn_iam::context::Context;
-use cairn_iam::ownership::Ownership;
-use cairn_iam::policy::{Attachment, Policy};
-use cairn_iam::public_access::PublicAccessBlock;
-use cairn_iam::{AccountNumber, Action, CanonicalId, Identity, Resource};
+use cairn_policy::acl::CannedAcl;
+use cairn_policy::authorization::{BucketFacts, Decision, DenyReason, ObjectFacts, Request, decide};
+use cairn_policy::context::Context;
+use cairn_policy::ownership::Ownership;
+use cairn_policy::policy::{Attachment, Policy};
+use cairn_policy::public_access::PublicAccessBlock;
+use cairn_policy::{AccountNumber, Action, CanonicalId, Identity, Resource};
 use cairn_types::name::{BucketName, ObjectKey};
 
 const ACTIONS: [&str; 4] = [

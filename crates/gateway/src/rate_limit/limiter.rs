@@ -39,13 +39,13 @@ const LIMITS_MAX: usize = 10_000;
 
 /// Admits requests within their rates. Clones share everything.
 #[derive(Clone)]
-pub struct RateLimiter {
+pub(crate) struct RateLimiter {
     shared: Arc<SharedLimiter>,
 }
 
 /// Reason why a request is not admitted.
 #[derive(Debug, thiserror::Error)]
-pub enum RateError {
+pub(crate) enum RateError {
     /// No token is left.
     #[error("the limit on requests per second is exceeded")]
     Exceeded,
@@ -77,7 +77,7 @@ struct Tokens {
 
 impl RateLimiter {
     /// Creates a limiter. The rates of accounts apply only after a call of `watch`.
-    pub fn new(meta: MetaClient, metrics: Metrics) -> Self {
+    pub(crate) fn new(meta: MetaClient, metrics: Metrics) -> Self {
         let accounts = OwnerQuotas {
             epoch: Epoch::new(0),
             quotas: BTreeMap::new(),
@@ -92,7 +92,7 @@ impl RateLimiter {
     }
 
     /// Starts the task that follows the quotas of accounts. While it fails, the last known rates apply.
-    pub fn watch(&self, tasks: &Tasks) {
+    pub(crate) fn watch(&self, tasks: &Tasks) {
         let shared = Arc::clone(&self.shared);
         tasks.spawn_essential("watch quotas", async move {
             let quotas = Quotas::new(Buckets::new(shared.meta.clone()));
@@ -106,7 +106,7 @@ impl RateLimiter {
     }
 
     /// Returns the last known quota of an account or a standalone user.
-    pub fn quota_of(&self, owner: &CanonicalId) -> Quota {
+    pub(crate) fn quota_of(&self, owner: &CanonicalId) -> Quota {
         let accounts = self.shared.accounts.load();
         accounts.quotas.get(owner).copied().unwrap_or_default()
     }
@@ -115,7 +115,7 @@ impl RateLimiter {
     ///
     /// # Errors
     /// The request must be rejected.
-    pub async fn charge_account(&self, owner: &CanonicalId) -> Result<(), RateError> {
+    pub(crate) async fn charge_account(&self, owner: &CanonicalId) -> Result<(), RateError> {
         match self.quota_of(owner).requests_per_second {
             Some(rate) => Box::pin(self.shared.charge(Subject::Account(owner.clone()), rate)).await,
             None => Ok(()),
@@ -126,7 +126,7 @@ impl RateLimiter {
     ///
     /// # Errors
     /// The request must be rejected.
-    pub async fn charge_bucket(&self, bucket: BucketId, quota: Quota) -> Result<(), RateError> {
+    pub(crate) async fn charge_bucket(&self, bucket: BucketId, quota: Quota) -> Result<(), RateError> {
         match quota.requests_per_second {
             Some(rate) => Box::pin(self.shared.charge(Subject::Bucket(bucket), rate)).await,
             None => Ok(()),
