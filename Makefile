@@ -93,15 +93,15 @@ model: build ## compare random calls through two gateways of a cluster with a mo
 	$(CARGO) run --release --quiet $$LOCKED -p cairn-model-tests -- --steps $(STEPS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 clients: build ## test common S3 clients, installed from their registries (ARGS=client names)
-	. .ci/environment; tests/clients/run $(ARGS)
+	. .ci/environment; tests/interop/clients/run $(ARGS)
 
 active-storage: $(BUILD_UNLESS_GIVEN) ## run the public suite of the active-storage API (SUITE=its checkout ARGS=--help)
 	$(if $(SUITE),,$(error set SUITE to a checkout of stackhpc/s3-active-storage-compliance-suite))
 	@.ci/setup active-storage
-	. .ci/environment; tests/active-storage/run --suite $(SUITE) $(ARGS)
+	. .ci/environment; tests/interop/active-storage/run --suite $(SUITE) $(ARGS)
 
 testcontainers: $(BUILD_UNLESS_GIVEN) ## test the testcontainers libraries against a server process (ARGS=--help)
-	. .ci/environment; tests/testcontainers/run $(ARGS)
+	. .ci/environment; tests/interop/testcontainers/run $(ARGS)
 
 image: $(BUILD_UNLESS_GIVEN) ## build the container image, without a registry: target/image/cairn.tar.gz
 	@.ci/setup image
@@ -109,8 +109,8 @@ image: $(BUILD_UNLESS_GIVEN) ## build the container image, without a registry: t
 
 image-test: image ## test the image, alone and with the testcontainers libraries
 	@.ci/setup release-test
-	$(AS_ROOT) tests/container/image.py
-	. .ci/environment; $(AS_ROOT) tests/testcontainers/run --image $(ARGS)
+	$(AS_ROOT) tests/deploy/container/image.py
+	. .ci/environment; $(AS_ROOT) tests/interop/testcontainers/run --image $(ARGS)
 
 package: $(BUILD_UNLESS_GIVEN) ## build a Debian package and a tar archive in target/package
 	@.ci/setup release
@@ -118,33 +118,33 @@ package: $(BUILD_UNLESS_GIVEN) ## build a Debian package and a tar archive in ta
 
 package-test: package ## test both in a container; with CARGO_INSTALL=1 also `cargo install --git`, which compiles everything
 	@.ci/setup release-test
-	$(AS_ROOT) tests/container/package.py
-	. .ci/environment; tests/container/cargo_install.py MissingTools $(if $(CARGO_INSTALL),FullBuild)
+	$(AS_ROOT) tests/deploy/container/package.py
+	. .ci/environment; tests/deploy/container/cargo_install.py MissingTools $(if $(CARGO_INSTALL),FullBuild)
 
 helm-test: image ## check the Helm chart, and install it in a Kubernetes cluster on this machine
 	@.ci/setup helm-test
-	$(TEST_AS_ROOT) tests/helm/run
+	$(TEST_AS_ROOT) tests/deploy/helm/run
 
 deploy-test: package image ## run the commands of docs/deploy.md: machines with systemd in containers, and Compose
 	@.ci/setup deploy-test
-	$(TEST_AS_ROOT) tests/machines/run
-	$(TEST_AS_ROOT) tests/compose/run
+	$(TEST_AS_ROOT) tests/deploy/machines/run
+	$(TEST_AS_ROOT) tests/deploy/compose/run
 
 load-balancer-test: $(BUILD_UNLESS_GIVEN) ## test HAProxy and nginx in front of two gateways (ARGS=--help)
 	@.ci/setup load-balancer-test
-	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/load-balancers/run $(ARGS)
+	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/deploy/load-balancers/run $(ARGS)
 
 upgrade-test: $(BUILD_UNLESS_GIVEN) ## restart a cluster under load, and upgrade one from the first release (ARGS=test name)
 	@.ci/setup upgrade-test
-	. .ci/environment; "$$CAIRN_TEST_PYTHON" tests/upgrade/run $(ARGS)
+	. .ci/environment; "$$CAIRN_TEST_PYTHON" tests/released/upgrade/run $(ARGS)
 
 vault-test: $(BUILD_UNLESS_GIVEN) ## test SSE-KMS against a real Vault (ARGS='-k test name')
 	@.ci/setup vault-test
-	tests/vault/run $(ARGS)
+	tests/interop/vault/run $(ARGS)
 
 targets-test: $(BUILD_UNLESS_GIVEN) ## test notifications against real brokers and databases (ARGS='-k Kafka')
 	@.ci/setup targets-test
-	tests/targets/run $(ARGS)
+	tests/interop/targets/run $(ARGS)
 
 console-test: $(BUILD_UNLESS_GIVEN) ## test the web console in Chromium (ARGS='-k test name', --short, screenshots or measure)
 	@.ci/setup console-test

@@ -14,8 +14,8 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use cairn_keys::Keys;
-use cairn_request_log::RecentFailures;
 use cairn_replication::Replication;
+use cairn_request_log::RecentFailures;
 use cairn_runtime::Metrics;
 use cairn_targets::Targets;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};

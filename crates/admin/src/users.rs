@@ -11,8 +11,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use cairn_client::Identities;
-use cairn_identity::{Directory, IdentityError, IdentityService, UserKind};
 use cairn_crypto::{KeyRing, OpenError, Purpose};
+use cairn_identity::{Directory, IdentityError, IdentityService, UserKind};
 use cairn_runtime::{Secret, random};
 use cairn_types::account::{
     AccessKeyId, Account, CanonicalId, EmailAddress, IssuedKey, SealedSecret,

@@ -5,8 +5,8 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use cairn_policy::SecretKey;
 use cairn_crypto::{KeyRing, MasterKey};
+use cairn_policy::SecretKey;
 use cairn_runtime::{Secret, random};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;

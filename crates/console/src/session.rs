@@ -7,8 +7,8 @@ mod sign_outs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_policy::Subject;
 use cairn_identity::Signer;
+use cairn_policy::Subject;
 use cairn_runtime::millis;
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};

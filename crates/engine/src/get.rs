@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_erasure::FRAME_LEN;
 use cairn_crypto::DataKey;
+use cairn_erasure::FRAME_LEN;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Extent, ObjectVersion};
 use tokio::sync::oneshot;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_identity::{IdentityError, Topic};
 use cairn_policy::context::Context;
 use cairn_policy::requester::Requester;
-use cairn_identity::{IdentityError, Topic};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::notification::{EventFormat, Rule};

@@ -3,11 +3,11 @@
 //! A consumer has the name of its target, or the ARN of its topic. Its right is checked again for each batch, so
 //! that it can be withdrawn, and is not gained by skipping the validation of a configuration.
 
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError, PushEndpoint, Topic};
 use cairn_policy::CanonicalId;
 use cairn_policy::authorization::Decision;
 use cairn_policy::context::{Context, Value};
 use cairn_policy::requester::Requester;
-use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError, PushEndpoint, Topic};
 use cairn_s3::notification::{Destination, DestinationKind};
 use cairn_targets::Target;
 

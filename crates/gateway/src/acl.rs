@@ -1,9 +1,9 @@
 //! Handling of the ACLs in requests: resolves their grantees to accounts, and rejects ACLs that the bucket
 //! does not allow.
 
+use cairn_identity::{Directory, User};
 use cairn_policy::acl::{Acl, CannedAcl, Grant};
 use cairn_policy::ownership::AclRefusal;
-use cairn_identity::{Directory, User};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{

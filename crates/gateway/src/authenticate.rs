@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use cairn_policy::Credential;
 use cairn_identity::{LookupError, Signer};
 use cairn_identity_api::sts::SessionCheckError;
+use cairn_policy::Credential;
 use cairn_s3::auth::{RequestClaim, Verified};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;

@@ -21,12 +21,12 @@ mod upload_conditions;
 
 use std::sync::Arc;
 
+use crate::rate_limit::RateLimiter;
+use cairn_identity::IdentityService;
 use cairn_policy::Resource;
 use cairn_policy::context::Context;
 use cairn_policy::ownership::Ownership;
 use cairn_policy::user_names::split_tenant;
-use cairn_identity::IdentityService;
-use crate::rate_limit::RateLimiter;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::S3Error;

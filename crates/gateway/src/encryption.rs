@@ -3,9 +3,9 @@
 mod chosen;
 mod key_access;
 
+use cairn_crypto::{DataKey, WrappingKey};
 use cairn_engine::StageOptions;
 use cairn_keys::{KeyError, key_name};
-use cairn_crypto::{DataKey, WrappingKey};
 use cairn_s3::encryption::{CustomerKey, CustomerKeyUse, has_customer_key, set_encryption};
 use cairn_s3::error::S3Error;
 use cairn_types::encryption::{Encryption, EncryptionMode};

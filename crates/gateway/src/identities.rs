@@ -1,8 +1,8 @@
 //! Look-up of accounts and their names.
 
-use cairn_policy::{AccountNumber, CanonicalId};
 use cairn_identity::{Directory, IdentityService};
 use cairn_identity_api::IdentityApi;
+use cairn_policy::{AccountNumber, CanonicalId};
 use cairn_s3::output::Owner;
 
 use crate::api_error::ApiError;

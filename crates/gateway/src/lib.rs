@@ -59,15 +59,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use crate::rate_limit::RateLimiter;
 use arc_swap::ArcSwapOption;
 use cairn_engine::Engine;
 use cairn_engine::budget::Budget;
 use cairn_events::Notifier;
 use cairn_keys::Keys;
 use cairn_lifecycle::Day;
-use cairn_request_log::{AccessLogConfig, AccessLogs, AuditLog, RecentFailures};
-use crate::rate_limit::RateLimiter;
 use cairn_replication::Remotes;
+use cairn_request_log::{AccessLogConfig, AccessLogs, AuditLog, RecentFailures};
 use cairn_runtime::metrics::{Counter, Gauge};
 use cairn_runtime::{Metrics, SharedClock, timer_now};
 use cairn_s3::auth::Authenticator;

@@ -6,13 +6,13 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use cairn_lifecycle::Configuration;
 use cairn_policy::acl::Acl;
 use cairn_policy::authorization::BucketFacts;
 use cairn_policy::ownership::Ownership;
 use cairn_policy::policy::{Attachment, Policy};
 use cairn_policy::public_access::PublicAccessBlock;
 use cairn_policy::{AccountNumber, CanonicalId};
-use cairn_lifecycle::Configuration;
 use cairn_request_log::BucketLog;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::root::BucketEntry;

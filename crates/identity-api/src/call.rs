@@ -1,7 +1,7 @@
 //! Input of an action.
 
-use cairn_policy::context::{Context, Value};
 use cairn_identity::Signer;
+use cairn_policy::context::{Context, Value};
 use cairn_types::time::Timestamp;
 
 use crate::action::ApiAction;

@@ -22,8 +22,8 @@ mod tags;
 mod target;
 mod users;
 
-use cairn_policy::Action;
 use cairn_identity::Transaction;
+use cairn_policy::Action;
 
 use self::authorize::{Check, authorize};
 use self::scope::Scope;

@@ -3,9 +3,9 @@
 
 mod attributes;
 
+use cairn_identity::{Directory, IdentityError, IdentityService, Topic, Transaction};
 use cairn_policy::Action;
 use cairn_policy::requester::Requester;
-use cairn_identity::{Directory, IdentityError, IdentityService, Topic, Transaction};
 
 use self::attributes::Attributes;
 use crate::failure::access_denied;

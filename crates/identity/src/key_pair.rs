@@ -1,8 +1,8 @@
 //! Access keys with their secrets in plain text, and the sealing of these secrets.
 
-use cairn_policy::SecretKey;
-use cairn_keys::{ClusterKeys, IdentityKey, KeyError};
 use cairn_crypto::{MasterKey, Purpose};
+use cairn_keys::{ClusterKeys, IdentityKey, KeyError};
+use cairn_policy::SecretKey;
 use cairn_runtime::{Secret, random};
 use cairn_types::account::{AccessKeyId, CanonicalId};
 

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use cairn_client::{IdentityFollower, MetaClient};
-use cairn_policy::{Convention, Credential, Identity, SecretKey};
 use cairn_keys::{ClusterKeys, Keys};
+use cairn_policy::{Convention, Credential, Identity, SecretKey};
 use cairn_runtime::Tasks;
 use cairn_types::time::Timestamp;
 

@@ -6,7 +6,9 @@
 #![cfg(test)]
 
 use cairn_policy::acl::CannedAcl;
-use cairn_policy::authorization::{BucketFacts, Decision, DenyReason, ObjectFacts, Request, decide};
+use cairn_policy::authorization::{
+    BucketFacts, Decision, DenyReason, ObjectFacts, Request, decide,
+};
 use cairn_policy::context::Context;
 use cairn_policy::ownership::Ownership;
 use cairn_policy::policy::{Attachment, Policy};

@@ -23,8 +23,8 @@ mod version_status;
 use std::sync::Arc;
 
 use cairn_engine::Engine;
-use cairn_policy::SecretKey;
 use cairn_keys::Keys;
+use cairn_policy::SecretKey;
 use cairn_runtime::Metrics;
 use futures::future::BoxFuture;
 use tokio::io::DuplexStream;

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use cairn_admin::explain::{Explainer, Explanation, Question, Statement};
 use cairn_admin::manage::ChangeError;
 use cairn_client::{Buckets, MetaClient};
+use cairn_identity::{Directory, IdentityService, ManagedPolicy, Topic};
+use cairn_identity_api::{ApiAction, sts};
 use cairn_policy::authorization::{Decision, TrustCaller};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, Arn, Identity, Resource};
-use cairn_identity::{Directory, IdentityService, ManagedPolicy, Topic};
-use cairn_identity_api::{ApiAction, sts};
 use cairn_s3::code::Code;
 use cairn_types::name::{BucketName, ObjectKey};
 

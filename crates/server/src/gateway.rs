@@ -12,8 +12,8 @@ use cairn_events::Notifier;
 use cairn_federation::Federation;
 use cairn_feed::{Handler, Runner};
 use cairn_gateway::{DevOptions, Gateway, GatewayConfig, Services};
-use cairn_request_log::AuditLog;
 use cairn_replication::{Dependencies, Replication};
+use cairn_request_log::AuditLog;
 use cairn_runtime::Tasks;
 use cairn_types::namespace::feed::ConsumerKind;
 

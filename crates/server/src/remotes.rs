@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use cairn_policy::SecretKey;
 use cairn_keys::VaultConfig;
+use cairn_policy::SecretKey;
 use cairn_remote::{Bucket, BucketConfig, HttpClient};
 use cairn_replication::Remote;
 use cairn_runtime::{SystemClock, text};

@@ -1,4 +1,4 @@
-//! Delivery to a webhook on the loopback interface. `tests/targets` has the real servers of all protocols.
+//! Delivery to a webhook on the loopback interface. `tests/interop/targets` has the real servers of all protocols.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
 //! Reductions agree with `NumPy`, also with dead nodes and damaged cells. The comparison itself is
-//! `tests/active-storage/differential.py`.
+//! `tests/interop/active-storage/differential.py`.
 
 use std::path::Path;
 use std::process::Command;
@@ -33,7 +33,8 @@ fn compare(label: &str, settings: &[&str], options: &[&str]) {
     // The script encrypts half of its arrays by header, so that both kinds of cells are reduced.
     let plain: &[&str] = &["--set=encryption.enabled=false"];
     let cluster = Cluster::start(label, &[&size, plain, settings].concat());
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../active-storage/differential.py");
+    let script =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../interop/active-storage/differential.py");
     let configure = |command: &mut Command| {
         command.arg("-B").arg(script).arg(cluster.directory());
         command.arg(format!("--seed={seed}")).args(options);

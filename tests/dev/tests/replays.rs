@@ -1,4 +1,4 @@
-//! The ways in which test libraries and CI systems start an S3 container, from `tests/testcontainers`.
+//! The ways in which test libraries and CI systems start an S3 container, from `tests/interop/testcontainers`.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,7 +9,7 @@ use cairn_dev_tests::tool;
 
 #[test]
 fn every_replayed_caller_starts_the_server_and_uses_the_store() {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../testcontainers/replays.py");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../interop/testcontainers/replays.py");
     let configure = |command: &mut Command| {
         command
             .arg("-B")

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use cairn_client::MetaClient;
-use cairn_keys::{ClusterKeys, KeyError};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyId, KeyRing};
+use cairn_keys::{ClusterKeys, KeyError};
 use cairn_types::encryption::ClusterKey;
 
 /// List of all cluster keys, which is kept for checks that cannot wait for the root group. Clones share it.

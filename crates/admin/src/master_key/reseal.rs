@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::{Accounts, IdentityCache};
-use cairn_keys::ClusterKeys;
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyRing, MasterKey, Purpose};
+use cairn_keys::ClusterKeys;
 use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
 use cairn_types::namespace::{AccountMutation, ResealedKey};
 

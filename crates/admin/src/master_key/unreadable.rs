@@ -3,8 +3,8 @@
 use std::fmt;
 
 use cairn_client::Identities;
-use cairn_keys::IDENTITY_KEY;
 use cairn_crypto::{KeyId, KeyRing};
+use cairn_keys::IDENTITY_KEY;
 use cairn_types::encryption::ClusterKey;
 
 use super::{access_keys, master_keys_in_use, master_keys_of};

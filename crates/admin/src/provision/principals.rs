@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cairn_identity::Directory;
 use cairn_policy::policy::Policy;
 use cairn_policy::{Arn, ArnKind};
-use cairn_identity::Directory;
 use cairn_types::account::{Account, CanonicalId};
 
 use super::Conflict;

@@ -1,9 +1,9 @@
 //! Changes of the users that the IAM API has created. Results name such a user by its ARN.
 
-use cairn_policy::{CanonicalId, SecretKey};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, IdentityError, KeyPair, Transaction, User, UserKind,
 };
+use cairn_policy::{CanonicalId, SecretKey};
 use cairn_runtime::Secret;
 use cairn_types::account::AccessKeyId;
 

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use cairn_identity::Directory;
 use cairn_policy::AccountNumber;
 use cairn_policy::user_names::split_tenant;
-use cairn_identity::Directory;
 use cairn_runtime::random;
 use cairn_types::account::{Account, AccountEntry, CanonicalId};
 use cairn_types::time::Timestamp;

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_gateway::BucketRights;
-use cairn_policy::{Identity, Subject};
 use cairn_identity::Directory;
+use cairn_policy::{Identity, Subject};
 use cairn_runtime::timer_now;
 use cairn_types::name::BucketName;
 use serde_json::{Value, json};

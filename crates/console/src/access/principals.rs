@@ -1,10 +1,10 @@
 //! Users and roles of the directory, and the person's right to see their names.
 
-use cairn_policy::user_names::split_tenant;
-use cairn_policy::{Identity, Resource};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, Entity, Group, ManagedPolicy, Role, User, UserKind,
 };
+use cairn_policy::user_names::split_tenant;
+use cairn_policy::{Identity, Resource};
 use serde_json::Value;
 
 use super::policy::named_in;

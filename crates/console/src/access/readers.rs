@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use askama::Template;
 use cairn_gateway::BucketRights;
+use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_policy::authorization::{AllowReason, Decision};
 use cairn_policy::context::Context as Conditions;
 use cairn_policy::{Action, Identity};
-use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_runtime::timer_now;
 use cairn_types::name::ObjectKey;
 use tokio::time::Instant;

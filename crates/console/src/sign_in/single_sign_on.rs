@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cairn_federation::{Attempt, CodeFlow, CodeFlowError, Ldap, TokenError, WebIdentity};
-use cairn_policy::Arn;
 use cairn_identity::Role;
+use cairn_policy::Arn;
 use cairn_types::time::Timestamp;
 use http::StatusCode;
 use sha2::{Digest, Sha256};

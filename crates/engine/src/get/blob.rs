@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_erasure::{CellSlice, FRAME_LEN, Geometry};
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
+use cairn_erasure::{CellSlice, FRAME_LEN, Geometry};
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use cairn_types::id::BlobId;
 

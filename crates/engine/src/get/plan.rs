@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use cairn_erasure::{Geometry, codec};
 use cairn_crypto::DataKey;
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
+use cairn_erasure::{Geometry, codec};
 use cairn_types::encryption::{AES_256_GCM, decrypted_len, encrypted_len};
 use cairn_types::id::UploadId;
 use cairn_types::name::ObjectKey;

@@ -1,7 +1,7 @@
 //! Writes one body: into the metadata record if it is short, otherwise as blobs.
 
-use cairn_erasure::BLOB_LEN_MAX;
 use cairn_crypto::body::{BodyKey, PackageId};
+use cairn_erasure::BLOB_LEN_MAX;
 use cairn_types::encryption::{AES_256_GCM, decrypted_len, encrypted_len};
 use cairn_types::id::GroupId;
 use cairn_types::object::{Content, Extent};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_client::shards::{CellRange, ShardAddress};
-use cairn_erasure::{CellSlice, FRAME_LEN};
 use cairn_crypto::body::PackageRun;
+use cairn_erasure::{CellSlice, FRAME_LEN};
 
 use crate::engine::SharedEngine;
 use crate::get::blob::{BlobLocation, BlobRead, ReadSize};

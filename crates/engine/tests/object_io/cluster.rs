@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::{Buckets, MetaClient, MutateError, Peers, ShardClient, TopologyCache};
+use cairn_crypto::DataKey;
 use cairn_engine::{
     BodyLength, Config, CopyFrom, DeclaredChecksums, Dependencies, Download, Engine,
     ObjectMetadata, ReadError, Source, StageError, StageOptions, Target, stored_bodies,
 };
-use cairn_crypto::DataKey;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;

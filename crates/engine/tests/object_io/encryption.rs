@@ -1,8 +1,8 @@
 //! Encrypted bodies: all layouts read back, and nothing but the written bytes is ever returned.
 
 use cairn_client::MutateError;
-use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, StageError, StageOptions};
 use cairn_crypto::DataKey;
+use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, StageError, StageOptions};
 use cairn_types::encryption::{
     EncryptionMode, KmsParameters, PACKAGE_PLAIN_LEN as PACKAGE, encrypted_len,
 };

@@ -8,10 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use cairn_engine::Engine;
-use cairn_policy::authorization::{AllowReason, Decision, DenyReason, Request as IamRequest, decide};
+use cairn_identity::DEFAULT_ACCOUNT;
+use cairn_policy::authorization::{
+    AllowReason, Decision, DenyReason, Request as IamRequest, decide,
+};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, CanonicalId};
-use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_s3::code::Code;
 use cairn_s3::input::{UploadInput, bypasses_governance};
 use cairn_s3::operations::Operation;

@@ -1,11 +1,11 @@
 //! Decision about a hypothetical request, for `cairn admin explain`.
 
 use cairn_client::{Buckets, Objects};
+use cairn_identity::IdentityService;
 use cairn_policy::authorization::{Decision, Request as IamRequest, decide};
 use cairn_policy::context::{Context, Value};
 use cairn_policy::requester::Requester;
 use cairn_policy::{Action, Identity, Resource};
-use cairn_identity::IdentityService;
 use cairn_s3::code::Code;
 use cairn_s3::operations::Operation;
 use cairn_types::version::NamedVersion;

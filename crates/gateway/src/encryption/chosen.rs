@@ -4,9 +4,9 @@
 //! at the commit that the bucket's default has changed, the same data key is sealed again as the new default
 //! requires. So an object always has the encryption that its bucket calls for at the time of its commit.
 
+use cairn_crypto::DataKey;
 use cairn_engine::{StageOptions, StagedBody};
 use cairn_keys::Keys;
-use cairn_crypto::DataKey;
 use cairn_s3::encryption::{BucketEncryption, RequestedEncryption, set_encryption_context};
 use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::storage_class::StorageClass;

@@ -2,8 +2,8 @@
 //!
 //! Source: AWS, "Using server-side encryption with AWS KMS keys (SSE-KMS)", section "Permissions".
 
-use cairn_policy::Action;
 use cairn_keys::{DEFAULT_KEY, Keys, key_name};
+use cairn_policy::Action;
 use cairn_types::encryption::EncryptionMode;
 
 use crate::api_error::ApiError;

@@ -1,8 +1,8 @@
 //! `GetBucketPolicy`, `PutBucketPolicy`, `DeleteBucketPolicy` and `GetBucketPolicyStatus`.
 
 use bytes::Bytes;
-use cairn_policy::policy::{Attachment, Policy, PolicyError};
 use cairn_identity::Directory;
+use cairn_policy::policy::{Attachment, Policy, PolicyError};
 use cairn_runtime::text;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;

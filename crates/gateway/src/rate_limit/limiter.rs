@@ -126,7 +126,11 @@ impl RateLimiter {
     ///
     /// # Errors
     /// The request must be rejected.
-    pub(crate) async fn charge_bucket(&self, bucket: BucketId, quota: Quota) -> Result<(), RateError> {
+    pub(crate) async fn charge_bucket(
+        &self,
+        bucket: BucketId,
+        quota: Quota,
+    ) -> Result<(), RateError> {
         match quota.requests_per_second {
             Some(rate) => Box::pin(self.shared.charge(Subject::Bucket(bucket), rate)).await,
             None => Ok(()),

@@ -2,10 +2,10 @@
 //!
 //! Source: AWS, "Actions, resources, and condition keys for AWS Identity and Access Management".
 
+use cairn_identity::{Directory, ManagedPolicy, Tag};
 use cairn_policy::Action;
 use cairn_policy::authorization::{Decision, DenyReason, decide_action, disclose_action};
 use cairn_policy::context::Context;
-use cairn_identity::{Directory, ManagedPolicy, Tag};
 
 use super::scope::Scope;
 use super::target::Target;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use cairn_identity::{ManagedPolicy, PolicyHolder, Transaction};
 use cairn_policy::ArnKind;
 use cairn_policy::policy::Attachment;
-use cairn_identity::{ManagedPolicy, PolicyHolder, Transaction};
 use cairn_s3::xml::writer::XmlWriter;
 
 use super::Result;

@@ -1,7 +1,7 @@
 //! Actions on managed policies and their versions.
 
-use cairn_policy::policy::Attachment;
 use cairn_identity::{AWS_ACCOUNT, ManagedPolicy, PolicyVersion, Transaction};
+use cairn_policy::policy::Attachment;
 use cairn_s3::xml::writer::XmlWriter;
 
 use super::attachments::UsageFilter;

@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use cairn_policy::policy::Attachment;
 use cairn_identity::{Role, Transaction, Trust};
+use cairn_policy::policy::Attachment;
 use cairn_s3::xml::writer::XmlWriter;
 
 use super::entities::{self, DESCRIPTION, Resource, Selector};

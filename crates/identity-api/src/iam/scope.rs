@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use cairn_identity::{AWS_ACCOUNT, Directory, IamRecord, IdentityService, Signer};
 use cairn_policy::context::Context;
 use cairn_policy::policy::Attachment;
 use cairn_policy::{Arn, Identity};
-use cairn_identity::{AWS_ACCOUNT, Directory, IamRecord, IdentityService, Signer};
 use cairn_s3::dialect::Dialect;
 
 use super::Result;

@@ -1,9 +1,9 @@
 //! Decisions about requests that are not made.
 
+use cairn_identity::{Directory, Role, Topic, User};
 use cairn_policy::authorization::{Decision, decide_action};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, Identity};
-use cairn_identity::{Directory, Role, Topic, User};
 use cairn_s3::xml::writer::XmlWriter;
 
 use super::authorize::keys_of_target;

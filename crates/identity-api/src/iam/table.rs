@@ -1,7 +1,7 @@
 //! Table of the IAM actions.
 
-use cairn_policy::Action;
 use cairn_identity::{Group, ManagedPolicy, OidcProvider, Role, User};
+use cairn_policy::Action;
 
 use super::Handler::{Read, Write};
 use super::authorize::Check::{Boundary, InitialTags, NewBoundary, PolicyArn, TagKeys, Tags};

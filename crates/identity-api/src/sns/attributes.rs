@@ -1,7 +1,7 @@
 //! Attributes of topics.
 
-use cairn_policy::policy::Attachment;
 use cairn_identity::{IdentityService, PushEndpoint, Topic};
+use cairn_policy::policy::Attachment;
 use cairn_s3::xml::writer::XmlWriter;
 use http::Uri;
 

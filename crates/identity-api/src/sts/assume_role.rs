@@ -1,8 +1,8 @@
 //! `AssumeRole`: a session of a role, for the holder of an access key or of another session.
 
+use cairn_identity::SessionSource;
 use cairn_policy::Subject;
 use cairn_policy::authorization::TrustCaller;
-use cairn_identity::SessionSource;
 
 use super::issue;
 use super::request::{HOUR_SECONDS, SESSION_NAME, SessionRequest};

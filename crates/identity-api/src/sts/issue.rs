@@ -1,7 +1,7 @@
 //! Last step of each action: the credentials of an authorized session, and their XML.
 
-use cairn_policy::SessionKind;
 use cairn_identity::{Directory, IssuedSession, Role, SessionSource, SessionSubject};
+use cairn_policy::SessionKind;
 use cairn_s3::date::format_iso8601_seconds;
 
 use super::request::SessionRequest;

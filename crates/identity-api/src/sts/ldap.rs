@@ -3,10 +3,10 @@
 use std::net::Ipv4Addr;
 
 use cairn_federation::{LDAP_PROVIDER, LoginError};
+use cairn_identity::{Directory, FederatedOrigin, Role, SessionSource, Signer, Tag};
 use cairn_policy::authorization::TrustCaller;
 use cairn_policy::context::Value;
 use cairn_policy::{Provider, WebIdentity};
-use cairn_identity::{Directory, FederatedOrigin, Role, SessionSource, Signer, Tag};
 use cairn_runtime::Secret;
 
 use super::issue;

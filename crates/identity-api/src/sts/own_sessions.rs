@@ -1,9 +1,9 @@
 //! Sessions with the caller's own permissions, or fewer. They need a long-term key, so that no session can
 //! prolong itself or drop its policy.
 
+use cairn_identity::{SessionSource, SessionSubject};
 use cairn_policy::authorization::{Decision, DenyReason, decide_action, disclose_action};
 use cairn_policy::{Arn, ArnKind};
-use cairn_identity::{SessionSource, SessionSubject};
 
 use super::issue;
 use super::request::{HOUR_SECONDS, SessionRequest};

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cairn_identity::{AWS_ACCOUNT, Directory, ManagedPolicy, SessionDetails, Tag};
 use cairn_policy::Action;
 use cairn_policy::context::{Context, Value};
 use cairn_policy::policy::Attachment;
-use cairn_identity::{AWS_ACCOUNT, Directory, ManagedPolicy, SessionDetails, Tag};
 
 use super::{SET_SOURCE_IDENTITY, TAG_SESSION};
 use crate::query::{Alphabet, ErrorCode, Params, QueryError, Rule};

@@ -1,9 +1,9 @@
 //! Admission of a caller to a role.
 
+use cairn_identity::{Directory, IdentityError, Role, Tag};
 use cairn_policy::authorization::{Decision, TrustCaller, TrustRequest, decide_trust};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, Arn, ArnKind};
-use cairn_identity::{Directory, IdentityError, Role, Tag};
 
 use super::request::SessionRequest;
 use crate::Call;

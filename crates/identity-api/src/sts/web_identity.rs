@@ -1,9 +1,9 @@
 //! `AssumeRoleWithWebIdentity`: a session of a role, for the holder of an OIDC provider's token.
 
 use cairn_federation::{Provider, TokenError, WebIdentity, WebToken};
+use cairn_identity::{Directory, FederatedOrigin, OidcProvider, SessionSource, Tag};
 use cairn_policy::authorization::TrustCaller;
 use cairn_policy::{Arn, ArnKind, Convention};
-use cairn_identity::{Directory, FederatedOrigin, OidcProvider, SessionSource, Tag};
 
 use super::issue;
 use super::request::{HOUR_SECONDS, SESSION_NAME, SessionRequest};
@@ -46,7 +46,12 @@ pub(super) async fn run(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, Que
     })?;
     let mut claims = condition_values(&verified, api.dialect.convention());
     let user = cairn_policy::WebIdentity {
-        provider: cairn_policy::Provider::Oidc(Arn::new(&account, ArnKind::OidcProvider, "/", name)),
+        provider: cairn_policy::Provider::Oidc(Arn::new(
+            &account,
+            ArnKind::OidcProvider,
+            "/",
+            name,
+        )),
         claims: Tag::pairs(&claims),
     };
     let role = Applicant::new(TrustCaller::Web(&user), call, &request).admit(&directory, arn)?;

@@ -7,15 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_catalog::APPLY_VERSION;
 use cairn_client::{Accounts, MetaClient};
-use cairn_policy::authorization::decide_action;
-use cairn_policy::context::Context;
-use cairn_policy::{Action, CanonicalId, Credential, Identity, SecretKey};
+use cairn_crypto::{KeyRing, MasterKey};
 use cairn_identity::{
     DEFAULT_ACCOUNT, IdentityConfig, IdentityError, IdentityService, KeyPair, Limits, PolicyHolder,
     Record, Signer, Transaction, User,
 };
 use cairn_keys::{Keys, KeysConfig, MasterKeys};
-use cairn_crypto::{KeyRing, MasterKey};
+use cairn_policy::authorization::decide_action;
+use cairn_policy::context::Context;
+use cairn_policy::{Action, CanonicalId, Credential, Identity, SecretKey};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use cairn_client::SealedKeys;
-use cairn_policy::{CanonicalId, SessionKind};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Group, ManagedPolicy, OidcProvider, Role, SessionDetails, Tag, User,
 };
 use cairn_keys::IDENTITY_KEY;
+use cairn_policy::{CanonicalId, SessionKind};
 use cairn_types::encryption::{ClusterKey, KeyVersion};
 use cairn_types::time::Timestamp;
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use cairn_identity::{Group, IdentityError, LookupError, ManagedPolicy, Role, User};
 use cairn_policy::CanonicalId;
 use cairn_policy::policy::NamedPrincipal;
-use cairn_identity::{Group, IdentityError, LookupError, ManagedPolicy, Role, User};
 
 use crate::cluster::{ALLOW, Cluster, DENY, edit, inline, is_allowed, root_id};
 

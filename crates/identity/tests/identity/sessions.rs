@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_policy::SecretKey;
 use cairn_identity::{
     FederatedOrigin, IdentityError, IdentityService, IssuedSession, LookupError, OidcProvider,
     Role, SessionDetails, SessionSource, SessionSubject, Signer, User,
 };
 use cairn_keys::IDENTITY_KEY;
+use cairn_policy::SecretKey;
 
 use crate::cluster::{Cluster, OTHER_ACCOUNT, create, keys};
 

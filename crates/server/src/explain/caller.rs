@@ -2,8 +2,8 @@
 
 use cairn_admin::manage::ChangeError;
 use cairn_admin::users::Subject;
-use cairn_policy::{Arn, ArnKind, Identity};
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService, Role, User};
+use cairn_policy::{Arn, ArnKind, Identity};
 
 /// Caller of a described request.
 pub(super) struct Caller {

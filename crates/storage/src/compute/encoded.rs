@@ -4,8 +4,8 @@ use bytes::Bytes;
 use cairn_client::Decoder;
 use cairn_client::shards::{DecodedCells, Decoding};
 use cairn_compute::{DecodeError, Output};
-use cairn_erasure::{CELL_LEN_MAX, FRAME_LEN};
 use cairn_crypto::body::Decryptor;
+use cairn_erasure::{CELL_LEN_MAX, FRAME_LEN};
 
 use super::plain::giving_way;
 use super::reads::{PieceReads, READ_AHEAD, ReadCounts, StoredPiece, unreadable};

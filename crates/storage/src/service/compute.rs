@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use cairn_client::shards::{CellRange, Decoding, ShardAddress};
 use cairn_compute::Reduction;
-use cairn_erasure::CELL_LEN_MAX;
 use cairn_crypto::DataKey;
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
+use cairn_erasure::CELL_LEN_MAX;
 use cairn_rpc::bulk::{self, BulkServer};
 use cairn_rpc::bytes::{blob, disk};
 use cairn_rpc::compute::PIECES_MAX;

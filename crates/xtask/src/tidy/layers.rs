@@ -134,7 +134,8 @@ const LAYERS: &[Crate] = &[
         folder: "replication",
         layer: 6,
         may_use: &[
-            "client", "engine", "feed", "policy", "keys", "crypto", "remote", "runtime", "s3", "types",
+            "client", "engine", "feed", "policy", "keys", "crypto", "remote", "runtime", "s3",
+            "types",
         ],
     },
     Crate {
@@ -353,14 +354,15 @@ fn is_allowed(owner: &Crate, dependency: &str, is_dev: bool) -> bool {
             .iter()
             .any(|row| row.folder == dependency && row.layer <= owner.layer)
     };
-    owner.may_use.contains(&dependency) || (is_dev && (dependency == "testkit" || is_below()))
+    let is_test_support = matches!(dependency, "testkit" | "dev-tests");
+    owner.may_use.contains(&dependency) || (is_dev && (is_test_support || is_below()))
 }
 
 fn refusal(owner: &Crate, dependency: &str, is_dev: bool) -> String {
     let folder = owner.folder;
     if is_dev {
         return format!(
-            "the tests of {folder} use {dependency}: tests may use testkit and crates on layer {} or below",
+            "the tests of {folder} use {dependency}: tests may use testkit, dev-tests and crates on layer {} or below",
             owner.layer
         );
     }

@@ -13,7 +13,7 @@ import yaml
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 CHART = REPOSITORY / "helm/cairn"
-VALUES = sorted((REPOSITORY / "tests/helm/values").glob("*.yaml"))
+VALUES = sorted((REPOSITORY / "tests/deploy/helm/values").glob("*.yaml"))
 NAMESPACE = "store"
 
 # An object of Kubernetes, or a part of one.

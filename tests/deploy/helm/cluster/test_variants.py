@@ -1,4 +1,4 @@
-"""Releases with other values: the user's own Secrets, a single pod, and the matrix of tests/helm/values."""
+"""Releases with other values: the user's own Secrets, a single pod, and the matrix of tests/deploy/helm/values."""
 
 import json
 import os
