@@ -125,7 +125,7 @@ helm-test: image ## check the Helm chart, and install it in a Kubernetes cluster
 	@.ci/setup helm-test
 	$(TEST_AS_ROOT) tests/deploy/helm/run
 
-deploy-test: package image ## run the commands of docs/deploy.md: machines with systemd in containers, and Compose
+deploy-test: package image ## run the commands of docs/operate/cluster.md: machines with systemd in containers, and Compose
 	@.ci/setup deploy-test
 	$(TEST_AS_ROOT) tests/deploy/machines/run
 	$(TEST_AS_ROOT) tests/deploy/compose/run

@@ -1,4 +1,4 @@
-# Envoy in front of two Cairn gateways. It ends TLS. See docs/load-balancers.md.
+# Envoy in front of two Cairn gateways. It ends TLS. See docs/operate/load-balancers.md.
 #
 # Change the certificate and the two endpoints at the end. On the gateways, add this machine's address to
 # s3.trusted_proxies, and make console.address reachable from here.

@@ -1,4 +1,4 @@
-# Reference of all values. docs/kubernetes.md in Cairn's repository is the manual.
+# Reference of all values. docs/operate/kubernetes.md in Cairn's repository is the manual.
 
 # No image is published yet: build one and push it to your registry, or load it into kind or minikube.
 image:
@@ -65,7 +65,7 @@ tiers: {}
 #    caEntry: ""
 
 events:
-  # Receivers of notifications by name, with the settings of docs/event-targets.md in camel case. Each setting that
+  # Receivers of notifications by name, with the settings of docs/use/event-targets.md in camel case. Each setting that
   # names a file is an entry of your own Secret instead: tokenEntry, passwordEntry, secretKeyEntry, caEntry,
   # certEntry and keyEntry.
   targets: {}
@@ -93,7 +93,7 @@ audit:
   target: ""
 
 # Lets pods exchange the tokens of their service accounts for temporary keys: see "Pods without keys" in
-# docs/kubernetes.md. The gateways then get a token of their own, to fetch the issuer's keys from the API server.
+# docs/operate/kubernetes.md. The gateways then get a token of their own, to fetch the issuer's keys from the API server.
 podIdentity:
   enabled: false
   # `kubectl get --raw /.well-known/openid-configuration` shows it. By default
@@ -144,7 +144,7 @@ meta:
   # the default class. Both are fixed after the installation, but the volumes can be enlarged.
   size: 10Gi
   storageClass: ""
-  # For a backup of the metadata, set settings.backup here: see "Repair and backup" in docs/kubernetes.md.
+  # For a backup of the metadata, set settings.backup here: see "Repair and backup" in docs/operate/kubernetes.md.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 2Gi}
@@ -221,7 +221,7 @@ dev:
 # Options of all server pods. Each can be repeated under meta, storage, an entry of storage.groups, gateway or
 # dev: maps are then merged, and lists are replaced.
 common:
-  # Settings of docs/configuration.md, as section: {key: value}. Those that the chart determines are refused.
+  # Settings of docs/reference/settings.md, as section: {key: value}. Those that the chart determines are refused.
   settings:
     log: {format: json}
     # For example, the time after which the data of a missing pod is rebuilt, and the period of the scrub:
@@ -322,7 +322,7 @@ s3:
     issuerRef: {}
     dnsNames: []
 
-# Accounts, users and buckets that must exist, as in docs/provisioning.md. The gateways apply changes without a
+# Accounts, users and buckets that must exist, as in docs/reference/provisioning.md. The gateways apply changes without a
 # restart. Nothing is deleted unless its entry has `absent: true`.
 provisioning:
   accounts: []

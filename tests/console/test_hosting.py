@@ -72,7 +72,7 @@ class Proxy:
 
     @contextmanager
     def running(self, servers: Sequence[Server], *, strips_path: bool = False) -> Iterator[None]:
-        manual = (REPOSITORY / "docs/load-balancers.md").read_text()
+        manual = (REPOSITORY / "docs/operate/load-balancers.md").read_text()
         [location] = re.findall(r"^location /console/ {.*?^}", manual, re.MULTILINE | re.DOTALL)
         config = NGINX.format(
             location=location.replace("consoles;", "consoles/;") if strips_path else location,

@@ -136,7 +136,7 @@ pub(crate) struct Config {
     #[serde(skip)]
     warnings: Vec<String>,
     /// Whether `cairn dev` runs in place of another S3 server and follows that server's conventions. See
-    /// `docs/drop-in.md`.
+    /// `docs/test/drop-in.md`.
     #[serde(skip)]
     pub(crate) is_drop_in: bool,
 }
@@ -183,7 +183,7 @@ mod tests {
 
     /// Returns the name and the documented default of each setting in the manual's tables.
     fn manual() -> Vec<(String, String)> {
-        let page = include_str!("../../../docs/configuration.md");
+        let page = include_str!("../../../docs/reference/settings.md");
         let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
         let rows = rows.filter_map(|row| {
             let (setting, rest) = row.split_once("` | ")?;

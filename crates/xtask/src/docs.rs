@@ -17,21 +17,21 @@ pub struct GeneratedTable {
 
 /// Table of S3 operations.
 pub const OPERATIONS: GeneratedTable = GeneratedTable {
-    page: "docs/s3-compatibility.md",
+    page: "docs/reference/s3-compatibility.md",
     begin: "<!-- operations:begin -->",
     end: "<!-- operations:end -->",
 };
 
 /// Results of the public S3 test suite, by category.
 pub const TEST_SUITE: GeneratedTable = GeneratedTable {
-    page: "docs/s3-compatibility.md",
+    page: "docs/reference/s3-compatibility.md",
     begin: "<!-- compatibility:begin -->",
     end: "<!-- compatibility:end -->",
 };
 
 /// Table of metrics with their types and meanings.
 pub const METRICS: GeneratedTable = GeneratedTable {
-    page: "docs/operations.md",
+    page: "docs/operate/monitoring.md",
     begin: "<!-- metrics:begin -->",
     end: "<!-- metrics:end -->",
 };

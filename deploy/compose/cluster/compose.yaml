@@ -1,5 +1,5 @@
 # A Cairn cluster on one machine: 3 metadata nodes, 4 storage nodes and 2 gateways behind HAProxy.
-# See docs/deploy.md.
+# See docs/operate/cluster.md.
 name: cairn
 
 x-environment: &environment

@@ -1,4 +1,4 @@
-# One Cairn server with its data in a volume. See docs/deploy.md.
+# One Cairn server with its data in a volume. See docs/operate/cluster.md.
 name: cairn-single
 
 services:

@@ -133,7 +133,7 @@ generate_master_key() {
             fail "the volume claim $claim exists, but the Secret $MASTER_KEY_SECRET is missing, and a new master" \
                 "key could not decrypt the objects and secrets on that volume. Restore the Secret from your backup," \
                 "or set masterKey.existingSecret again. If the key is lost or the data is not needed, see" \
-                '"Secrets" in docs/kubernetes.md.'
+                '"Secrets" in docs/operate/kubernetes.md.'
         fi
     done
     { random_hex 32 && echo; } >"$1/$MASTER_KEY_ENTRY"

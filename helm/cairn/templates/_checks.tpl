@@ -5,10 +5,10 @@ CANNOT_REMOVE: >-
   second release.
 CANNOT_SHRINK: >-
   Metadata nodes that are stopped still count for the majority. Keep the number, or see "Scaling" in
-  docs/kubernetes.md.
+  docs/operate/kubernetes.md.
 CANNOT_CHANGE: >-
   Kubernetes cannot change the volumes of a StatefulSet. Keep drives, size and storageClass, and add an entry to
-  storage.groups or enlarge the PersistentVolumeClaims: see "Scaling" in docs/kubernetes.md.
+  storage.groups or enlarge the PersistentVolumeClaims: see "Scaling" in docs/operate/kubernetes.md.
 {{- end }}
 
 {{/* Default secret keys of Cairn and of other S3 servers. */}}

@@ -315,7 +315,7 @@ class Refusals(Case):
         sections = json.loads((CHART / "values.schema.json").read_text())["definitions"]["settings"]["properties"]
         allowed = {f"{section}.{key}" for section, schema in sections.items() for key in schema["properties"]}
         documented = re.findall(
-            r"^\| `(\w+\.\w+)` \|", (REPOSITORY / "docs/configuration.md").read_text(), re.MULTILINE
+            r"^\| `(\w+\.\w+)` \|", (REPOSITORY / "docs/reference/settings.md").read_text(), re.MULTILINE
         )
         self.assertEqual(allowed - set(documented), set())
 
@@ -355,7 +355,7 @@ class Monitoring(Case):
         self.succeeds(tools.promtool(), "test", "rules", directory / "test.yaml")
 
     def test_alerts_metrics_and_kinds_of_problems_agree_with_the_manual(self) -> None:
-        manual = (REPOSITORY / "docs/operations.md").read_text()
+        manual = (REPOSITORY / "docs/operate/monitoring.md").read_text()
         alerts = {rule["alert"]: rule["expr"] for group in self.rules()["groups"] for rule in group["rules"]}
         self.assertEqual(set(re.findall(r"alert: (\w+)", manual)) - alerts.keys(), set())
         text = " ".join([*alerts.values(), *self.queries()])

@@ -361,7 +361,7 @@ class Nginx(HttpCases):
 
 
 class HaproxyWithHttp2Backends(CommonCases):
-    """The changes are those that docs/load-balancers.md describes."""
+    """The changes are those that docs/operate/load-balancers.md describes."""
 
     file = "haproxy.cfg"
     changes: ClassVar = {

@@ -1,4 +1,4 @@
-"""Reads the commands of docs/deploy.md, so that the tests run what the guide prints."""
+"""Reads the commands of docs/operate/cluster.md, so that the tests run what the guide prints."""
 
 import re
 from pathlib import Path
@@ -8,7 +8,7 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 
 def commands(heading: str) -> list[str]:
     """Returns the shell blocks between a heading and the next one."""
-    text = (REPOSITORY / "docs/deploy.md").read_text()
+    text = (REPOSITORY / "docs/operate/cluster.md").read_text()
     [section] = [part for part in re.split(r"(?m)^##+ ", text) if part.startswith(f"{heading}\n")]
     return re.findall(r"(?ms)^```sh\n(.*?)^```$", section)
 

@@ -87,7 +87,7 @@ def extremes(rows: np.ndarray, is_valid: np.ndarray, operation: str) -> np.ndarr
 
 
 def nearest_allowed_sums(rows: np.ndarray, counts: np.ndarray, actual: np.ndarray) -> np.ndarray:
-    """Returns `actual` where it is within the bound of docs/active-storage.md, and the true sum elsewhere."""
+    """Returns `actual` where it is within the bound of docs/reference/active-storage.md, and the true sum elsewhere."""
     assert np.finfo(np.longdouble).nmant >= 63, "the true sums need a type that is wider than float64"
     assert actual.shape == counts.shape, f"{len(actual)} sums instead of {len(counts)}"
     unit = 2.0**-53

@@ -22,7 +22,7 @@ def shell(commands: str) -> None:
 
 
 def export_variables() -> None:
-    """Sets the variables of the first shell block of docs/identity.md, with the values of the server under test."""
+    """Sets the variables of the first shell block of docs/use/identity.md, with the values of the server under test."""
     sources = {
         "AWS_ENDPOINT_URL": "ENDPOINT",
         "AWS_DEFAULT_REGION": "REGION",

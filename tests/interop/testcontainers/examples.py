@@ -88,7 +88,7 @@ def guide_recipe(heading: str) -> Callable[[Path], Test]:
 
 
 def faults_example(heading: str, language: str, file_name: str) -> Callable[[Path], Test]:
-    """An example of docs/faults.md. It replaces the test in the guide's recipe for the same language."""
+    """An example of docs/test/faults.md. It replaces the test in the guide's recipe for the same language."""
 
     def prepare(work: Path) -> Test:
         append(work / file_name, only_block(code_blocks(FAULTS), language))
@@ -106,7 +106,7 @@ def faults_example(heading: str, language: str, file_name: str) -> Callable[[Pat
 
 
 def faults_file(language: str) -> Callable[[Path], Test]:
-    """Starts a server with a rules file of docs/faults.md, and then replaces the rules with the page's `curl` call."""
+    """Starts a server with a rules file of docs/test/faults.md, and then replaces the rules with the page's `curl` call."""
 
     def prepare(work: Path) -> Test:
         blocks = code_blocks(FAULTS)

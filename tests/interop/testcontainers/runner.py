@@ -2,7 +2,7 @@
 
 There are three kinds of tests:
 - real testcontainers libraries, unchanged except for the name of the image (callers.py)
-- the examples of docs/testing-with-cairn.md and docs/faults.md, which include the Java and Node modules (examples.py)
+- the examples of docs/test/test-suites.md and docs/test/faults.md, which include the Java and Node modules (examples.py)
 - replays of callers that are not installed here, such as Compose or testcontainers for .NET (replays.py)
 
 No Docker is needed or used: the libraries connect to a stand-in (docker_api.py). After the installation, all tests run

@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn manual_explains_every_kind() {
-        let manual = include_str!("../../../../docs/operations.md");
+        let manual = include_str!("../../../../docs/operate/monitoring.md");
         for kind in FindingKind::ALL {
             assert!(
                 manual.contains(&format!("| `{}` |", kind.name())),

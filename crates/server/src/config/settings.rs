@@ -1,7 +1,7 @@
 //! Looks up settings by name, and converts the user's input to the type of each setting.
 //!
 //! The list of settings is derived from `Config::default()`. A new setting needs only a field, a default and
-//! a row in `docs/configuration.md`. Its environment variable and its syntax are derived from its name and
+//! a row in `docs/reference/settings.md`. Its environment variable and its syntax are derived from its name and
 //! type (see `Kind::of`).
 
 use std::net::SocketAddr;

@@ -15,7 +15,7 @@ import load
 from commands import TIMEOUT_SECONDS, attempt, run, wait_until
 
 CHART = Path(__file__).resolve().parents[3] / "helm/cairn"
-MANUAL = CHART.parents[1] / "docs/kubernetes.md"
+MANUAL = CHART.parents[1] / "docs/operate/kubernetes.md"
 NAME = "cairn"
 SERVERS = "app.kubernetes.io/component in (meta,storage,gateway,dev)"
 # The volumes are on the disk of the machine, however full that is.

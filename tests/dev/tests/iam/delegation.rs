@@ -13,7 +13,7 @@ fn allow_if(action: &str, operator: &str, key: &str, value: &str) -> String {
 #[test]
 fn team_lead_of_the_manual_creates_no_user_beyond_the_boundary() {
     let iam = IamServer::start();
-    let mut blocks = include_str!("../../../../docs/identity.md").split("```");
+    let mut blocks = include_str!("../../../../docs/use/identity.md").split("```");
     let lead = iam.root.create_user("lead");
     iam.root.put_policy(
         "User",

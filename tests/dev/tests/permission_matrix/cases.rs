@@ -6,7 +6,7 @@ use cairn_dev_tests::request::Request;
 
 use super::bucket::{BucketState, TestBucket, with_body};
 
-const MANUAL: &str = include_str!("../../../../docs/s3-compatibility.md");
+const MANUAL: &str = include_str!("../../../../docs/reference/s3-compatibility.md");
 
 /// Requests that need other or further permissions than their plain operation: the operation, the additional
 /// parameters and headers, and all actions. `replica` stands for the headers of a replica.

@@ -1,4 +1,4 @@
-"""Workloads that set up notifications and replication as docs/events.md and docs/replication.md describe.
+"""Workloads that set up notifications and replication as docs/use/events.md and docs/use/replication.md describe.
 
 The arguments are the client and the folder of its installation. The server's remote `west` is the server itself.
 """

@@ -1,4 +1,4 @@
-"""Workload for IAM with boto3: sets up the team of docs/identity.md, inspects it, and deletes it."""
+"""Workload for IAM with boto3: sets up the team of docs/use/identity.md, inspects it, and deletes it."""
 
 import json
 import runpy

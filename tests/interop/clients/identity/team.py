@@ -1,4 +1,4 @@
-"""Blocks of docs/identity.md, and checks of the team that they set up."""
+"""Blocks of docs/use/identity.md, and checks of the team that they set up."""
 
 from collections.abc import Callable
 

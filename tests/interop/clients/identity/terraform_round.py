@@ -1,4 +1,4 @@
-"""Workload for IAM with Terraform and the AWS CLI: sets up the team of docs/identity.md, changes it, and destroys it.
+"""Workload for IAM with Terraform and the AWS CLI: sets up the team of docs/use/identity.md, changes it, and destroys it.
 
 The argument is the folder of Terraform's installation.
 """

@@ -1,4 +1,4 @@
-"""Workload for PyActiveStorage: the examples of docs/active-storage.md, and reductions of netCDF4 variables."""
+"""Workload for PyActiveStorage: the examples of docs/reference/active-storage.md, and reductions of netCDF4 variables."""
 
 import os
 import re
@@ -12,7 +12,7 @@ import requests
 import s3fs
 from activestorage.active import Active
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs/active-storage.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs/reference/active-storage.md"
 BUCKET, ENDPOINT = os.environ["BUCKET"], os.environ["ENDPOINT"]
 OPTIONS = {"key": os.environ["ACCESS_KEY"], "secret": os.environ["SECRET_KEY"], "endpoint_url": ENDPOINT}
 SHAPE = (8, 90, 180)

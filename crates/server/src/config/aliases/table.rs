@@ -1,4 +1,4 @@
-//! The table of all aliases. A test compares it with the table in `docs/drop-in.md`.
+//! The table of all aliases. A test compares it with the table in `docs/test/drop-in.md`.
 
 use Effect::{
     Append, Directories, ExtraPort, Ignored, Keys, Port, RegionOfNewStore, Set, TlsDirectory,
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn manual_lists_every_alias_with_its_meaning_in_order_of_precedence() {
-        let page = include_str!("../../../../../docs/drop-in.md");
+        let page = include_str!("../../../../../docs/test/drop-in.md");
         let section = page.split("\n## ").find(|text| text.starts_with("Aliases"));
         let lines = section.unwrap().lines();
         let rows: Vec<&str> = lines.filter(|line| line.starts_with("| `")).collect();
