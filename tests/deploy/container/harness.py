@@ -10,12 +10,12 @@ import unittest
 from collections.abc import Callable
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
 
 import waiting
 
 HERE = Path(__file__).resolve().parent
-REPOSITORY = HERE.parent.parent
+REPOSITORY = HERE.parents[2]
 IMAGE = Path(os.environ.get("CAIRN_IMAGE", REPOSITORY / "target/image/cairn.tar.gz"))
 # Address of a container in its own network, from a range that is reserved for documentation.
 CONTAINER_ADDRESS = "192.0.2.2"

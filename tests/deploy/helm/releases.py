@@ -11,7 +11,7 @@ from typing import Any
 import tools
 import yaml
 
-REPOSITORY = Path(__file__).resolve().parents[2]
+REPOSITORY = Path(__file__).resolve().parents[3]
 CHART = REPOSITORY / "helm/cairn"
 VALUES = sorted((REPOSITORY / "tests/deploy/helm/values").glob("*.yaml"))
 NAMESPACE = "store"

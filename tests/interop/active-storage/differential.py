@@ -22,7 +22,7 @@ from local_cluster import Cell, LocalCluster
 from numpy.random import Generator
 from store import Cost, Refused, Store
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
 from waiting import wait_until
 
 DATA_SHARDS, PARITY_SHARDS = 4, 2

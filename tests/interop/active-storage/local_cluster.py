@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-SCRIPT = Path(__file__).resolve().parents[2] / "deploy/local/cluster"
+SCRIPT = Path(__file__).resolve().parents[3] / "deploy/local/cluster"
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 # Header of a record in a segment, see crates/storage/src/record.rs: kind, shard, blob, stripe, length of the data,
 # number of frame hashes.

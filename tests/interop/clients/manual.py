@@ -9,7 +9,7 @@ from pathlib import Path
 
 import boto3
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+DOCS = Path(__file__).resolve().parents[3] / "docs/use"
 
 
 def blocks(page: str, language: str) -> list[str]:

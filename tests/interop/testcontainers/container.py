@@ -100,7 +100,7 @@ class Container:
         mounts = [word for mount in self.mounts for word in ("-v", mount)]
         if self.image.binary is None:
             variables = [word for name, value in self.environment.items() for word in ("-e", f"{name}={value}")]
-            launch = REPOSITORY / "tests" / "container" / "launch"
+            launch = REPOSITORY / "tests/deploy/container/launch"
             return ["setpriv", "--pdeathsig", "TERM", launch, *variables, *mounts, "--", *command]
         return [
             *("setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--mount", "--pid", "--kill-child"),

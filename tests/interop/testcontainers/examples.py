@@ -20,8 +20,8 @@ from docker_api import check_image_name
 from installation import REPOSITORY, Failure
 from replays import Check, Replay, S3Client, expect, has_buckets, http, image_health_check
 
-GUIDE = REPOSITORY / "docs" / "testing-with-cairn.md"
-FAULTS = REPOSITORY / "docs" / "faults.md"
+GUIDE = REPOSITORY / "docs/test/test-suites.md"
+FAULTS = REPOSITORY / "docs/test/faults.md"
 FILE_NAME_COMMENT = re.compile(r"(?:#|//|<!--) ([\w./-]+\.\w+)")
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-REPOSITORY = HERE.parent.parent
+REPOSITORY = HERE.parents[2]
 CACHE = Path(os.environ.get("CAIRN_CACHE", Path.home() / ".cache" / "cairn")).resolve() / "testcontainers"
 DEBIAN_PACKAGES = {
     "curl": "curl",

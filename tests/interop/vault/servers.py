@@ -16,7 +16,7 @@ from botocore.config import Config
 from local_cluster import LocalCluster
 from waiting import wait_until
 
-MANUAL = Path(__file__).resolve().parents[2] / "docs/use/encryption.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs/use/encryption.md"
 
 
 @dataclass

@@ -21,7 +21,7 @@ import load
 import waiting
 
 CURRENT = Path(os.environ["CAIRN_BIN"])
-HAPROXY_CONFIG = Path(__file__).resolve().parents[2] / "deploy/load-balancers/haproxy.cfg"
+HAPROXY_CONFIG = Path(__file__).resolve().parents[3] / "deploy/load-balancers/haproxy.cfg"
 # Below Linux's range for outgoing connections, which could otherwise take the port of a restarting process.
 PORTS = range(10_240, 32_000)
 TIMEOUT_SECONDS = 300

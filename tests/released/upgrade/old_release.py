@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 COMMIT = "7e8c088"
-REPOSITORY = Path(__file__).resolve().parents[2]
+REPOSITORY = Path(__file__).resolve().parents[3]
 DIRECTORY = Path(os.environ["CAIRN_CACHE"]) / f"release-{COMMIT}"
 BINARY = DIRECTORY / "cairn"
 

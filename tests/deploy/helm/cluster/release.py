@@ -14,7 +14,7 @@ from typing import Any, ClassVar
 import load
 from commands import TIMEOUT_SECONDS, attempt, run, wait_until
 
-CHART = Path(__file__).resolve().parents[3] / "helm/cairn"
+CHART = Path(__file__).resolve().parents[4] / "helm/cairn"
 MANUAL = CHART.parents[1] / "docs/operate/kubernetes.md"
 NAME = "cairn"
 SERVERS = "app.kubernetes.io/component in (meta,storage,gateway,dev)"

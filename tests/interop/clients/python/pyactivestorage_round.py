@@ -12,7 +12,7 @@ import requests
 import s3fs
 from activestorage.active import Active
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs/reference/active-storage.md"
+MANUAL = Path(__file__).resolve().parents[4] / "docs/reference/active-storage.md"
 BUCKET, ENDPOINT = os.environ["BUCKET"], os.environ["ENDPOINT"]
 OPTIONS = {"key": os.environ["ACCESS_KEY"], "secret": os.environ["SECRET_KEY"], "endpoint_url": ENDPOINT}
 SHAPE = (8, 90, 180)
