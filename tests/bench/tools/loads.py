@@ -51,6 +51,8 @@ SCALED = {
     "list-objects": Workload("list", KIB, 4, 100_000),
 }
 OTHER = {
+    "put-4k-alone": Workload("put", 4 * KIB, 1),
+    "get-128k": Workload("get", 128 * KIB, 32, 1_000),
     "put-1m": Workload("put", MIB, 16),
     "get-1m": Workload("get", MIB, 16, 200),
     # These need a measurement of about a minute.
