@@ -6,7 +6,6 @@
 mod multipart;
 mod streaming;
 mod versions;
-pub mod xml;
 
 use std::io;
 use std::ops::Range;
@@ -17,15 +16,15 @@ use bytes::Bytes;
 use cairn_policy::SecretKey;
 use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Purpose, sign_request};
+use cairn_s3::uri::{encode, encode_path};
+use cairn_s3::xml::Reply;
 use http::request::Builder;
 use http::{Method, Request, Response, StatusCode, header};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 
 use crate::HttpClient;
 pub(crate) use multipart::Upload;
 pub use versions::{RemoteVersion, RemoteVersionPage};
-use xml::{elements, unescape};
 
 /// Timeout for one attempt, which transfers about 10 MiB at most.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
@@ -38,16 +37,6 @@ const RESPONSE_LIMIT: usize = 64 * 1024 * 1024;
 
 /// Maximum number of pages of a listing, each with up to 1,000 names.
 const PAGES_MAX: usize = 10_000;
-
-/// Characters that are percent-encoded in a query.
-const QUERY_ENCODED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
-
-/// Characters that are percent-encoded in a path.
-const PATH_ENCODED: &AsciiSet = &QUERY_ENCODED.remove(b'/');
 
 /// Location and credentials of a bucket.
 pub struct BucketConfig {
@@ -142,18 +131,18 @@ impl Bucket {
         let (mut names, mut target) = (Vec::new(), first.clone());
         for _ in 0..PAGES_MAX {
             let page = self.call(Request::get(target), Bytes::new()).await?;
-            let page = String::from_utf8_lossy(page.body());
-            let keys = elements(&page, "Key").chain(elements(&page, "Prefix"));
-            names.extend(keys.map(unescape).filter_map(|key| {
-                let name = key.strip_prefix(&prefix)?.trim_end_matches('/');
+            let page = Reply::parse(page.body());
+            let keys = ["Key", "Prefix"].map(|name| page.document.find_all(&[name]));
+            names.extend(keys.into_iter().flatten().filter_map(|key| {
+                let name = key.text().strip_prefix(&prefix)?.trim_end_matches('/');
                 (!name.is_empty()).then(|| name.to_owned())
             }));
             if !is_truncated(&page)? {
                 return Ok(names);
             }
-            let token = elements(&page, "NextContinuationToken").next();
+            let token = page.document.find("NextContinuationToken");
             let token = token.ok_or_else(|| io::Error::other("the listing has no continuation"))?;
-            target = format!("{first}&continuation-token={}", encode(&unescape(token)));
+            target = format!("{first}&continuation-token={}", encode(token));
         }
         Err(io::Error::other("the listing does not end"))
     }
@@ -211,8 +200,7 @@ impl Bucket {
 
     /// Returns the percent-encoded path of an object.
     pub fn path(&self, name: &str) -> String {
-        let path = format!("/{}/{}", self.config.bucket, self.key(name));
-        utf8_percent_encode(&path, PATH_ENCODED).to_string()
+        encode_path(&format!("/{}/{}", self.config.bucket, self.key(name)))
     }
 
     /// Signs and sends a request, which must be safe to repeat, and returns its successful response.
@@ -291,8 +279,8 @@ fn successful(method: &Method, response: Response<Bytes>) -> io::Result<Response
 
 /// Converts an error response to an error.
 fn rejection(method: &Method, response: &Response<Bytes>) -> io::Error {
-    let (status, body) = (response.status(), String::from_utf8_lossy(response.body()));
-    let code = elements(&body, "Code").next().unwrap_or_default();
+    let (status, body) = (response.status(), Reply::parse(response.body()).document);
+    let code = body.find("Code").unwrap_or_default();
     let kind = match code {
         "NoSuchKey" | "NoSuchUpload" => io::ErrorKind::NotFound,
         _ if method == Method::HEAD && status == StatusCode::NOT_FOUND => io::ErrorKind::NotFound,
@@ -302,7 +290,7 @@ fn rejection(method: &Method, response: &Response<Bytes>) -> io::Error {
     let rejection = Rejection {
         status,
         code: code.to_owned(),
-        message: xml::text(&body, "Message").unwrap_or_default(),
+        message: body.find("Message").unwrap_or_default().to_owned(),
         is_delete_marker: marker.is_some_and(|marker| marker == "true"),
     };
     io::Error::new(kind, rejection)
@@ -319,13 +307,12 @@ fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-fn is_truncated(page: &str) -> io::Result<bool> {
-    let flag = elements(page, "IsTruncated").next();
+/// Returns whether a listing has further pages. A broken page is an error, because entries may be missing from it.
+fn is_truncated(page: &Reply) -> io::Result<bool> {
+    let flag = page
+        .document
+        .find("IsTruncated")
+        .filter(|_| page.is_complete);
     let flag = flag.ok_or_else(|| io::Error::other("the response is not an S3 listing"))?;
     Ok(flag == "true")
-}
-
-/// Encodes the value of a query parameter.
-pub fn encode(value: &str) -> String {
-    utf8_percent_encode(value, QUERY_ENCODED).to_string()
 }

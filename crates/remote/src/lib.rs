@@ -10,7 +10,7 @@ mod http_client;
 mod tests;
 mod volumes;
 
-pub use bucket::{Bucket, BucketConfig, Rejection, RemoteVersion, RemoteVersionPage, encode, xml};
+pub use bucket::{Bucket, BucketConfig, Rejection, RemoteVersion, RemoteVersionPage};
 pub use guard::AddressGuard;
 pub use http_client::{ByteStream, HttpClient, InProcessServer, tls_config};
 pub use volumes::{VolumeReader, VolumeWriter, Volumes};

@@ -2,10 +2,10 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use cairn_remote::encode;
 use cairn_s3::date::parse_iso8601;
 use cairn_s3::output::{set_legal_hold, set_retention};
 use cairn_s3::replication::Rule;
+use cairn_s3::uri::encode;
 use cairn_s3::xml::lock::{parse_hold, parse_mode};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::lock::{ObjectLock, Retention};

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_remote::{Bucket, Rejection, encode, xml};
+use cairn_remote::{Bucket, Rejection};
 use cairn_s3::replication::accepts_replicas;
+use cairn_s3::uri::encode;
+use cairn_s3::xml::Reply;
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::ListedVersion;
@@ -197,7 +199,8 @@ impl Link {
 
 /// Returns the text of an element in the body of a response.
 pub(crate) fn field(response: &Response<Bytes>, name: &str) -> Option<String> {
-    xml::text(&String::from_utf8_lossy(response.body()), name)
+    let body = Reply::parse(response.body()).document;
+    body.find(name).map(str::to_owned)
 }
 
 async fn get_setting(client: &Bucket, name: &str) -> io::Result<Response<Bytes>> {

@@ -37,7 +37,7 @@ pub(crate) use chunk_chain::ChunkChain;
 use claim::{Claim, ClaimLocation, ClaimV4, spaced_hex};
 pub use form::FormClaim;
 use redact::hide_secrets;
-pub use signer::{Purpose, sign_request};
+pub use signer::{Purpose, presign_request, sign_request};
 use signing_key::{SigningKey, SigningKeyCache};
 pub(crate) use token::TOKEN_NAME;
 pub use token::session_token;
@@ -393,8 +393,7 @@ impl Verified {
         let location = match claim.location {
             ClaimLocation::Header => SignatureLocation::Header,
             ClaimLocation::Query { .. } if payload.has_signed_chunks() => {
-                return Err(S3Error::with_message(
-                    Code::InvalidRequest,
+                return Err(S3Error::invalid_request(
                     "A presigned request cannot sign the chunks of its body",
                 ));
             }

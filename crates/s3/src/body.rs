@@ -13,3 +13,5 @@ pub use verified::{BodyError, VerifiedBody};
 
 pub(crate) use declaration::parse_checksum_algorithm;
 pub(crate) use verified::BODY_LIMIT;
+#[cfg(test)]
+pub(crate) use verified::tests;

@@ -78,6 +78,11 @@ impl S3Error {
         }
     }
 
+    /// Creates an `InvalidRequest` error with a message.
+    pub(crate) fn invalid_request(message: impl Into<Cow<'static, str>>) -> Self {
+        Self::with_message(Code::InvalidRequest, message)
+    }
+
     /// Creates an `InvalidArgument` error for one header, query parameter or XML element.
     ///
     /// The response repeats at most the first 256 characters of `value`.

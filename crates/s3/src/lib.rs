@@ -31,5 +31,5 @@ pub mod query_headers;
 pub mod replication;
 pub mod route;
 pub mod unsupported;
-mod uri;
+pub mod uri;
 pub mod xml;

@@ -121,9 +121,7 @@ impl Owner {
 
 /// Returns a 200 response with an XML document. `element` is the whole root element, with its tags.
 pub fn xml_response(element: &str) -> Response<Bytes> {
-    let mut response = xml_head().map(|()| Bytes::new());
-    *response.body_mut() = Bytes::from(format!("{XML_DECLARATION}{element}"));
-    response
+    setting(format!("{XML_DECLARATION}{element}"))
 }
 
 /// Returns the head of a 200 response to an operation that may take long. The body is then streamed: first
@@ -136,9 +134,7 @@ pub fn xml_head() -> Response<()> {
 
 /// Returns a 200 response with a document.
 fn document(xml: XmlWriter) -> Response<Bytes> {
-    let mut response = Response::new(Bytes::from(xml.finish()));
-    set_content_type(response.headers_mut());
-    response
+    setting(xml.finish())
 }
 
 /// Returns a 200 response with a JSON document.

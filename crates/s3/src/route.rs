@@ -261,8 +261,7 @@ pub fn check_framing(parts: &Parts) -> Result<(), S3Error> {
     let lengths = parts.headers.get_all(header::CONTENT_LENGTH).iter().count();
     let chunked = parts.headers.contains_key(header::TRANSFER_ENCODING);
     if lengths > 1 || (lengths == 1 && chunked) {
-        return Err(S3Error::with_message(
-            Code::InvalidRequest,
+        return Err(S3Error::invalid_request(
             "A request must have either one Content-Length header or a Transfer-Encoding header, not both",
         ));
     }

@@ -14,15 +14,6 @@ pub(crate) enum Plus {
     Space,
 }
 
-/// Whether percent-encoding applies to slashes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Slash {
-    /// Slashes stay as they are. This is used for paths.
-    Keep,
-    /// Slashes become `%2F`. This is used for query strings.
-    Encode,
-}
-
 /// Decodes `encoded` once. A `%` must be followed by two hexadecimal digits, and the result must be UTF-8.
 pub(crate) fn decode(encoded: &str, plus: Plus) -> Result<String, DecodeError> {
     let mut decoded = Vec::with_capacity(encoded.len());
@@ -41,17 +32,37 @@ pub(crate) fn decode(encoded: &str, plus: Plus) -> Result<String, DecodeError> {
     String::from_utf8(decoded).map_err(|_| DecodeError)
 }
 
-/// Percent-encodes text with upper-case digits. Letters, digits, `-`, `.`, `_`, `~` and, with `Slash::Keep`,
-/// slashes stay as they are.
+/// Percent-encodes text with upper-case digits. Letters, digits, `-`, `.`, `_` and `~` stay as they are.
 ///
 /// Source: AWS, "Create a signed AWS API request", the function `UriEncode`.
-pub(crate) fn encode(text: &str, slash: Slash) -> String {
+pub fn encode(text: &str) -> String {
+    percent_encode(text, false)
+}
+
+/// Like [`encode`], but keeps slashes.
+pub fn encode_path(text: &str) -> String {
+    percent_encode(text, true)
+}
+
+/// Joins parameters to a query or a form, sorted by encoded name and then by value, as Signature Version 4 signs it.
+pub fn encode_query(
+    parameters: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
+) -> String {
+    let pairs = parameters.into_iter();
+    let pairs = pairs.map(|(name, value)| [name.as_ref(), value.as_ref()].map(encode));
+    let mut pairs: Vec<_> = pairs.collect();
+    pairs.sort_unstable();
+    let pairs: Vec<_> = pairs.iter().map(|pair| pair.join("=")).collect();
+    pairs.join("&")
+}
+
+fn percent_encode(text: &str, keeps_slashes: bool) -> String {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
         let is_plain = byte.is_ascii_alphanumeric()
             || matches!(byte, b'-' | b'.' | b'_' | b'~')
-            || (byte == b'/' && slash == Slash::Keep);
+            || (byte == b'/' && keeps_slashes);
         if is_plain {
             encoded.push(char::from(byte));
         } else {
@@ -102,15 +113,15 @@ mod tests {
 
     #[test]
     fn only_unreserved_characters_stay_unencoded() {
-        assert_eq!(encode("a/b c~é+*", Slash::Keep), "a/b%20c~%C3%A9%2B%2A");
-        assert_eq!(encode("a/b", Slash::Encode), "a%2Fb");
+        assert_eq!(encode_path("a/b c~é+*"), "a/b%20c~%C3%A9%2B%2A");
+        assert_eq!(encode("a/b"), "a%2Fb");
     }
 
     proptest! {
         #[test]
         fn encoded_text_decodes_to_itself(text in any::<String>()) {
-            assert_eq!(decode(&encode(&text, Slash::Encode), Plus::Literal).unwrap(), text);
-            assert_eq!(decode(&encode(&text, Slash::Keep), Plus::Space).unwrap(), text);
+            assert_eq!(decode(&encode(&text), Plus::Literal).unwrap(), text);
+            assert_eq!(decode(&encode_path(&text), Plus::Space).unwrap(), text);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! XML documents: a strict parser for requests and a writer for responses.
+//! XML documents: a parser that is strict for requests and tolerant for replies, and a writer.
 
 pub mod access_control;
 pub mod bucket_logging;
@@ -20,4 +20,4 @@ pub mod tagging;
 pub mod versioning;
 pub mod writer;
 
-pub use reader::explain_encoding;
+pub use reader::{Element, Reply, explain_encoding};

@@ -4,11 +4,12 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_s3::uri::encode;
+use cairn_s3::xml::Reply;
 use http::request::Builder;
 use http::{Method, Request, Response, header};
 
-use super::xml::{elements, unescape};
-use super::{Bucket, encode, if_found, is_truncated, rejection};
+use super::{Bucket, if_found, is_truncated, rejection};
 
 /// Timeout for one attempt to complete an upload. Some servers copy all parts at that point.
 const COMPLETION_TIMEOUT: Duration = Duration::from_mins(15);
@@ -26,8 +27,8 @@ impl Bucket {
     pub(crate) async fn create_upload(&self, name: &str) -> io::Result<Upload> {
         let request = Request::post(format!("{}?uploads", self.path(name)));
         let response = self.call(request, Bytes::new()).await?;
-        let response = String::from_utf8_lossy(response.body());
-        let id = elements(&response, "UploadId").next();
+        let response = Reply::parse(response.body()).document;
+        let id = response.find("UploadId");
         let id = id.ok_or_else(|| io::Error::other("the response has no upload id"))?;
         Ok(Upload {
             target: self.upload_target(name, id),
@@ -69,7 +70,8 @@ impl Bucket {
     ) -> io::Result<Response<Bytes>> {
         let response = self.call_within(COMPLETION_TIMEOUT, request, body).await?;
         // S3 may send the status 200 first, and an error in the body later.
-        if String::from_utf8_lossy(response.body()).contains("<Code>") {
+        let body = Reply::parse(response.body()).document;
+        if !body.find_all(&["Code"]).is_empty() {
             return Err(rejection(&Method::POST, &response));
         }
         Ok(response)
@@ -80,11 +82,11 @@ impl Bucket {
         let key = self.key(name);
         let target = format!("/{}?uploads&prefix={}", self.config.bucket, encode(&key));
         let page = self.call(Request::get(target), Bytes::new()).await?;
-        let page = String::from_utf8_lossy(page.body());
-        let uploads = elements(&page, "Key").zip(elements(&page, "UploadId"));
-        let targets: Vec<String> = uploads
-            .filter(|(listed, _)| unescape(listed) == key)
-            .map(|(_, id)| self.upload_target(name, id))
+        let page = Reply::parse(page.body());
+        let [keys, ids] = ["Key", "UploadId"].map(|name| page.document.find_all(&[name]));
+        let targets: Vec<String> = std::iter::zip(keys, ids)
+            .filter(|(listed, _)| listed.text() == key)
+            .map(|(_, id)| self.upload_target(name, id.text()))
             .collect();
         for target in targets {
             if_found(self.call(Request::delete(target), Bytes::new()).await)?;
@@ -95,8 +97,7 @@ impl Bucket {
         Ok(())
     }
 
-    fn upload_target(&self, name: &str, escaped_id: &str) -> String {
-        let id = encode(&unescape(escaped_id));
-        format!("{}?uploadId={id}", self.path(name))
+    fn upload_target(&self, name: &str, id: &str) -> String {
+        format!("{}?uploadId={}", self.path(name), encode(id))
     }
 }

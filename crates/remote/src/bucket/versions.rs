@@ -3,11 +3,12 @@
 use std::io;
 
 use bytes::Bytes;
+use cairn_s3::uri::encode;
+use cairn_s3::xml::{Element, Reply};
 use http::Request;
 use percent_encoding::percent_decode_str;
 
-use super::xml::text;
-use super::{Bucket, encode, is_truncated};
+use super::{Bucket, is_truncated};
 
 /// Version or delete marker on another server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,44 +58,38 @@ impl Bucket {
             }
         }
         let page = self.call(Request::get(target), Bytes::new()).await?;
-        let page = String::from_utf8_lossy(page.body());
-        parse(&page, is_truncated(&page)?)
+        let page = Reply::parse(page.body());
+        parse(&page.document, is_truncated(&page)?)
             .ok_or_else(|| io::Error::other("the listing of versions is incomplete"))
     }
 }
 
-fn parse(page: &str, is_truncated: bool) -> Option<RemoteVersionPage> {
-    let is_encoded = text(page, "EncodingType").is_some();
-    let decode = |key: String| {
+fn parse(page: &Element, is_truncated: bool) -> Option<RemoteVersionPage> {
+    let is_encoded = page.find("EncodingType").is_some();
+    let decode = |key: &str| {
         if !is_encoded {
-            return key;
+            return key.to_owned();
         }
         percent_decode_str(&key.replace('+', " "))
             .decode_utf8_lossy()
             .into_owned()
     };
     let mut versions = Vec::new();
-    for row in page
-        .split("<Version>")
-        .flat_map(|rows| rows.split("<DeleteMarker>"))
-        .skip(1)
-    {
-        let is_marker = row.contains("</DeleteMarker>");
+    for row in page.find_all(&["Version", "DeleteMarker"]) {
         versions.push(RemoteVersion {
-            key: decode(text(row, "Key")?),
-            id: text(row, "VersionId")?,
-            is_latest: text(row, "IsLatest")? == "true",
-            len: if is_marker {
-                None
-            } else {
-                Some(text(row, "Size")?.parse().ok()?)
+            key: decode(row.find("Key")?),
+            id: row.find_all(&["VersionId"]).first()?.text().to_owned(),
+            is_latest: row.find("IsLatest")? == "true",
+            len: match row.name() {
+                "Version" => Some(row.find("Size")?.parse().ok()?),
+                _ => None,
             },
         });
     }
     versions.sort_by(|left, right| left.key.cmp(&right.key));
     let next = if is_truncated {
-        let id = text(page, "NextVersionIdMarker").unwrap_or_default();
-        Some((decode(text(page, "NextKeyMarker")?), id))
+        let id = page.find("NextVersionIdMarker").unwrap_or_default();
+        Some((decode(page.find("NextKeyMarker")?), id.to_owned()))
     } else {
         None
     };
@@ -106,23 +101,30 @@ mod tests {
     use super::*;
 
     const ROWS: &str = "<Version><Size>3</Size><Key>b+%2B</Key><VersionId>1</VersionId><IsLatest>false</IsLatest></Version>\
-        <DeleteMarker><Key>a&amp;</Key><VersionId>2</VersionId><IsLatest>true</IsLatest></DeleteMarker>";
+        <DeleteMarker><Key>a&amp;&#13;</Key><VersionId>2</VersionId><IsLatest>true</IsLatest></DeleteMarker>";
 
     #[test]
     fn keys_are_sorted_and_decoded_only_if_the_server_has_encoded_them() {
         for (encoding, key) in [("", "b+%2B"), ("<EncodingType>url</EncodingType>", "b +")] {
-            let page = parse(&format!("{ROWS}{encoding}"), false).unwrap();
+            let reply = Reply::parse(format!("{ROWS}{encoding}").as_bytes());
+            let page = parse(&reply.document, false).unwrap();
             let rows: Vec<_> = page
                 .versions
                 .iter()
                 .map(|row| (row.key.as_str(), row.is_latest, row.len))
                 .collect();
-            assert_eq!(rows, [("a&", true, None), (key, false, Some(3))]);
+            assert_eq!(rows, [("a&\r", true, None), (key, false, Some(3))]);
         }
     }
 
     #[test]
     fn truncated_page_needs_a_continuation() {
-        assert_eq!(parse(ROWS, true), None);
+        assert_eq!(parse(&Reply::parse(ROWS.as_bytes()).document, true), None);
+    }
+
+    #[test]
+    fn broken_page_is_no_listing() {
+        let page = Reply::parse(b"<R><IsTruncated>false</IsTruncated><Version>");
+        assert!(is_truncated(&page).is_err());
     }
 }

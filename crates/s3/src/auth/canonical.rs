@@ -9,7 +9,7 @@ use crate::code::Code;
 use crate::error::S3Error;
 use crate::query::Query;
 use crate::route::host;
-use crate::uri::{self, Plus, Slash};
+use crate::uri::{self, Plus};
 
 /// Returns the canonical request. `payload` is the payload hash (`x-amz-content-sha256`).
 pub(super) fn request(
@@ -22,7 +22,7 @@ pub(super) fn request(
         uri::decode(parts.uri.path(), Plus::Literal).map_err(|_| S3Error::new(Code::InvalidURI))?;
     let mut text = Vec::with_capacity(1024);
     push_line(&mut text, parts.method.as_str().as_bytes());
-    push_line(&mut text, uri::encode(&path, Slash::Keep).as_bytes());
+    push_line(&mut text, uri::encode_path(&path).as_bytes());
     push_line(&mut text, canonical_query(query).as_bytes());
     for name in signed_headers {
         text.extend_from_slice(name.as_bytes());
@@ -43,23 +43,8 @@ pub(super) fn string_to_sign(amz_date: &str, scope: &str, canonical: &[u8]) -> S
 }
 
 /// Returns all parameters except the signature, sorted by encoded name and then by value.
-fn canonical_query(query: &Query) -> String {
-    let mut pairs: Vec<(String, String)> = query
-        .iter()
-        .filter(|(name, _)| *name != "X-Amz-Signature")
-        .map(|(name, value)| {
-            (
-                uri::encode(name, Slash::Encode),
-                uri::encode(value, Slash::Encode),
-            )
-        })
-        .collect();
-    pairs.sort_unstable();
-    let pairs: Vec<String> = pairs
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
-    pairs.join("&")
+pub(super) fn canonical_query(query: &Query) -> String {
+    uri::encode_query(query.iter().filter(|(name, _)| *name != "X-Amz-Signature"))
 }
 
 /// Appends all values of a header, separated by commas. Each value is trimmed, and consecutive spaces in it

@@ -164,8 +164,7 @@ impl ClaimV4 {
             signed_headers: signed_headers.split(';').map(str::to_owned).collect(),
             signature: signature.ok_or_else(|| malformed_header("missing Signature"))?,
             payload: payload.ok_or_else(|| {
-                S3Error::with_message(
-                    Code::InvalidRequest,
+                S3Error::invalid_request(
                     "Missing required header for this request: x-amz-content-sha256",
                 )
             })?,
@@ -327,8 +326,7 @@ fn asymmetric_algorithm() -> S3Error {
 
 /// Returns the error for a signature of Version 2 if Version 2 is disabled.
 pub(super) fn version_two_disabled() -> S3Error {
-    S3Error::with_message(
-        Code::InvalidRequest,
+    S3Error::invalid_request(
         "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256. \
          The request is signed with Signature Version 2, which is turned off on this server. Sign with \
          Version 4 (boto3: Config(signature_version=\"s3v4\")), or set s3.signature_v2 = \"on\".",

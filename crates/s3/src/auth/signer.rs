@@ -1,5 +1,7 @@
 //! Request signing for Cairn's own clients.
 
+use std::time::Duration;
+
 use cairn_policy::SecretKey;
 use cairn_types::time::Timestamp;
 use http::request::Parts;
@@ -10,6 +12,7 @@ use super::claim::Scope;
 use super::signing_key::SigningKey;
 use crate::date::format_amz_date;
 use crate::query::Query;
+use crate::uri;
 
 /// SHA-256 of an empty body.
 const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
@@ -35,12 +38,7 @@ pub fn sign_request(
     purpose: Purpose<'_>,
     now: Timestamp,
 ) {
-    let amz_date = format_amz_date(now);
-    let scope = Scope {
-        date: amz_date.chars().take(8).collect(),
-        region: purpose.region.to_owned(),
-        service: purpose.service.to_owned(),
-    };
+    let (amz_date, scope) = date_and_scope(purpose, now);
     let ascii = |text: &str| {
         HeaderValue::from_str(text).expect("the caller's access key and all other parts are ASCII")
     };
@@ -61,17 +59,65 @@ pub fn sign_request(
     let query = Query::parse(parts.uri.query()).expect("the caller's query is well-formed");
     let canonical = canonical::request(parts, &query, &signed, &payload)
         .expect("the caller's path is well-formed");
-    let text = canonical::string_to_sign(&amz_date, &scope.text(), &canonical);
-    let signature = SigningKey::derive(secret, &scope).sign(text.as_bytes());
     let authorization = format!(
         "AWS4-HMAC-SHA256 Credential={access_key}/{}, SignedHeaders={}, Signature={}",
         scope.text(),
         signed.join(";"),
-        hex::encode(signature)
+        signature(secret, &amz_date, &scope, &canonical)
     );
     parts
         .headers
         .insert(header::AUTHORIZATION, ascii(&authorization));
+}
+
+/// Returns the query of a presigned URL: the request's own parameters and a signature that covers all its headers,
+/// but no body. The request must have a `Host` header.
+///
+/// # Panics
+/// When the path or the query is not percent-encoded UTF-8.
+pub fn presign_request(
+    parts: &Parts,
+    access_key: &str,
+    secret: &SecretKey,
+    purpose: Purpose<'_>,
+    now: Timestamp,
+    lifetime: Duration,
+) -> String {
+    let (amz_date, scope) = date_and_scope(purpose, now);
+    let mut signed: Vec<String> = parts.headers.keys().map(HeaderName::to_string).collect();
+    signed.sort_unstable();
+    let added = uri::encode_query([
+        ("X-Amz-Algorithm", "AWS4-HMAC-SHA256"),
+        (
+            "X-Amz-Credential",
+            &format!("{access_key}/{}", scope.text()),
+        ),
+        ("X-Amz-Date", &amz_date),
+        ("X-Amz-Expires", &lifetime.as_secs().to_string()),
+        ("X-Amz-SignedHeaders", &signed.join(";")),
+    ]);
+    let query = format!("{}&{added}", parts.uri.query().unwrap_or_default());
+    let query = Query::parse(Some(&query)).expect("the caller's query is well-formed");
+    let canonical = canonical::request(parts, &query, &signed, "UNSIGNED-PAYLOAD")
+        .expect("the caller's path is well-formed");
+    let signature = signature(secret, &amz_date, &scope, &canonical);
+    let query = canonical::canonical_query(&query);
+    format!("{query}&X-Amz-Signature={signature}")
+}
+
+fn date_and_scope(purpose: Purpose<'_>, now: Timestamp) -> (String, Scope) {
+    let amz_date = format_amz_date(now);
+    let scope = Scope {
+        date: amz_date.chars().take(8).collect(),
+        region: purpose.region.to_owned(),
+        service: purpose.service.to_owned(),
+    };
+    (amz_date, scope)
+}
+
+fn signature(secret: &SecretKey, amz_date: &str, scope: &Scope, canonical: &[u8]) -> String {
+    let text = canonical::string_to_sign(amz_date, &scope.text(), canonical);
+    hex::encode(SigningKey::derive(secret, scope).sign(text.as_bytes()))
 }
 
 #[cfg(test)]

@@ -144,7 +144,7 @@ pub(crate) fn parse_checksum_algorithm(name: &str) -> Result<ChecksumAlgorithm, 
             "Checksum algorithm provided is unsupported. Please try again with any of the valid types: [{}]",
             names.join(", ")
         );
-        S3Error::with_message(Code::InvalidRequest, message)
+        S3Error::invalid_request(message)
     })
 }
 
@@ -199,12 +199,10 @@ fn trailer_algorithm(
         .find(|algorithm| checksum::header_name(*algorithm) == name);
     match algorithm {
         Some(algorithm) if form.has_trailer() => Ok(Some(algorithm)),
-        Some(_) => Err(S3Error::with_message(
-            Code::InvalidRequest,
+        Some(_) => Err(S3Error::invalid_request(
             "The x-amz-trailer header requires a value of x-amz-content-sha256 that ends in -TRAILER",
         )),
-        None => Err(S3Error::with_message(
-            Code::InvalidRequest,
+        None => Err(S3Error::invalid_request(
             "The value specified in the x-amz-trailer header is not supported",
         )),
     }
@@ -218,8 +216,7 @@ fn check_sdk_algorithm(headers: &HeaderMap, declared: &DeclaredChecksum) -> Resu
     let algorithm = parse_checksum_algorithm(value.to_str().unwrap_or_default())?;
     let declared = match declared {
         DeclaredChecksum::None => {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "x-amz-sdk-checksum-algorithm specified, but no corresponding x-amz-checksum-* or x-amz-trailer headers \
                  were found.",
             ));
@@ -230,8 +227,7 @@ fn check_sdk_algorithm(headers: &HeaderMap, declared: &DeclaredChecksum) -> Resu
     if declared == algorithm {
         return Ok(());
     }
-    Err(S3Error::with_message(
-        Code::InvalidRequest,
+    Err(S3Error::invalid_request(
         "Value for x-amz-sdk-checksum-algorithm header is invalid.",
     ))
 }
@@ -242,8 +238,7 @@ fn invalid_value(code: Code, algorithm: ChecksumAlgorithm) -> S3Error {
 }
 
 fn two_checksums() -> S3Error {
-    S3Error::with_message(
-        Code::InvalidRequest,
+    S3Error::invalid_request(
         "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.",
     )
 }

@@ -1,6 +1,5 @@
 //! Ways to sign and encode a request body, as declared in `x-amz-content-sha256`.
 
-use crate::code::Code;
 use crate::error::S3Error;
 
 /// Way in which a request body is signed and encoded.
@@ -68,8 +67,7 @@ impl PayloadForm {
 
 fn unknown(value: &str) -> S3Error {
     if value.is_empty() {
-        return S3Error::with_message(
-            Code::InvalidRequest,
+        return S3Error::invalid_request(
             "Missing required header for this request: x-amz-content-sha256",
         );
     }
@@ -86,6 +84,7 @@ fn unknown(value: &str) -> S3Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::code::Code;
 
     #[test]
     fn documented_values_are_parsed_and_others_rejected() {

@@ -431,4 +431,4 @@ impl From<BodyError> for S3Error {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

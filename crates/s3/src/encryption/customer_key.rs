@@ -116,7 +116,7 @@ impl CustomerKeyUse {
                  appropriate encryption parameters."
             }
         };
-        Err(S3Error::with_message(Code::InvalidRequest, message))
+        Err(S3Error::invalid_request(message))
     }
 
     /// Returns the error for a key that differs from the key of the version or upload.
@@ -126,8 +126,7 @@ impl CustomerKeyUse {
                 dialect.wrong_customer_key(),
                 format!("{REQUESTS_MUST} provide the correct secret key."),
             ),
-            Self::Upload => S3Error::with_message(
-                Code::InvalidRequest,
+            Self::Upload => S3Error::invalid_request(
                 "The provided encryption parameters did not match the ones used originally.",
             ),
         }

@@ -1,8 +1,9 @@
 //! Converts the form field `tagging`, an XML document, to a value of the header `x-amz-tagging`.
 
 use crate::error::S3Error;
-use crate::uri::{self, Slash};
+use crate::uri;
 use crate::xml::reader::Element;
+use crate::xml::tagging::read_tags;
 
 /// Maximum number of XML elements. The number of tags is checked later, when the header is parsed.
 const ELEMENT_LIMIT: usize = 256;
@@ -15,13 +16,8 @@ pub(super) fn tagging_header(document: &str) -> Result<String, S3Error> {
     let root = Element::parse(document.as_bytes(), "Tagging", ELEMENT_LIMIT)?;
     let mut pairs = Vec::new();
     for set in root.children(&["TagSet"])? {
-        for tag in set.children(&["Tag"])? {
-            tag.children(&["Key", "Value"])?;
-            let text = |name| {
-                tag.required(name)
-                    .map(|text| uri::encode(text, Slash::Encode))
-            };
-            pairs.push(format!("{}={}", text("Key")?, text("Value")?));
+        for (key, value) in read_tags(Some(set))? {
+            pairs.push(format!("{}={}", uri::encode(&key), uri::encode(&value)));
         }
     }
     Ok(pairs.join("&"))

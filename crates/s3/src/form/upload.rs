@@ -10,7 +10,7 @@ use super::tagging::tagging_header;
 use crate::code::Code;
 use crate::error::S3Error;
 use crate::route::parse_key;
-use crate::uri::{self, Slash};
+use crate::uri;
 use crate::xml::writer::XmlWriter;
 
 /// Fields that belong to the signature and do not describe the object.
@@ -110,9 +110,8 @@ impl PostResponse {
         etag: &ETag,
     ) -> Response<Bytes> {
         let etag = format!("\"{etag}\"");
-        let encoded = |text: &str| uri::encode(text, Slash::Encode);
         let bucket_url = bucket_url.trim_end_matches('/');
-        let location = format!("{bucket_url}/{}", encoded(key.as_str()));
+        let location = format!("{bucket_url}/{}", uri::encode(key.as_str()));
         let mut response = Response::new(Bytes::new());
         let response_location = match self {
             Self::Redirect(url) => {
@@ -120,8 +119,8 @@ impl PostResponse {
                 let joint = if url.contains('?') { '&' } else { '?' };
                 format!(
                     "{url}{joint}bucket={bucket}&key={}&etag={}",
-                    encoded(key.as_str()),
-                    encoded(&etag)
+                    uri::encode(key.as_str()),
+                    uri::encode(&etag)
                 )
             }
             Self::Status(status) => {

@@ -72,8 +72,7 @@ impl AclInput {
             (None, true) => Ok(Self::Unspecified),
             (Some(canned), true) => Ok(Self::Canned(canned)),
             (None, false) => Ok(Self::Grants(grants)),
-            (Some(_), false) => Err(S3Error::with_message(
-                Code::InvalidRequest,
+            (Some(_), false) => Err(S3Error::invalid_request(
                 "Specifying both Canned ACLs and Header Grants is not allowed",
             )),
         }
@@ -198,8 +197,7 @@ fn header_grants(request: &Request<'_>) -> Result<Vec<NamedGrant>, S3Error> {
         }
     }
     if grants.len() > Acl::MAX_GRANTS {
-        return Err(S3Error::with_message(
-            Code::InvalidRequest,
+        return Err(S3Error::invalid_request(
             "An ACL must not have more than 100 grants",
         ));
     }

@@ -5,7 +5,6 @@ use cairn_types::version::NamedVersion;
 
 use super::number::PAGE_LIMIT;
 use super::request::Request;
-use crate::code::Code;
 use crate::dialect::Dialect;
 use crate::encryption::{CustomerKey, refuse_algorithm};
 use crate::error::S3Error;
@@ -81,8 +80,7 @@ impl ObjectAttributesInput {
         });
         let attributes = attributes.collect::<Result<Vec<_>, _>>()?;
         if attributes.is_empty() {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty",
             ));
         }

@@ -46,10 +46,7 @@ impl CompleteUploadInput {
         let declared_len = match request.header("x-amz-mp-object-size")? {
             None => None,
             Some(text) => Some(text.parse().map_err(|_| {
-                S3Error::with_message(
-                    Code::InvalidRequest,
-                    "Value for x-amz-mp-object-size header is invalid.",
-                )
+                S3Error::invalid_request("Value for x-amz-mp-object-size header is invalid.")
             })?),
         };
         Ok(Self {
@@ -72,8 +69,7 @@ impl CompleteUploadInput {
     /// - `BadDigest` for a part with a checksum of another algorithm
     pub fn check_against(&self, upload: &UploadInfo, dialect: Dialect) -> Result<(), S3Error> {
         if self.parts.is_empty() {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "You must specify at least one part",
             ));
         }
@@ -84,7 +80,7 @@ impl CompleteUploadInput {
                  checksum mode.",
                 kind.map_or("null", kind_name)
             );
-            return Err(S3Error::with_message(Code::InvalidRequest, message));
+            return Err(S3Error::invalid_request(message));
         }
         let Some((algorithm, kind)) = upload.checksum else {
             return Ok(());
@@ -117,7 +113,7 @@ fn check_part_algorithm(
                  for each part. It was missing for part {number} in the request.",
                 expected.name().to_ascii_lowercase()
             );
-            Err(S3Error::with_message(Code::InvalidRequest, message))
+            Err(S3Error::invalid_request(message))
         }
         Some(_) | None => Ok(()),
     }
@@ -162,8 +158,7 @@ fn object_checksum(request: &Request<'_>, part_count: usize) -> Result<Option<Ch
             )
         })?;
         if found.replace(value).is_some() {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.",
             ));
         }

@@ -205,8 +205,7 @@ impl CopyObjectInput {
     /// `InvalidRequest`, or the error of `RequestedEncryption::mode_in`.
     pub fn check_against(&self, bucket: &BucketEncryption) -> Result<(), S3Error> {
         if self.is_unchanged && self.encryption.mode_in(bucket)?.is_none() {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "This copy request is illegal because it is trying to copy an object to itself without changing the \
                  object's metadata, storage class, website redirect location or encryption attributes.",
             ));

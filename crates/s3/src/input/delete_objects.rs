@@ -39,8 +39,7 @@ impl DeleteObjectsInput {
     /// `InvalidRequest` if `body` declares neither an MD5 nor a checksum.
     pub fn check_protected(body: &BodyDeclaration) -> Result<(), S3Error> {
         if body.md5().is_none() && *body.checksum() == DeclaredChecksum::None {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "Missing required header for this request: Content-MD5 OR x-amz-checksum-*",
             ));
         }

@@ -2,7 +2,7 @@
 
 use super::request::Request;
 use crate::error::S3Error;
-use crate::uri::{self, Slash};
+use crate::uri;
 
 /// Encoding of keys, prefixes and markers in a response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,11 +41,9 @@ impl KeyEncoding {
     pub(crate) fn text(self, key: &str) -> String {
         match self {
             Self::Plain => key.to_owned(),
-            Self::Url { space } if space == "%20" || !key.contains(' ') => {
-                uri::encode(key, Slash::Keep)
-            }
+            Self::Url { space } if space == "%20" || !key.contains(' ') => uri::encode_path(key),
             // A percent sign in the key is encoded as %25, so every %20 in the result stands for a space.
-            Self::Url { space } => uri::encode(key, Slash::Keep).replace("%20", space),
+            Self::Url { space } => uri::encode_path(key).replace("%20", space),
         }
     }
 

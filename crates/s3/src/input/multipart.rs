@@ -15,7 +15,6 @@ use super::put_object::sized_body;
 use super::request::Request;
 use crate::auth::SignatureLocation;
 use crate::body::{BodyDeclaration, parse_checksum_algorithm};
-use crate::code::Code;
 use crate::encryption::{CustomerKey, RequestedEncryption, refuse_algorithm};
 use crate::error::S3Error;
 
@@ -163,7 +162,7 @@ impl UploadPartInput {
             expected.name().to_ascii_lowercase(),
             actual.to_ascii_lowercase()
         );
-        Err(S3Error::with_message(Code::InvalidRequest, message))
+        Err(S3Error::invalid_request(message))
     }
 }
 
@@ -212,8 +211,7 @@ fn upload_checksum(
     let Some(name) = request.header(NAME)? else {
         return match kind {
             None => Ok(None),
-            Some(_) => Err(S3Error::with_message(
-                Code::InvalidRequest,
+            Some(_) => Err(S3Error::invalid_request(
                 "The x-amz-checksum-type header can only be used with the x-amz-checksum-algorithm header.",
             )),
         };
@@ -227,14 +225,11 @@ fn upload_checksum(
     if algorithm.supports(kind) {
         return Ok(Some((algorithm, kind)));
     }
-    Err(S3Error::with_message(
-        Code::InvalidRequest,
-        format!(
-            "The {} checksum type cannot be used with the {} checksum algorithm.",
-            kind_name(kind),
-            algorithm.name().to_ascii_lowercase()
-        ),
-    ))
+    Err(S3Error::invalid_request(format!(
+        "The {} checksum type cannot be used with the {} checksum algorithm.",
+        kind_name(kind),
+        algorithm.name().to_ascii_lowercase()
+    )))
 }
 
 pub(super) fn checksum_kind(request: &Request<'_>) -> Result<Option<ChecksumKind>, S3Error> {
@@ -242,8 +237,7 @@ pub(super) fn checksum_kind(request: &Request<'_>) -> Result<Option<ChecksumKind
         None => Ok(None),
         Some("FULL_OBJECT") => Ok(Some(ChecksumKind::FullObject)),
         Some("COMPOSITE") => Ok(Some(ChecksumKind::Composite)),
-        Some(_) => Err(S3Error::with_message(
-            Code::InvalidRequest,
+        Some(_) => Err(S3Error::invalid_request(
             "Value for x-amz-checksum-type header is invalid.",
         )),
     }

@@ -94,8 +94,7 @@ impl ReadObjectInput {
         let part = request.query().get("partNumber").map(part_number);
         let part_number = part.transpose()?;
         if range.is_some() && part_number.is_some() {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "Cannot specify both Range header and partNumber query parameter",
             ));
         }
@@ -181,8 +180,7 @@ impl ResponseOverrides {
         };
         let is_anonymous = matches!(request.verified.caller(), Caller::Anonymous);
         if is_anonymous && overrides != Self::default() {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "Request specific response headers cannot be used for anonymous GET requests.",
             ));
         }

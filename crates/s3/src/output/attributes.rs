@@ -40,8 +40,7 @@ pub struct PartAttributes {
 impl ObjectAttributesOutput<'_> {
     /// Returns the response.
     pub fn to_response(&self) -> Response<Bytes> {
-        let mut xml = XmlWriter::document();
-        xml.open_root("GetObjectAttributesResponse");
+        let mut xml = XmlWriter::with_root("GetObjectAttributesResponse");
         let includes = |attribute| self.input.includes(attribute);
         if includes(ObjectAttribute::ETag) {
             // In this response the ETag has no quotes, unlike in all others.
@@ -71,7 +70,6 @@ impl ObjectAttributesOutput<'_> {
         if includes(ObjectAttribute::ObjectSize) {
             xml.value("ObjectSize", &self.object.len);
         }
-        xml.close("GetObjectAttributesResponse");
         let mut response = document(xml);
         let headers = response.headers_mut();
         let modified = format_http_date(self.object.last_modified);

@@ -34,8 +34,7 @@ pub struct ListBucketsOutput<'a> {
 impl ListBucketsOutput<'_> {
     /// Returns the response.
     pub fn to_response(&self) -> Response<Bytes> {
-        let mut xml = XmlWriter::document();
-        xml.open_root("ListAllMyBucketsResult");
+        let mut xml = XmlWriter::with_root("ListAllMyBucketsResult");
         self.owner.write_as_owner(&mut xml, self.dialect);
         xml.open("Buckets");
         for entry in self.entries {
@@ -54,7 +53,6 @@ impl ListBucketsOutput<'_> {
         if !self.input.prefix.is_empty() {
             xml.text("Prefix", &self.input.prefix);
         }
-        xml.close("ListAllMyBucketsResult");
         document(xml)
     }
 }
@@ -97,12 +95,10 @@ pub fn bucket_head(bucket: &BucketName) -> Response<Bytes> {
 
 /// Returns the response of `GetBucketLocation`. As in S3, the location is empty for `us-east-1`.
 pub fn bucket_location(region: &str) -> Response<Bytes> {
-    let mut xml = XmlWriter::document();
-    xml.open_root("LocationConstraint");
+    let mut xml = XmlWriter::with_root("LocationConstraint");
     if region != "us-east-1" {
         xml.characters(region);
     }
-    xml.close("LocationConstraint");
     document(xml)
 }
 

@@ -63,8 +63,7 @@ impl ListObjectsOutput<'_> {
     pub fn to_response(&self) -> Response<Bytes> {
         let input = self.input;
         let encode = |text: &str| input.encoding.text(text);
-        let mut xml = XmlWriter::document();
-        xml.open_root("ListBucketResult");
+        let mut xml = XmlWriter::with_root("ListBucketResult");
         xml.text("Name", input.bucket.as_str());
         xml.text("Prefix", &input.prefix_encoding.text(&input.prefix));
         xml.text("Marker", &encode(&input.marker));
@@ -80,7 +79,6 @@ impl ListObjectsOutput<'_> {
             write_object(&mut xml, object, input.encoding, Some(&self.owners));
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
-        xml.close("ListBucketResult");
         document(xml)
     }
 }
@@ -90,8 +88,7 @@ impl ListObjectsV2Output<'_> {
     pub fn to_response(&self) -> Response<Bytes> {
         let input = self.input;
         let encode = |text: &str| input.encoding.text(text);
-        let mut xml = XmlWriter::document();
-        xml.open_root("ListBucketResult");
+        let mut xml = XmlWriter::with_root("ListBucketResult");
         xml.text("Name", input.bucket.as_str());
         xml.text("Prefix", &encode(&input.prefix));
         xml.optional_text("ContinuationToken", input.token.as_deref());
@@ -114,7 +111,6 @@ impl ListObjectsV2Output<'_> {
             write_object(&mut xml, object, input.encoding, owners);
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
-        xml.close("ListBucketResult");
         document(xml)
     }
 }
@@ -124,8 +120,7 @@ impl ListUploadsOutput<'_> {
     pub fn to_response(&self) -> Response<Bytes> {
         let input = self.input;
         let encode = |text: &str| input.encoding.text(text);
-        let mut xml = XmlWriter::document();
-        xml.open_root("ListMultipartUploadsResult");
+        let mut xml = XmlWriter::with_root("ListMultipartUploadsResult");
         xml.text("Bucket", input.bucket.as_str());
         xml.text("KeyMarker", &encode(&input.key_marker));
         xml.text("UploadIdMarker", &upload_text(input.upload_marker));
@@ -145,7 +140,6 @@ impl ListUploadsOutput<'_> {
             write_upload(&mut xml, upload, input.encoding, &self.owners);
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
-        xml.close("ListMultipartUploadsResult");
         document(xml)
     }
 }
@@ -214,8 +208,6 @@ fn write_upload(
 
 pub(super) fn write_prefixes(xml: &mut XmlWriter, prefixes: &[String], encoding: KeyEncoding) {
     for prefix in prefixes {
-        xml.open("CommonPrefixes");
-        xml.text("Prefix", &encoding.text(prefix));
-        xml.close("CommonPrefixes");
+        xml.group("CommonPrefixes", &[("Prefix", &encoding.text(prefix))]);
     }
 }

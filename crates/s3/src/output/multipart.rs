@@ -8,7 +8,7 @@ use cairn_types::namespace::data::{Committed, ListedPart, UploadInfo};
 use cairn_types::time::Timestamp;
 use http::{HeaderName, Response, StatusCode};
 
-use super::object::{set_checksum, set_etag, write_checksum, write_copy};
+use super::object::{CHECKSUM_TYPE, set_checksum, set_etag, write_checksum, write_copy};
 use super::versions::set_committed_version;
 use super::{Owner, document, empty, set};
 use crate::checksum;
@@ -54,19 +54,16 @@ pub fn upload_created(
     target: &UploadInput,
     checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
 ) -> Response<Bytes> {
-    let mut xml = XmlWriter::document();
-    xml.open_root("InitiateMultipartUploadResult");
+    let mut xml = XmlWriter::with_root("InitiateMultipartUploadResult");
     xml.text("Bucket", target.bucket.as_str());
     xml.text("Key", target.key.as_str());
     xml.value("UploadId", &target.upload);
-    xml.close("InitiateMultipartUploadResult");
     let mut response = document(xml);
     if let Some((algorithm, kind)) = checksum {
         let headers = response.headers_mut();
         let name = HeaderName::from_static("x-amz-checksum-algorithm");
         set(headers, name, algorithm.name());
-        let name = HeaderName::from_static("x-amz-checksum-type");
-        set(headers, name, kind_name(kind));
+        set(headers, CHECKSUM_TYPE, kind_name(kind));
     }
     response
 }
@@ -78,7 +75,7 @@ pub fn part_stored(etag: &ETag, checksum: Option<&ObjectChecksum>) -> Response<B
     set_etag(headers, etag);
     if let Some(checksum) = checksum {
         set_checksum(headers, checksum, 0);
-        headers.remove("x-amz-checksum-type");
+        headers.remove(CHECKSUM_TYPE);
     }
     response
 }
@@ -108,8 +105,7 @@ pub fn upload_aborted() -> Response<Bytes> {
 impl CompleteUploadOutput<'_> {
     /// Returns the response.
     pub fn to_response(&self) -> Response<Bytes> {
-        let mut xml = XmlWriter::document();
-        xml.open_root("CompleteMultipartUploadResult");
+        let mut xml = XmlWriter::with_root("CompleteMultipartUploadResult");
         xml.text("Location", self.location);
         xml.text("Bucket", self.bucket.as_str());
         xml.text("Key", self.key.as_str());
@@ -117,7 +113,6 @@ impl CompleteUploadOutput<'_> {
         if let Some(checksum) = &self.committed.checksum {
             write_checksum(&mut xml, checksum, self.committed.etag.part_count());
         }
-        xml.close("CompleteMultipartUploadResult");
         let mut response = document(xml);
         set_committed_version(response.headers_mut(), self.committed);
         response
@@ -128,8 +123,7 @@ impl ListPartsOutput<'_> {
     /// Returns the response.
     pub fn to_response(&self) -> Response<Bytes> {
         let target = &self.input.target;
-        let mut xml = XmlWriter::document();
-        xml.open_root("ListPartsResult");
+        let mut xml = XmlWriter::with_root("ListPartsResult");
         xml.text("Bucket", target.bucket.as_str());
         let key = self.input.encoding.text(target.key.as_str());
         xml.text("Key", &key);
@@ -150,7 +144,6 @@ impl ListPartsOutput<'_> {
         for part in self.parts {
             write_part(&mut xml, part, self.info);
         }
-        xml.close("ListPartsResult");
         document(xml)
     }
 }

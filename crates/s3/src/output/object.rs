@@ -23,6 +23,8 @@ use crate::xml::writer::XmlWriter;
 /// `Content-Type` of objects that were stored without one.
 const DEFAULT_TYPE: &str = "binary/octet-stream";
 
+pub(super) const CHECKSUM_TYPE: HeaderName = HeaderName::from_static("x-amz-checksum-type");
+
 /// Response of `DeleteObjects`.
 #[derive(Debug)]
 pub struct DeleteObjectsOutput {
@@ -118,8 +120,7 @@ pub fn set_part_checksum(headers: &mut HeaderMap, part: &ObjectChecksum, object:
     let name = checksum::header_name(part.checksum.algorithm());
     let value = checksum::encode(&part.checksum);
     set(headers, HeaderName::from_static(name), &value);
-    let name = HeaderName::from_static("x-amz-checksum-type");
-    set(headers, name, kind_name(kind));
+    set(headers, CHECKSUM_TYPE, kind_name(kind));
 }
 
 /// Returns the response of `PutObject`.
@@ -166,8 +167,7 @@ pub fn object_copied(committed: &Committed) -> String {
 impl DeleteObjectsOutput {
     /// Returns the response.
     pub fn to_response(&self) -> Response<Bytes> {
-        let mut xml = XmlWriter::document();
-        xml.open_root("DeleteResult");
+        let mut xml = XmlWriter::with_root("DeleteResult");
         for entry in &self.entries {
             match entry {
                 DeletedEntry::Deleted { .. } if self.quiet => {}
@@ -190,7 +190,6 @@ impl DeleteObjectsOutput {
                 }
             }
         }
-        xml.close("DeleteResult");
         document(xml)
     }
 }
@@ -240,11 +239,7 @@ pub(super) fn set_checksum(headers: &mut HeaderMap, checksum: &ObjectChecksum, p
         HeaderName::from_static(name),
         &checksum_text(checksum, part_count),
     );
-    set(
-        headers,
-        HeaderName::from_static("x-amz-checksum-type"),
-        kind_name(checksum.kind),
-    );
+    set(headers, CHECKSUM_TYPE, kind_name(checksum.kind));
 }
 
 /// Returns the text of a checksum. The text of a composite checksum ends with the number of parts.

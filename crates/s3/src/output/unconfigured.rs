@@ -45,10 +45,8 @@ pub fn unconfigured(operation: Operation, bucket: &BucketName) -> Result<Respons
 }
 
 /// Returns a document whose root contains one element, given as name and text.
-fn flat_document(root: &str, name: &str, text: &str) -> Response<Bytes> {
-    let mut xml = XmlWriter::document();
-    xml.open_root(root);
+fn flat_document(root: &'static str, name: &str, text: &str) -> Response<Bytes> {
+    let mut xml = XmlWriter::with_root(root);
     xml.text(name, text);
-    xml.close(root);
     document(xml)
 }

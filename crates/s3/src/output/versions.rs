@@ -33,14 +33,12 @@ pub struct ListVersionsOutput<'a> {
 
 /// Returns the response of `GetBucketVersioning`. It is empty if versioning was never configured.
 pub fn bucket_versioning(versioning: Option<Versioning>) -> Response<Bytes> {
-    let mut xml = XmlWriter::document();
-    xml.open_root("VersioningConfiguration");
+    let mut xml = XmlWriter::with_root("VersioningConfiguration");
     let status = versioning.map(|versioning| match versioning {
         Versioning::Enabled => "Enabled",
         Versioning::Suspended => "Suspended",
     });
     xml.optional_text("Status", status);
-    xml.close("VersioningConfiguration");
     document(xml)
 }
 
@@ -49,8 +47,7 @@ impl ListVersionsOutput<'_> {
     pub fn to_response(&self) -> Response<Bytes> {
         let input = self.input;
         let encode = |text: &str| input.encoding.text(text);
-        let mut xml = XmlWriter::document();
-        xml.open_root("ListVersionsResult");
+        let mut xml = XmlWriter::with_root("ListVersionsResult");
         xml.text("Name", input.bucket.as_str());
         xml.text("Prefix", &encode(&input.prefix));
         xml.text("KeyMarker", &encode(&input.key_marker));
@@ -68,7 +65,6 @@ impl ListVersionsOutput<'_> {
             write_version(&mut xml, version, input.encoding, &self.owners);
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
-        xml.close("ListVersionsResult");
         document(xml)
     }
 }

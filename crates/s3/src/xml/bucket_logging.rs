@@ -80,10 +80,7 @@ impl Logging {
 /// `MissingRequestBodyError`, `MalformedXML`, `InvalidArgument`, `InvalidTargetBucketForLogging`;
 /// `NotImplemented` for a filter with a regular expression.
 pub fn parse_logging(document: &[u8]) -> Result<Option<Logging>, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "BucketLoggingStatus", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "BucketLoggingStatus", ELEMENT_LIMIT)?;
     root.children(&["LoggingEnabled"])?;
     root.optional_child("LoggingEnabled")?
         .map(read_enabled)
@@ -92,23 +89,19 @@ pub fn parse_logging(document: &[u8]) -> Result<Option<Logging>, S3Error> {
 
 /// Returns the document of a configuration, or of a bucket without logging.
 pub fn write_logging(logging: Option<&Logging>, dialect: Dialect) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("BucketLoggingStatus");
+    let mut xml = XmlWriter::with_root("BucketLoggingStatus");
     if let Some(logging) = logging {
         xml.open("LoggingEnabled");
         write_enabled(&mut xml, logging, dialect.shows_logging_defaults());
         xml.close("LoggingEnabled");
     }
-    xml.close("BucketLoggingStatus");
     xml.finish()
 }
 
 /// Returns the response document `root`, which names the log object that a request has closed.
-pub fn write_flushed(root: &str, key: Option<&str>) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root(root);
+pub fn write_flushed(root: &'static str, key: Option<&str>) -> String {
+    let mut xml = XmlWriter::with_root(root);
     xml.text("FlushedLoggingObject", key.unwrap_or_default());
-    xml.close(root);
     xml.finish()
 }
 
@@ -250,10 +243,7 @@ fn write_enabled(xml: &mut XmlWriter, logging: &Logging, shows_defaults: bool) {
         xml.open("Filter");
         xml.open("S3Key");
         for (name, value) in rules {
-            xml.open("FilterRule");
-            xml.text("Name", name);
-            xml.text("Value", value);
-            xml.close("FilterRule");
+            xml.group("FilterRule", &[("Name", name), ("Value", value)]);
         }
         xml.close("S3Key");
         xml.close("Filter");

@@ -5,7 +5,6 @@ use cairn_types::etag::ETag;
 use cairn_types::namespace::data::CompletedPart;
 
 use crate::checksum;
-use crate::code::Code;
 use crate::error::S3Error;
 use crate::input::IMPOSSIBLE_ETAG;
 use crate::xml::reader::{Element, Malformed};
@@ -68,17 +67,13 @@ fn parse_checksum(part: &Element) -> Result<Option<Checksum>, S3Error> {
             continue;
         };
         let value = checksum::decode(algorithm, text.trim()).ok_or_else(|| {
-            S3Error::with_message(
-                Code::InvalidRequest,
-                format!(
-                    "Value for {} is invalid.",
-                    checksum::element_name(algorithm)
-                ),
-            )
+            S3Error::invalid_request(format!(
+                "Value for {} is invalid.",
+                checksum::element_name(algorithm)
+            ))
         })?;
         if found.replace(value).is_some() {
-            return Err(S3Error::with_message(
-                Code::InvalidRequest,
+            return Err(S3Error::invalid_request(
                 "Expecting a single checksum for each part.",
             ));
         }
@@ -89,6 +84,7 @@ fn parse_checksum(part: &Element) -> Result<Option<Checksum>, S3Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::code::Code;
 
     const MD5: &str = "0123456789abcdef0123456789abcdef";
 

@@ -2,7 +2,6 @@
 
 use http::HeaderName;
 
-use crate::code::Code;
 use crate::cors::{CorsMethod, Pattern, Rule, Rules};
 use crate::error::S3Error;
 use crate::xml::reader::{Element, Malformed};
@@ -20,14 +19,11 @@ const ID_LIMIT: usize = 255;
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`, `InvalidRequest` for invalid rules and exceeded limits.
 pub fn parse_cors(document: &[u8]) -> Result<Rules, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "CORSConfiguration", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "CORSConfiguration", ELEMENT_LIMIT)?;
     let rules = root.children(&["CORSRule"])?;
     if rules.len() > Rules::MAX_LEN {
-        return Err(invalid(
-            "The number of CORS rules should not exceed allowed limit of 100 rules.".to_owned(),
+        return Err(S3Error::invalid_request(
+            "The number of CORS rules should not exceed allowed limit of 100 rules.",
         ));
     }
     let rules = rules.iter().map(read_rule).collect::<Result<_, _>>()?;
@@ -36,8 +32,7 @@ pub fn parse_cors(document: &[u8]) -> Result<Rules, S3Error> {
 
 /// Returns the `CORSConfiguration` document.
 pub fn write_cors(rules: &Rules) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("CORSConfiguration");
+    let mut xml = XmlWriter::with_root("CORSConfiguration");
     for rule in rules.iter() {
         xml.open("CORSRule");
         xml.optional_text("ID", rule.id.as_deref());
@@ -58,7 +53,6 @@ pub fn write_cors(rules: &Rules) -> String {
         }
         xml.close("CORSRule");
     }
-    xml.close("CORSConfiguration");
     xml.finish()
 }
 
@@ -73,8 +67,8 @@ fn read_rule(rule: &Element) -> Result<Rule, S3Error> {
     ])?;
     let id = rule.optional("ID")?.map(str::to_owned);
     if id.as_ref().is_some_and(|id| id.chars().count() > ID_LIMIT) {
-        return Err(invalid(
-            "The ID of a CORS rule should not exceed 255 characters.".to_owned(),
+        return Err(S3Error::invalid_request(
+            "The ID of a CORS rule should not exceed 255 characters.",
         ));
     }
     let allowed_methods = rule.texts("AllowedMethod")?;
@@ -103,7 +97,7 @@ fn read_rule(rule: &Element) -> Result<Rule, S3Error> {
 
 fn method(name: &str) -> Result<CorsMethod, S3Error> {
     CorsMethod::parse(name).ok_or_else(|| {
-        invalid(format!(
+        S3Error::invalid_request(format!(
             "Found unsupported HTTP method in CORS config. Unsupported method is {name}"
         ))
     })
@@ -113,7 +107,7 @@ fn patterns(element: &str, texts: Vec<String>) -> Result<Vec<Pattern>, S3Error> 
     let pattern = |text: String| {
         let text = text.trim().to_owned();
         Pattern::new(text.clone()).map_err(|_| {
-            invalid(format!(
+            S3Error::invalid_request(format!(
                 "{element} \"{text}\" can not have more than one wildcard."
             ))
         })
@@ -124,7 +118,7 @@ fn patterns(element: &str, texts: Vec<String>) -> Result<Vec<Pattern>, S3Error> 
 fn exposed(text: &str) -> Result<String, S3Error> {
     let text = text.trim();
     if text.contains('*') {
-        return Err(invalid(format!(
+        return Err(S3Error::invalid_request(format!(
             "ExposeHeader \"{text}\" contains wildcard. We currently do not support wildcard for ExposeHeader."
         )));
     }
@@ -134,13 +128,10 @@ fn exposed(text: &str) -> Result<String, S3Error> {
     }
 }
 
-fn invalid(message: String) -> S3Error {
-    S3Error::with_message(Code::InvalidRequest, message)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::code::Code;
 
     const GET: &str = "<AllowedMethod>GET</AllowedMethod>";
     const ANY: &str = "<AllowedOrigin>*</AllowedOrigin>";

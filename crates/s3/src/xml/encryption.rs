@@ -25,10 +25,7 @@ const ELEMENT_LIMIT: usize = 8;
 /// `MissingRequestBodyError`, `MalformedXML`, `InvalidArgument` for a malformed or superfluous key id,
 /// `NotImplemented` for dual-layer encryption.
 pub fn parse_encryption(document: &[u8]) -> Result<BucketEncryption, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, ROOT, ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, ROOT, ELEMENT_LIMIT)?;
     root.children(&["Rule"])?;
     let rule = root.required_child("Rule")?;
     if rule.children(&[DEFAULT, BUCKET_KEY, BLOCKED])?.is_empty() {
@@ -47,8 +44,7 @@ pub fn parse_encryption(document: &[u8]) -> Result<BucketEncryption, S3Error> {
 
 /// Returns the document of a configuration.
 pub fn write_encryption(configuration: &BucketEncryption) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root(ROOT);
+    let mut xml = XmlWriter::with_root(ROOT);
     xml.open("Rule");
     if let Some(mode) = &configuration.default {
         xml.open(DEFAULT);
@@ -67,7 +63,6 @@ pub fn write_encryption(configuration: &BucketEncryption) -> String {
         xml.close(BLOCKED);
     }
     xml.close("Rule");
-    xml.close(ROOT);
     xml.finish()
 }
 

@@ -10,12 +10,11 @@ use cairn_lifecycle::{Configuration, Deadline, Direction, MinimumSize};
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 
-use crate::code::Code;
 use crate::date::format_http_date;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
-use crate::uri::{self, Slash};
-use crate::xml::reader::{Element, invalid_request, malformed};
+use crate::uri;
+use crate::xml::reader::{Element, malformed};
 
 pub use write::write_lifecycle;
 
@@ -44,16 +43,13 @@ pub fn parse_lifecycle(
     dialect: Dialect,
     random: u128,
 ) -> Result<Configuration, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "LifecycleConfiguration", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "LifecycleConfiguration", ELEMENT_LIMIT)?;
     let elements = root.children(&["Rule"])?;
     if elements.is_empty() {
         return Err(malformed("the configuration needs at least one Rule"));
     }
     if elements.len() > RULE_LIMIT {
-        return Err(invalid_request(format!(
+        return Err(S3Error::invalid_request(format!(
             "The number of lifecycle rules must not exceed the allowed limit of {RULE_LIMIT} rules."
         )));
     }
@@ -70,7 +66,7 @@ pub fn parse_lifecycle(
     };
     check::rules(&configuration.rules, dialect)?;
     configuration.to_document().map_err(|error| {
-        invalid_request("The IDs, prefixes and tags of the lifecycle rules are too long.")
+        S3Error::invalid_request("The IDs, prefixes and tags of the lifecycle rules are too long.")
             .hint(&error.to_string())
     })?;
     Ok(configuration)
@@ -108,7 +104,7 @@ pub fn abort_headers(
 }
 
 fn header_values(deadline: Deadline<'_>) -> (String, String) {
-    let id = uri::encode(deadline.rule_id, Slash::Keep);
+    let id = uri::encode_path(deadline.rule_id);
     (format_http_date(deadline.at), id)
 }
 
@@ -117,7 +113,7 @@ fn parse_minimum_size(header: Option<&str>, dialect: Dialect) -> Result<MinimumS
         None if !dialect.restricts_transitions() => Ok(MinimumSize::Unlimited),
         None | Some(ALL_CLASSES) => Ok(MinimumSize::AllClasses),
         Some(VARIES_BY_CLASS) => Ok(MinimumSize::VariesByClass),
-        Some(other) => Err(invalid_request(format!(
+        Some(other) => Err(S3Error::invalid_request(format!(
             "Invalid TransitionDefaultMinimumObjectSize found: {other:.64}"
         ))),
     }

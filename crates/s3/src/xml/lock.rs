@@ -2,7 +2,6 @@
 
 use cairn_types::lock::{BucketLock, LegalHold, Retention, RetentionMode, RetentionPeriod};
 
-use crate::code::Code;
 use crate::date::{format_iso8601, parse_iso8601};
 use crate::error::S3Error;
 use crate::xml::reader::{Element, Malformed, invalid_text};
@@ -68,10 +67,7 @@ pub fn parse_hold(name: &str) -> Option<LegalHold> {
 /// - `MissingRequestBodyError`
 /// - `MalformedXML` if the document is malformed, or has both days and years
 pub fn parse_object_lock(document: &[u8]) -> Result<Option<DefaultRetentionLine>, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "ObjectLockConfiguration", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "ObjectLockConfiguration", ELEMENT_LIMIT)?;
     root.children(&["ObjectLockEnabled", "Rule"])?;
     let state = root.required("ObjectLockEnabled")?.trim();
     if state != "Enabled" {
@@ -87,8 +83,7 @@ pub fn parse_object_lock(document: &[u8]) -> Result<Option<DefaultRetentionLine>
 
 /// Returns the `ObjectLockConfiguration` document of a bucket.
 pub fn write_object_lock(lock: &BucketLock) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("ObjectLockConfiguration");
+    let mut xml = XmlWriter::with_root("ObjectLockConfiguration");
     xml.text("ObjectLockEnabled", "Enabled");
     if let Some(default) = lock.default {
         xml.open("Rule");
@@ -101,7 +96,6 @@ pub fn write_object_lock(lock: &BucketLock) -> String {
         xml.close("DefaultRetention");
         xml.close("Rule");
     }
-    xml.close("ObjectLockConfiguration");
     xml.finish()
 }
 
@@ -133,11 +127,9 @@ pub fn parse_retention(document: &[u8]) -> Result<Option<Retention>, S3Error> {
 
 /// Returns the `Retention` document.
 pub fn write_retention(retention: Retention) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("Retention");
+    let mut xml = XmlWriter::with_root("Retention");
     xml.text("Mode", mode_name(retention.mode));
     xml.text("RetainUntilDate", &format_iso8601(retention.until));
-    xml.close("Retention");
     xml.finish()
 }
 
@@ -154,10 +146,8 @@ pub fn parse_legal_hold(document: &[u8]) -> Result<LegalHold, S3Error> {
 
 /// Returns the `LegalHold` document.
 pub fn write_legal_hold(hold: LegalHold) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("LegalHold");
+    let mut xml = XmlWriter::with_root("LegalHold");
     xml.text("Status", hold_name(hold));
-    xml.close("LegalHold");
     xml.finish()
 }
 
@@ -188,6 +178,7 @@ fn read_default(retention: &Element) -> Result<DefaultRetentionLine, S3Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::code::Code;
     use cairn_types::lock::DefaultRetention;
     use cairn_types::time::Timestamp;
     use std::num::NonZeroU32;

@@ -27,10 +27,7 @@ const OVERLAP: &str = "Configuration is ambiguously defined. Cannot have overlap
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`, `InvalidArgument`, or `NotImplemented` for `EventBridge`.
 pub fn parse_notification(document: &[u8]) -> Result<Vec<Rule>, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, ROOT, ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, ROOT, ELEMENT_LIMIT)?;
     if root.optional_child("EventBridgeConfiguration")?.is_some() {
         let message = "EventBridge is not implemented. Send the events to a queue or a topic.";
         return Err(S3Error::with_message(Code::NotImplemented, message));
@@ -59,8 +56,7 @@ pub fn parse_notification(document: &[u8]) -> Result<Vec<Rule>, S3Error> {
 
 /// Returns the `NotificationConfiguration` document.
 pub fn write_notification<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root(ROOT);
+    let mut xml = XmlWriter::with_root(ROOT);
     for rule in rules {
         let (element, arn_element) = rule.destination.kind.elements();
         xml.open(element);
@@ -74,7 +70,6 @@ pub fn write_notification<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> Stri
         }
         xml.close(element);
     }
-    xml.close(ROOT);
     xml.finish()
 }
 
@@ -88,10 +83,7 @@ fn write_filter(xml: &mut XmlWriter, rule: &Rule) {
     xml.open("S3Key");
     for (name, filter) in names.into_iter().zip([&rule.prefix, &rule.suffix]) {
         if let Some(filter) = filter {
-            xml.open("FilterRule");
-            xml.text("Name", name);
-            xml.text("Value", &filter.text);
-            xml.close("FilterRule");
+            xml.group("FilterRule", &[("Name", name), ("Value", &filter.text)]);
         }
     }
     xml.close("S3Key");

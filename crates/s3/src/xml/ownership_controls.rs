@@ -2,7 +2,6 @@
 
 use cairn_policy::ownership::Ownership;
 
-use crate::code::Code;
 use crate::error::S3Error;
 use crate::xml::reader::{Element, invalid_text};
 use crate::xml::writer::XmlWriter;
@@ -15,10 +14,7 @@ const ELEMENT_LIMIT: usize = 4;
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`.
 pub fn parse_ownership_controls(document: &[u8]) -> Result<Ownership, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "OwnershipControls", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "OwnershipControls", ELEMENT_LIMIT)?;
     root.children(&["Rule"])?;
     let rule = root.required_child("Rule")?;
     rule.children(&["ObjectOwnership"])?;
@@ -29,18 +25,15 @@ pub fn parse_ownership_controls(document: &[u8]) -> Result<Ownership, S3Error> {
 
 /// Returns the `OwnershipControls` document.
 pub fn write_ownership_controls(ownership: Ownership) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("OwnershipControls");
-    xml.open("Rule");
-    xml.text("ObjectOwnership", ownership.as_str());
-    xml.close("Rule");
-    xml.close("OwnershipControls");
+    let mut xml = XmlWriter::with_root("OwnershipControls");
+    xml.group("Rule", &[("ObjectOwnership", ownership.as_str())]);
     xml.finish()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::code::Code;
 
     #[test]
     fn written_settings_can_be_parsed() {

@@ -2,7 +2,6 @@
 
 use cairn_policy::public_access::PublicAccessBlock;
 
-use crate::code::Code;
 use crate::error::S3Error;
 use crate::xml::reader::{Element, Malformed};
 use crate::xml::writer::XmlWriter;
@@ -20,10 +19,7 @@ const RESTRICT: &str = "RestrictPublicBuckets";
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`.
 pub fn parse_public_access_block(document: &[u8]) -> Result<PublicAccessBlock, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "PublicAccessBlockConfiguration", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "PublicAccessBlockConfiguration", ELEMENT_LIMIT)?;
     root.children(&[ACLS, IGNORE, POLICY, RESTRICT])?;
     let switch = |name| match root.optional(name)?.map(str::trim) {
         None => Ok(false),
@@ -41,19 +37,18 @@ pub fn parse_public_access_block(document: &[u8]) -> Result<PublicAccessBlock, S
 
 /// Returns the `PublicAccessBlockConfiguration` document.
 pub fn write_public_access_block(block: PublicAccessBlock) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("PublicAccessBlockConfiguration");
+    let mut xml = XmlWriter::with_root("PublicAccessBlockConfiguration");
     xml.value(ACLS, &block.block_public_acls);
     xml.value(IGNORE, &block.ignore_public_acls);
     xml.value(POLICY, &block.block_public_policy);
     xml.value(RESTRICT, &block.restrict_public_buckets);
-    xml.close("PublicAccessBlockConfiguration");
     xml.finish()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::code::Code;
 
     #[test]
     fn all_combinations_can_be_written_and_parsed() {

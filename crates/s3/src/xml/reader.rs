@@ -1,6 +1,6 @@
 //! Parser for untrusted XML. Builds a small tree, with limits on depth and number of elements.
 //!
-//! The parser rejects:
+//! In a request, but not in a [`Reply`], the parser rejects:
 //! - document types, processing instructions, and entities that XML does not predefine
 //! - text between elements
 //! - a second root, or text after the root
@@ -17,6 +17,10 @@ use crate::error::S3Error;
 
 /// Maximum nesting of elements. The documents of S3 need six levels.
 const DEPTH_LIMIT: usize = 8;
+
+/// Maximum nesting and number of elements in a reply. A full page of a listing has about 15,000 elements.
+const REPLY_DEPTH_LIMIT: usize = 32;
+const REPLY_ELEMENT_LIMIT: usize = 500_000;
 
 /// Error for a document that is malformed or has unexpected elements. `From` converts it to `MalformedXML`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,11 +41,6 @@ pub(crate) fn invalid_text(element: &str, found: &str, expected: &str) -> S3Erro
 /// Creates a `MalformedXML` error with a hint.
 pub(crate) fn malformed(hint: &str) -> S3Error {
     S3Error::from(Malformed).hint(hint)
-}
-
-/// Creates the error for a well-formed document that has a contradiction or exceeds a limit.
-pub(crate) fn invalid_request(message: impl Into<String>) -> S3Error {
-    S3Error::with_message(Code::InvalidRequest, message.into())
 }
 
 /// Returns all children. An unknown one is an error, because a rule that ignored a misspelled condition would
@@ -75,9 +74,40 @@ pub fn explain_encoding(error: S3Error, document: &[u8]) -> S3Error {
     }
 }
 
+/// Body of a response, from any server.
+///
+/// Invalid UTF-8 is replaced, and declarations are skipped. Unknown references and line breaks stay as they are.
+#[derive(Debug)]
+pub struct Reply {
+    /// Nameless element around all that precedes the first syntax error.
+    pub document: Element,
+    /// Whether the whole body was read, and closes all its elements.
+    pub is_complete: bool,
+}
+
+impl Reply {
+    /// Parses any bytes in one pass.
+    pub fn parse(body: &[u8]) -> Self {
+        let mut builder = Builder::new(REPLY_ELEMENT_LIMIT, false);
+        builder.open.push(Element::default());
+        let is_read = builder.read(&String::from_utf8_lossy(body)).is_ok();
+        let is_complete = is_read && builder.open.len() == 1;
+        while builder.end().is_ok() {}
+        Self {
+            document: builder.root.unwrap_or_default(),
+            is_complete,
+        }
+    }
+
+    /// Returns the root element; `None` if the body is not XML.
+    pub fn into_root(mut self) -> Option<Element> {
+        self.document.children.pop().filter(|_| self.is_complete)
+    }
+}
+
 /// XML element, which contains either other elements or text.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Element {
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Element {
     name: String,
     kind: Option<String>,
     children: Vec<Element>,
@@ -90,17 +120,49 @@ impl Element {
     /// Cost: one pass over `body`, up to the first error; no recursion.
     pub(crate) fn parse(body: &[u8], root: &str, element_limit: usize) -> Result<Self, Malformed> {
         let text = std::str::from_utf8(body).map_err(|_| Malformed)?;
-        let element = Builder::new(element_limit).read(text)?;
-        if element.name == root {
-            Ok(element)
-        } else {
-            Err(Malformed)
+        let mut builder = Builder::new(element_limit, true);
+        builder.read(text)?;
+        let element = builder.root.filter(|element| element.name == root);
+        element.ok_or(Malformed)
+    }
+
+    /// Like `parse`, for an operation that rejects an empty body with `MissingRequestBodyError`.
+    pub(crate) fn parse_body(body: &[u8], root: &str, limit: usize) -> Result<Self, S3Error> {
+        if body.is_empty() {
+            return Err(Code::MissingRequestBodyError.into());
         }
+        Ok(Self::parse(body, root, limit)?)
     }
 
     /// Returns the name without its namespace prefix.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns the text with all whitespace, and with its references resolved.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the children, whatever their names are.
+    pub fn elements(&self) -> &[Self] {
+        &self.children
+    }
+
+    /// Returns the elements at any depth that have one of these names, in document order.
+    pub fn find_all(&self, names: &[&str]) -> Vec<&Self> {
+        let mut found = Vec::new();
+        for child in &self.children {
+            found.extend(names.contains(&child.name()).then_some(child));
+            found.extend(child.find_all(names));
+        }
+        found
+    }
+
+    /// Returns the text of the first element at any depth that has this name and is not empty.
+    pub fn find(&self, name: &str) -> Option<&str> {
+        let mut texts = self.find_all(&[name]).into_iter().map(Self::text);
+        texts.find(|text| !text.is_empty())
     }
 
     /// Returns the value of the attribute `type`, whose name may have any namespace prefix.
@@ -164,20 +226,23 @@ struct Builder {
     open: Vec<Element>,
     root: Option<Element>,
     elements_left: usize,
+    is_strict: bool,
 }
 
 impl Builder {
-    fn new(element_limit: usize) -> Self {
+    fn new(element_limit: usize, is_strict: bool) -> Self {
         Self {
             open: Vec::new(),
             root: None,
             elements_left: element_limit,
+            is_strict,
         }
     }
 
-    fn read(mut self, text: &str) -> Result<Element, Malformed> {
+    fn read(&mut self, text: &str) -> Result<(), Malformed> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let mut reader = Reader::from_str(text);
+        reader.config_mut().allow_dangling_amp = !self.is_strict;
         let mut is_first = true;
         loop {
             let event = reader.read_event().map_err(|_| Malformed)?;
@@ -188,24 +253,33 @@ impl Builder {
                     self.end()?;
                 }
                 Event::End(_) => self.end()?,
+                Event::Text(content) if !self.is_strict => self.character_data(&content)?,
                 Event::Text(content) => self.characters(&content.xml10_content())?,
                 Event::CData(content) => self.character_data(&content.xml10_content())?,
-                Event::GeneralRef(reference) => {
-                    let mut buffer = [0; 4];
-                    let letter = resolve(&reference)?;
-                    self.character_data(letter.encode_utf8(&mut buffer))?;
-                }
+                Event::GeneralRef(reference) => match resolve(&reference) {
+                    Ok(letter) => self.character_data(letter.encode_utf8(&mut [0; 4]))?,
+                    Err(malformed) if self.is_strict => return Err(malformed),
+                    // XML has no such character, but a key in a listing may.
+                    Err(_) if &*reference == "#x0" => self.character_data("\0")?,
+                    Err(_) => self.character_data(&["&", &reference, ";"].concat())?,
+                },
+                Event::Eof => return Ok(()),
                 Event::Comment(_) => {}
                 Event::Decl(_) if is_first => {}
+                _ if !self.is_strict => {}
                 Event::Decl(_) | Event::PI(_) | Event::DocType(_) => return Err(Malformed),
-                Event::Eof => return self.finish(),
             }
             is_first = false;
         }
     }
 
     fn start(&mut self, tag: &BytesStart<'_>) -> Result<(), Malformed> {
-        let allowed = self.root.is_none() && self.open.len() < DEPTH_LIMIT;
+        let depth_limit = if self.is_strict {
+            DEPTH_LIMIT
+        } else {
+            REPLY_DEPTH_LIMIT
+        };
+        let allowed = self.root.is_none() && self.open.len() < depth_limit;
         self.elements_left = self.elements_left.checked_sub(1).ok_or(Malformed)?;
         if !allowed {
             return Err(Malformed);
@@ -221,7 +295,7 @@ impl Builder {
     fn end(&mut self) -> Result<(), Malformed> {
         let mut closed = self.open.pop().ok_or(Malformed)?;
         if !closed.children.is_empty() {
-            if !closed.text.trim().is_empty() {
+            if self.is_strict && !closed.text.trim().is_empty() {
                 return Err(Malformed);
             }
             closed.text = String::new();
@@ -242,18 +316,11 @@ impl Builder {
     }
 
     fn character_data(&mut self, text: &str) -> Result<(), Malformed> {
-        if text.chars().any(is_noncharacter) {
+        if self.is_strict && text.chars().any(is_noncharacter) {
             return Err(Malformed);
         }
         self.open.last_mut().ok_or(Malformed)?.text.push_str(text);
         Ok(())
-    }
-
-    fn finish(self) -> Result<Element, Malformed> {
-        match self.root {
-            Some(root) if self.open.is_empty() => Ok(root),
-            _ => Err(Malformed),
-        }
     }
 }
 
@@ -344,6 +411,37 @@ mod tests {
             Element::parse(b"<Root>\xff</Root>", "Root", 9),
             Err(Malformed)
         );
+    }
+
+    #[test]
+    fn reply_is_read_despite_the_faults_of_other_servers() {
+        let cases: [(&[u8], &str); 9] = [
+            (b"<R><K> a&#13;&#x0;&amp;lt;\r\n</K></R>", " a\r\0&lt;\r\n"),
+            (b"<R><K>a & b&nbsp;</K></R>", "a & b&nbsp;"),
+            (b"<R><K>a\xff</K></R>", "a\u{fffd}"),
+            (b"<s:R xmlns:s='u'><s:K x='1'>a</s:K></s:R>", "a"),
+            (b"<R><Unknown><K/><K>a</K></Unknown></R>", "a"),
+            (b" \n<?xml version='1.0'?><!DOCTYPE R><R><K>a</K></R>", "a"),
+            (b"<R>text<K>a</K></R>", "a"),
+            (b"text<J/><K>a</K>", "a"),
+            (b"<R><K><![CDATA[a]]></K></R>", "a"),
+        ];
+        for (body, text) in cases {
+            let reply = Reply::parse(body);
+            assert_eq!(reply.document.find("K"), Some(text));
+            assert!(reply.is_complete, "{text}");
+        }
+    }
+
+    #[test]
+    fn broken_reply_has_no_root_but_keeps_its_start() {
+        let deep = format!("<K>a</K>{}", "<R>".repeat(200_000));
+        for body in ["<R><K>a</K>", "<R><K>a</K><hr></R>", "<K>a</K></R>", &deep] {
+            let reply = Reply::parse(body.as_bytes());
+            assert_eq!(reply.document.find("K"), Some("a"));
+            assert_eq!(reply.into_root(), None);
+        }
+        assert_eq!(Reply::parse(b"Bad Gateway").into_root(), None);
     }
 
     #[test]

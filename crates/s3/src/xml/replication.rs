@@ -13,8 +13,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::replication::ReplicationState;
 use cairn_types::tag::Tags;
 
-use super::reader::{Element, invalid_request, known_children, malformed};
-use crate::code::Code;
+use super::reader::{Element, known_children, malformed};
 use crate::error::S3Error;
 use crate::replication::{Configuration, FilterForm, Rule};
 
@@ -39,10 +38,7 @@ const ARN_LIMIT: usize = 512;
 /// `MissingRequestBodyError`, `MalformedXML`, `InvalidArgument` for values out of range, `InvalidRequest` for
 /// contradictions and exceeded limits.
 pub fn parse_replication(document: &[u8]) -> Result<Configuration, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, ROOT, ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, ROOT, ELEMENT_LIMIT)?;
     let children = known_children(&root, &["Role", "Rule"])?.iter();
     let rules = children
         .filter(|child| child.name() == "Rule")
@@ -76,7 +72,7 @@ fn check_counts(rules: &[Rule]) -> Result<(), S3Error> {
         ),
     ] {
         if count > limit {
-            return Err(invalid_request(format!(
+            return Err(S3Error::invalid_request(format!(
                 "The number of {items} must not exceed the allowed limit of {limit}."
             )));
         }
@@ -110,7 +106,8 @@ fn check_rule(rule: &Rule) -> Result<(), S3Error> {
         return Err(error.hint("use arn:aws:s3:::BUCKET or arn:aws:s3:::REMOTE/BUCKET"));
     }
     Tags::of_object(filter.tags.clone()).map_err(|error| {
-        invalid_request("No object can have the tags of the filter.").hint(&error.to_string())
+        S3Error::invalid_request("No object can have the tags of the filter.")
+            .hint(&error.to_string())
     })?;
     let is_first_schema = filter.form == FilterForm::Rule;
     let problem = if filter.prefix().len() > ObjectKey::MAX_LEN {
@@ -134,7 +131,7 @@ fn check_rule(rule: &Rule) -> Result<(), S3Error> {
     } else {
         return Ok(());
     };
-    Err(invalid_request(problem).detail("RuleId", &rule.id))
+    Err(S3Error::invalid_request(problem).detail("RuleId", &rule.id))
 }
 
 /// Checks that two rules leave no doubt about which of them applies.
@@ -159,5 +156,5 @@ fn check_pair(earlier: &Rule, rule: &Rule) -> Result<(), S3Error> {
         }
         _ => return Ok(()),
     };
-    Err(invalid_request(problem).detail("RuleId", &rule.id))
+    Err(S3Error::invalid_request(problem).detail("RuleId", &rule.id))
 }

@@ -20,10 +20,7 @@ const DAYS_MAX: u32 = 36_500;
 /// `MissingRequestBodyError`, `MalformedXML`, `InvalidArgument` for days out of range, `NotImplemented` for a
 /// SELECT request.
 pub fn parse_restore(document: &[u8]) -> Result<u32, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "RestoreRequest", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "RestoreRequest", ELEMENT_LIMIT)?;
     for name in SELECT_ELEMENTS {
         if root.optional_child(name)?.is_some() {
             let message = format!("Restore requests with {name} are not implemented");

@@ -1,6 +1,5 @@
 //! `RequestPaymentConfiguration` and `AccelerateConfiguration` documents, which have a single value each.
 
-use crate::code::Code;
 use crate::error::S3Error;
 use crate::xml::reader::{Element, invalid_text};
 use crate::xml::writer::XmlWriter;
@@ -60,10 +59,8 @@ pub fn parse_request_payment(document: &[u8]) -> Result<Payer, S3Error> {
 
 /// Returns the `RequestPaymentConfiguration` document.
 pub fn write_request_payment(payer: Payer) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("RequestPaymentConfiguration");
+    let mut xml = XmlWriter::with_root("RequestPaymentConfiguration");
     xml.text("Payer", payer.as_str());
-    xml.close("RequestPaymentConfiguration");
     xml.finish()
 }
 
@@ -81,18 +78,13 @@ pub fn parse_accelerate(document: &[u8]) -> Result<Acceleration, S3Error> {
 /// Returns the `AccelerateConfiguration` document. If acceleration was never configured (`None`), the
 /// document has no status.
 pub fn write_accelerate(acceleration: Option<Acceleration>) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("AccelerateConfiguration");
+    let mut xml = XmlWriter::with_root("AccelerateConfiguration");
     xml.optional_text("Status", acceleration.map(Acceleration::as_str));
-    xml.close("AccelerateConfiguration");
     xml.finish()
 }
 
 fn only_text(document: &[u8], root: &str, element: &str) -> Result<String, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, root, ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, root, ELEMENT_LIMIT)?;
     root.children(&[element])?;
     Ok(root.required(element)?.trim().to_owned())
 }
@@ -100,6 +92,7 @@ fn only_text(document: &[u8], root: &str, element: &str) -> Result<String, S3Err
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::code::Code;
 
     #[test]
     fn written_values_can_be_parsed() {

@@ -2,7 +2,6 @@
 
 use cairn_types::tag::Tags;
 
-use crate::code::Code;
 use crate::error::S3Error;
 use crate::xml::reader::{Element, Malformed};
 use crate::xml::writer::XmlWriter;
@@ -20,10 +19,7 @@ const CONTROL_NAMESPACE: &str = "http://awss3control.amazonaws.com/doc/2018-08-2
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`.
 pub fn parse_tagging(document: &[u8]) -> Result<Vec<(String, String)>, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "Tagging", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "Tagging", ELEMENT_LIMIT)?;
     root.children(&["TagSet"])?;
     Ok(read_tags(root.optional_child("TagSet")?)?)
 }
@@ -35,10 +31,8 @@ pub fn write_tagging(tags: &Tags) -> String {
 
 /// Returns the `Tagging` document for tags whose keys may repeat.
 pub fn write_tag_pairs<'a>(tags: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("Tagging");
+    let mut xml = XmlWriter::with_root("Tagging");
     write_tags(&mut xml, "TagSet", tags);
-    xml.close("Tagging");
     xml.finish()
 }
 
@@ -64,16 +58,13 @@ pub fn write_resource_tags(tags: &Tags) -> String {
 fn write_tags<'a>(xml: &mut XmlWriter, list: &str, tags: impl Iterator<Item = (&'a str, &'a str)>) {
     xml.open(list);
     for (key, value) in tags {
-        xml.open("Tag");
-        xml.text("Key", key);
-        xml.text("Value", value);
-        xml.close("Tag");
+        xml.group("Tag", &[("Key", key), ("Value", value)]);
     }
     xml.close(list);
 }
 
 /// Parses a list of `Tag` elements. A missing list has no tags.
-pub(super) fn read_tags(list: Option<&Element>) -> Result<Vec<(String, String)>, Malformed> {
+pub(crate) fn read_tags(list: Option<&Element>) -> Result<Vec<(String, String)>, Malformed> {
     let tags = list.map(|list| list.children(&["Tag"])).transpose()?;
     tags.unwrap_or_default().iter().map(read_tag).collect()
 }
@@ -87,6 +78,7 @@ fn read_tag(tag: &Element) -> Result<(String, String), Malformed> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::code::Code;
 
     fn parse(inner: &str) -> Result<Vec<(String, String)>, Code> {
         let document = format!("<Tagging>{inner}</Tagging>");

@@ -15,10 +15,7 @@ const ELEMENT_LIMIT: usize = 4;
 /// `MissingRequestBodyError`, `MalformedXML`, `IllegalVersioningConfigurationException` without a `Status`,
 /// `NotImplemented` for MFA delete.
 pub fn parse_versioning(document: &[u8]) -> Result<Versioning, S3Error> {
-    if document.is_empty() {
-        return Err(Code::MissingRequestBodyError.into());
-    }
-    let root = Element::parse(document, "VersioningConfiguration", ELEMENT_LIMIT)?;
+    let root = Element::parse_body(document, "VersioningConfiguration", ELEMENT_LIMIT)?;
     root.children(&["Status", "MfaDelete"])?;
     match root.optional("MfaDelete")?.map(str::trim) {
         None | Some("Disabled") => {}

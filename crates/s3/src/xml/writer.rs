@@ -14,6 +14,8 @@ pub const XML_DECLARATION: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
 #[derive(Debug)]
 pub struct XmlWriter {
     text: String,
+    /// Element that `finish` closes.
+    root: Option<&'static str>,
 }
 
 impl XmlWriter {
@@ -21,13 +23,23 @@ impl XmlWriter {
     pub fn document() -> Self {
         Self {
             text: XML_DECLARATION.to_owned(),
+            root: None,
         }
+    }
+
+    /// Creates a document and opens its root, in the namespace of S3. [`Self::finish`] closes the root.
+    pub fn with_root(name: &'static str) -> Self {
+        let mut xml = Self::document();
+        xml.open_root(name);
+        xml.root = Some(name);
+        xml
     }
 
     /// Creates a document without the XML declaration, which is sent separately.
     pub const fn fragment() -> Self {
         Self {
             text: String::new(),
+            root: None,
         }
     }
 
@@ -90,8 +102,27 @@ impl XmlWriter {
         push_escaped(&mut self.text, value);
     }
 
+    /// Returns a document with one level of elements below its root, without declaration and namespace.
+    pub fn flat(root: &str, texts: &[(&str, &str)]) -> String {
+        let mut xml = Self::fragment();
+        xml.group(root, texts);
+        xml.finish()
+    }
+
+    /// Writes an element whose children contain text.
+    pub fn group(&mut self, name: &str, texts: &[(&str, &str)]) {
+        self.open(name);
+        for (child, text) in texts {
+            self.text(child, text);
+        }
+        self.close(name);
+    }
+
     /// Returns the document.
-    pub fn finish(self) -> String {
+    pub fn finish(mut self) -> String {
+        if let Some(root) = self.root {
+            self.close(root);
+        }
         self.text
     }
 
@@ -141,11 +172,9 @@ mod tests {
 
     #[test]
     fn document_starts_with_declaration_and_namespace() {
-        let mut xml = XmlWriter::document();
-        xml.open_root("Root");
+        let mut xml = XmlWriter::with_root("Root");
         xml.value("Count", &7);
         xml.optional_text("Missing", None);
-        xml.close("Root");
         assert_eq!(
             xml.finish(),
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\

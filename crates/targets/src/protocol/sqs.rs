@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_policy::SecretKey;
 use cairn_remote::HttpClient;
-use cairn_remote::xml::elements;
 use cairn_runtime::{SharedClock, random};
 use cairn_s3::auth::{Purpose, sign_request};
+use cairn_s3::xml::{Element, Reply};
 use http::{Request, Uri, header};
 use sha2::{Digest, Sha256};
 
@@ -45,14 +45,12 @@ impl Connection for Sqs {
         Box::pin(async move {
             let request = self.signed(self.form(batch))?;
             let response = self.http.send(request, RESPONSE_LIMIT).await?;
-            let (status, xml) = (response.status(), String::from_utf8_lossy(response.body()));
+            let (status, xml) = (response.status(), Reply::parse(response.body()).document);
             if status.is_success() {
                 *acknowledged = stored_prefix(&xml, batch.len());
             }
             if *acknowledged < batch.len() {
-                let code = elements(&xml, "Code")
-                    .next()
-                    .unwrap_or("no acknowledgement");
+                let code = xml.find("Code").unwrap_or("no acknowledgement");
                 return Err(format!("the queue returned {status}: {code}").into());
             }
             Ok(())
@@ -111,10 +109,10 @@ fn region_of(host: &str) -> &str {
 }
 
 /// Counts the entries before the first one that the response does not list as stored.
-fn stored_prefix(xml: &str, batch_len: usize) -> usize {
-    let entries = xml.split("<SendMessageBatchResultEntry>").skip(1);
+fn stored_prefix(xml: &Element, batch_len: usize) -> usize {
+    let entries = xml.find_all(&["SendMessageBatchResultEntry"]).into_iter();
     let stored: Vec<usize> = entries
-        .filter_map(|entry| elements(entry, "Id").next()?.parse().ok())
+        .filter_map(|entry| entry.find("Id")?.parse().ok())
         .collect();
     (1..=batch_len).take_while(|id| stored.contains(id)).count()
 }
@@ -128,8 +126,9 @@ mod tests {
         let xml = "<SendMessageBatchResultEntry><Id>3</Id></SendMessageBatchResultEntry>\
                    <BatchResultErrorEntry><Id>2</Id></BatchResultErrorEntry>\
                    <SendMessageBatchResultEntry><MessageId>2</MessageId><Id>1</Id></SendMessageBatchResultEntry>";
-        assert_eq!(stored_prefix(xml, 3), 1);
-        assert_eq!(stored_prefix("<html>Welcome</html>", 3), 0);
+        let stored = |xml: &str| stored_prefix(&Reply::parse(xml.as_bytes()).document, 3);
+        assert_eq!(stored(xml), 1);
+        assert_eq!(stored("<html>Welcome</html>"), 0);
     }
 
     #[test]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cairn_remote::encode;
-use cairn_remote::xml::{elements, unescape};
 use cairn_s3::checksum;
+use cairn_s3::uri::encode;
+use cairn_s3::xml::Reply;
 use cairn_s3::xml::writer::XmlWriter;
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::id::{UploadId, VersionId};
@@ -219,14 +219,12 @@ impl Pass {
             else {
                 return Ok(None);
             };
-            let page = String::from_utf8_lossy(response.body());
-            let parts = elements(&page, "PartNumber").zip(elements(&page, "ETag"));
-            stored.extend(
-                parts.filter_map(|(number, etag)| {
-                    Some((number.parse::<u16>().ok()?, unescape(etag)))
-                }),
-            );
-            if stored.len() == known || field(&response, "IsTruncated").as_deref() != Some("true") {
+            let page = Reply::parse(response.body()).document;
+            let [numbers, etags] = ["PartNumber", "ETag"].map(|name| page.find_all(&[name]));
+            stored.extend(std::iter::zip(numbers, etags).filter_map(|(number, etag)| {
+                Some((number.text().parse::<u16>().ok()?, etag.text().to_owned()))
+            }));
+            if stored.len() == known || page.find("IsTruncated") != Some("true") {
                 return Ok(Some((target, stored)));
             }
         }

@@ -335,7 +335,7 @@ fn presigned_url_with_headers_in_query_is_accepted() {
     let text =
         "PUT\n\ntext/plain\n1175139620\nx-amz-meta-a:b c\n/bucket/key?response-expires=x y&uploads";
     let signature = STANDARD.encode(hmac_sha1(&secret, text.as_bytes()));
-    let signature = uri::encode(&signature, uri::Slash::Encode);
+    let signature = uri::encode(&signature);
     let target = format!(
         "/bucket/key?uploads&response-expires=x%20y&prefix=z&x-amz-meta-a=b%20c&content-type=text%2Fplain\
          &AWSAccessKeyId={ACCESS_KEY}&Signature={signature}&Expires=1175139620"

@@ -11,7 +11,7 @@ use http_body::Frame;
 use proptest::prelude::{Just, Strategy, any, prop, proptest};
 
 /// Body that returns its data in the given pieces.
-struct Pieces(VecDeque<Bytes>);
+pub(crate) struct Pieces(pub(crate) VecDeque<Bytes>);
 
 impl Body for Pieces {
     type Data = Bytes;

@@ -10,7 +10,6 @@ use cairn_types::name::ObjectKey;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::tag::{Tags, TagsError};
 
-use super::invalid_request;
 use crate::date::format_iso8601;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
@@ -54,26 +53,32 @@ pub(super) fn rules(rules: &[Rule], dialect: Dialect) -> Result<(), S3Error> {
 
 fn filter(filter: &Filter) -> Result<(), S3Error> {
     if filter.prefix().len() > ObjectKey::MAX_LEN {
-        return Err(invalid_request("The maximum size of a prefix is 1024"));
+        return Err(S3Error::invalid_request(
+            "The maximum size of a prefix is 1024",
+        ));
     }
     if let (Some(lower), Some(upper)) = (filter.larger_than, filter.smaller_than)
         && upper <= lower
     {
-        return Err(invalid_request(
+        return Err(S3Error::invalid_request(
             "'ObjectSizeLessThan' has to be a value greater than 'ObjectSizeGreaterThan'.",
         ));
     }
     match Tags::of_object(filter.tags.clone()) {
         Ok(_) => Ok(()),
-        Err(TagsError::DuplicateKey) => Err(invalid_request("Duplicate Tag Keys are not allowed.")),
-        Err(error) => Err(invalid_request(format!("Invalid Filter: {error}."))),
+        Err(TagsError::DuplicateKey) => Err(S3Error::invalid_request(
+            "Duplicate Tag Keys are not allowed.",
+        )),
+        Err(error) => Err(S3Error::invalid_request(format!(
+            "Invalid Filter: {error}."
+        ))),
     }
 }
 
 fn actions(rule: &Rule, dialect: Dialect) -> Result<(), S3Error> {
     if action_names(rule).next().is_none() {
         let message = "At least one action needs to be specified in a rule";
-        return Err(invalid_request(message));
+        return Err(S3Error::invalid_request(message));
     }
     // Uploads and delete markers have neither tags nor a size.
     let abort = rule
@@ -85,7 +90,7 @@ fn actions(rule: &Rule, dialect: Dialect) -> Result<(), S3Error> {
     let size = rule.filter.limits_size().then_some("Object Size");
     if let (Some(action), Some(condition)) = (abort.or(marker), tags.or(size)) {
         let message = format!("{action} cannot be specified with {condition}.");
-        return Err(invalid_request(message));
+        return Err(S3Error::invalid_request(message));
     }
     for timeline in [Timeline::current(rule), Timeline::noncurrent(rule)] {
         timeline.check_consistency()?;
@@ -101,14 +106,15 @@ fn first_api_version(rules: &[Rule]) -> Result<(), S3Error> {
     let mut prefixes = Vec::new();
     for rule in rules {
         if rule.filter.form != FilterForm::Rule {
-            let error = invalid_request("Filter element can only be used in Lifecycle V2.");
+            let error =
+                S3Error::invalid_request("Filter element can only be used in Lifecycle V2.");
             return Err(error.hint("move the Prefix of every rule into a Filter"));
         }
         let ages = rule.noncurrent_transitions.iter().map(|step| step.when);
         let mut ages = ages.chain(rule.noncurrent_expiration);
         if ages.any(|age| age.newer_versions.is_some()) {
             let message = "NewerNoncurrentVersions element can only be used in Lifecycle V2.";
-            return Err(invalid_request(message).hint("move the Prefix into a Filter"));
+            return Err(S3Error::invalid_request(message).hint("move the Prefix into a Filter"));
         }
         prefixes.extend(action_names(rule).map(|action| (action, rule.filter.prefix())));
     }
@@ -116,7 +122,7 @@ fn first_api_version(rules: &[Rule]) -> Result<(), S3Error> {
     prefixes.sort_unstable();
     for [(action, short), (other_action, long)] in prefixes.array_windows() {
         if action == other_action && long.starts_with(short) {
-            return Err(invalid_request(format!(
+            return Err(S3Error::invalid_request(format!(
                 "Found overlapping prefixes '{short}' and '{long}' for same action type '{action}'"
             )));
         }
@@ -177,13 +183,13 @@ impl Timeline {
             .chain(self.expiration)
             .map(|when| discriminant(&when));
         if kinds.collect::<HashSet<_>>().len() > 1 {
-            return Err(invalid_request(
+            return Err(S3Error::invalid_request(
                 "Found mixed 'Date' and 'Days' based Expiration and Transition actions in lifecycle rule",
             ));
         }
         let classes = self.transitions.iter().map(|step| step.class.name());
         if classes.collect::<HashSet<_>>().len() < self.transitions.len() {
-            return Err(invalid_request(format!(
+            return Err(S3Error::invalid_request(format!(
                 "'StorageClass' must be different for '{scope}Transition' actions in same 'Rule'"
             )));
         }

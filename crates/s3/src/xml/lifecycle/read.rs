@@ -4,7 +4,7 @@ use cairn_lifecycle::{Day, Filter, FilterForm, NoncurrentAge, Rule, Transition, 
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
 
-use super::{invalid_request, malformed};
+use super::malformed;
 use crate::date::parse_iso8601;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
@@ -230,7 +230,7 @@ fn size(parent: &Element, name: &str, least: u64) -> Result<Option<u64>, S3Error
     match integer::<i64>(parent, name)?.map(u64::try_from) {
         None => Ok(None),
         Some(Ok(size)) if (least..=SIZE_LIMIT).contains(&size) => Ok(Some(size)),
-        Some(_) => Err(invalid_request(format!(
+        Some(_) => Err(S3Error::invalid_request(format!(
             "'{name}' should be between {least} and {SIZE_LIMIT}."
         ))),
     }

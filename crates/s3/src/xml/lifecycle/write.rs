@@ -7,8 +7,7 @@ use crate::xml::writer::XmlWriter;
 
 /// Returns the `LifecycleConfiguration` document.
 pub fn write_lifecycle(configuration: &Configuration) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("LifecycleConfiguration");
+    let mut xml = XmlWriter::with_root("LifecycleConfiguration");
     for rule in &configuration.rules {
         xml.open("Rule");
         xml.text("ID", &rule.id);
@@ -22,7 +21,6 @@ pub fn write_lifecycle(configuration: &Configuration) -> String {
         actions(&mut xml, rule);
         xml.close("Rule");
     }
-    xml.close("LifecycleConfiguration");
     xml.finish()
 }
 
@@ -37,10 +35,7 @@ fn filter(xml: &mut XmlWriter, filter: &Filter) {
     }
     xml.optional_text("Prefix", filter.prefix.as_deref());
     for (key, value) in &filter.tags {
-        xml.open("Tag");
-        xml.text("Key", key);
-        xml.text("Value", value);
-        xml.close("Tag");
+        xml.group("Tag", &[("Key", key), ("Value", value)]);
     }
     optional(xml, "ObjectSizeGreaterThan", filter.larger_than);
     optional(xml, "ObjectSizeLessThan", filter.smaller_than);

@@ -1,4 +1,5 @@
 use super::*;
+use crate::code::Code;
 
 const BUCKET: &str = "<Bucket>arn:aws:s3:::copy</Bucket>";
 const TAG: &str = "<Tag><Key>k</Key><Value>v</Value></Tag>";

@@ -8,13 +8,11 @@ use crate::xml::writer::XmlWriter;
 
 /// Returns the document from which `parse_replication` reads the same configuration.
 pub fn write_replication(configuration: &Configuration) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root(ROOT);
+    let mut xml = XmlWriter::with_root(ROOT);
     xml.text("Role", &configuration.role);
     for rule in &configuration.rules {
         write_rule(&mut xml, rule);
     }
-    xml.close(ROOT);
     xml.finish()
 }
 
@@ -50,10 +48,7 @@ fn write_filter(xml: &mut XmlWriter, filter: &Filter) {
     }
     xml.optional_text("Prefix", filter.prefix.as_deref());
     for (key, value) in &filter.tags {
-        xml.open("Tag");
-        xml.text("Key", key);
-        xml.text("Value", value);
-        xml.close("Tag");
+        xml.group("Tag", &[("Key", key), ("Value", value)]);
     }
     for parent in parents.iter().rev() {
         xml.close(parent);
@@ -92,9 +87,7 @@ fn write_switch(xml: &mut XmlWriter, name: &str, is_enabled: Option<bool>) {
 
 fn write_nested(xml: &mut XmlWriter, name: &str, leaf: &str, text: Option<&str>) {
     if let Some(text) = text {
-        xml.open(name);
-        xml.text(leaf, text);
-        xml.close(name);
+        xml.group(name, &[(leaf, text)]);
     }
 }
 
