@@ -11,8 +11,6 @@ mod readers;
 pub(crate) mod shares;
 
 use askama::Template;
-use cairn_policy::Resource;
-use cairn_types::name::BucketName;
 
 use crate::layout::{BucketTab, Layout};
 use crate::settings::change::{self, Review, Submission};
@@ -36,16 +34,6 @@ struct AccessPage<'a> {
     /// `None` during a review, in which they could be taken for the result of the change.
     readers: Option<Readers>,
     editor: Editor<'a>,
-}
-
-/// Whether the person may open the page.
-pub(crate) async fn is_offered(context: &Context, bucket: &str) -> bool {
-    let Ok(bucket) = BucketName::parse(bucket) else {
-        return false;
-    };
-    context
-        .may(POLICY.store.read_action(), Resource::Bucket(&bucket))
-        .await
 }
 
 async fn show(context: &Context) -> Result<Response, PageError> {

@@ -10,9 +10,16 @@ use cairn_identity::IdentityError;
 use http::{HeaderMap, StatusCode};
 
 use crate::response::header_text;
-use crate::{S3Response, text};
+use crate::{Document, S3Response, documents, text};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+documents! {
+    /// Error response of IAM, STS or SNS, or result of `DeleteObjects`.
+    struct Failures { Error: Vec<Failure> }
+    /// Error response of S3, or one of `Failures`.
+    struct Failure { Code: String, Message: String, Key: String, ArgumentValue1: Option<String> }
+}
 
 /// Reason why a page or a change failed. `Display` prints the message.
 #[derive(Debug, Clone)]
@@ -72,21 +79,25 @@ impl PageError {
     /// Converts an error response of S3, IAM, STS or SNS.
     pub(crate) fn of_response(response: S3Response) -> Self {
         let document = response.xml().unwrap_or_default();
-        let error = document.child("Error").unwrap_or(&document);
+        let nested = Failures::read_xml(&document).Error.pop();
+        let error = nested.unwrap_or_else(|| Failure::read_xml(&document));
         // A copy or a completion reports a late failure with the status 200.
         let status = if response.status.as_u16() < 400 {
             StatusCode::INTERNAL_SERVER_ERROR
         } else {
             response.status
         };
-        let message = match (status, error.text_of("Message")) {
+        let message = match (status, error.Message.as_str()) {
             (StatusCode::FORBIDDEN, "" | "Access Denied") => text::error::denied(),
             (StatusCode::NOT_FOUND, "") => text::error::not_found(),
             (StatusCode::SERVICE_UNAVAILABLE, "") => text::error::unavailable(),
             (_, "") => status.canonical_reason().unwrap_or_default(),
             (_, message) => message,
         };
-        let details = [response.header("x-cairn-hint"), error.get("ArgumentValue1")];
+        let details = [
+            response.header("x-cairn-hint"),
+            error.ArgumentValue1.as_deref(),
+        ];
         let details = details
             .into_iter()
             .flatten()
@@ -98,7 +109,7 @@ impl PageError {
         Self {
             status,
             message: sentences.join(" "),
-            code: error.text_of("Code").to_owned(),
+            code: error.Code,
             headers: Some(Box::new(response.headers)),
         }
     }

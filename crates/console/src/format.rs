@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 
-use cairn_s3::date::{format_iso8601_seconds, parse_http_date, parse_iso8601};
+use cairn_s3::date::format_iso8601_seconds;
 use cairn_types::time::Timestamp;
 
 use crate::text;
@@ -136,11 +136,6 @@ pub(crate) fn time(time: impl Time) -> String {
     iso_time(time).replace('T', " ").replace(".000Z", " UTC")
 }
 
-/// Reads a time of an S3 response: ISO 8601 or an HTTP date.
-pub(crate) fn parse_time(text: &str) -> Option<Timestamp> {
-    parse_iso8601(text).or_else(|| parse_http_date(text))
-}
-
 /// Replaces the characters that could disguise a name by marks such as `⟨U+202E⟩`. Does not escape HTML.
 pub(crate) fn name(name: impl Display) -> String {
     let name = name.to_string();
@@ -174,7 +169,7 @@ fn is_invisible(character: char) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{count, duration, exact_size, name, parse_time, percent, size, time};
+    use super::{Timestamp, count, duration, exact_size, name, percent, size, time};
 
     #[test]
     fn sizes_round_into_the_next_unit() {
@@ -221,10 +216,9 @@ mod tests {
     }
 
     #[test]
-    fn both_time_formats_of_s3_are_shown_alike() {
-        for text in ["2026-12-27T18:56:09.120Z", "Sun, 27 Dec 2026 18:56:09 GMT"] {
-            assert_eq!(time(parse_time(text).unwrap()), "2026-12-27 18:56:09 UTC");
-        }
+    fn time_is_shown_without_milliseconds() {
+        let shown = time(Timestamp::from_millis(1_798_397_769_120));
+        assert_eq!(shown, "2026-12-27 18:56:09 UTC");
     }
 
     #[test]

@@ -6,12 +6,12 @@ use std::fmt::Display;
 use askama::Template;
 use cairn_policy::Resource;
 use cairn_types::name::BucketName;
+use futures::future::BoxFuture;
 use http::StatusCode;
 
+use crate::access::policy::POLICY;
 use crate::cluster::{self, Headline};
-use crate::{
-    Context, Link, PageError, Response, access, assets, format, people, response, settings, text,
-};
+use crate::{Context, Link, PageError, Response, assets, format, people, response, settings, text};
 
 /// Cookie that theme.js sets.
 const THEME_COOKIE: &str = "cairn-theme";
@@ -64,7 +64,7 @@ const TABS: Menu<BucketTab> = &[
 /// Title, status and position of a page.
 pub(crate) struct Layout {
     place: Place,
-    bucket: Option<(String, BucketTab)>,
+    bucket: Option<(BucketName, BucketTab)>,
     title: String,
     status: StatusCode,
 }
@@ -80,9 +80,9 @@ impl Layout {
     }
 
     /// Starts a page below the tabs of a bucket.
-    pub(crate) fn bucket(bucket: impl Display, tab: BucketTab, title: impl Display) -> Self {
+    pub(crate) fn bucket(bucket: &BucketName, tab: BucketTab, title: impl Display) -> Self {
         Self {
-            bucket: Some((bucket.to_string(), tab)),
+            bucket: Some((bucket.clone(), tab)),
             ..Self::new(Place::Buckets, title)
         }
     }
@@ -92,13 +92,22 @@ impl Layout {
     }
 
     /// Returns the whole document, with `page` in its `<main>`.
-    pub(crate) async fn render(
+    pub(crate) fn render<'a>(
+        self,
+        context: &'a Context,
+        page: &impl Template,
+    ) -> BoxFuture<'a, Result<Response, PageError>> {
+        // Rendered first, because the frame shows a form's error only if the content has not.
+        Box::pin(self.frame(context, page.render()))
+    }
+
+    /// Adds the frame. Without a type parameter, it is compiled once for all pages.
+    async fn frame(
         self,
         context: &Context,
-        page: &(impl Template + Sync),
+        main: askama::Result<String>,
     ) -> Result<Response, PageError> {
-        // Rendered first, because the frame shows a form's error only if the content has not.
-        let main = page.render()?;
+        let main = main?;
         let (places, panel) = if context.is_signed_in() {
             let person = context.person_name();
             (self.places(context).await, Panel { person }.render()?)
@@ -141,14 +150,12 @@ impl Layout {
 
     async fn tabs(&self, context: &Context) -> Vec<Entry> {
         let mut entries = Vec::new();
-        if let Some((name, current)) = &self.bucket
-            && let Ok(bucket) = BucketName::parse(name)
-        {
+        if let Some((bucket, current)) = &self.bucket {
             for &(tab, route, icon, label) in TABS {
                 let is_current = tab == *current;
-                if is_current || tab.is_offered(context, &bucket).await {
+                if is_current || tab.is_offered(context, bucket).await {
                     entries.push(Entry {
-                        link: Link::to(route).with("bucket", name),
+                        link: Link::to(route).with("bucket", bucket),
                         icon,
                         label,
                         is_current,
@@ -177,8 +184,8 @@ impl BucketTab {
         match self {
             Self::Objects => context.may_list(bucket, "").await,
             Self::Uploads => may("s3:ListBucketMultipartUploads").await,
-            Self::Access => access::is_offered(context, bucket.as_str()).await,
-            Self::Settings => settings::is_offered(context, bucket.as_str()).await,
+            Self::Access => may(POLICY.store.read_action()).await,
+            Self::Settings => settings::is_offered(context, bucket).await,
             Self::Usage => may("s3:ListBucket").await,
         }
     }

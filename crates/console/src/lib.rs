@@ -16,6 +16,7 @@ mod command;
 mod config;
 mod context;
 mod cookie;
+mod document;
 mod error;
 mod format;
 mod layout;
@@ -35,7 +36,6 @@ mod settings;
 mod sign_in;
 mod uploads;
 mod usage;
-mod xml;
 
 /// One function for each entry of `texts/en.toml`, so that the compiler finds missing and unused texts.
 mod text {
@@ -45,6 +45,7 @@ mod text {
 use command::Command;
 pub use config::{BaseUrl, Config, UrlError};
 use context::Context;
+use document::{Document, Members, documents, pointer};
 use error::PageError;
 use link::Link;
 pub use pages::{Pages, Services};
@@ -52,4 +53,3 @@ pub use preview::{PARQUET_COMMAND, decode_parquet};
 use response::Response;
 use route::{Route, routes};
 use s3::{S3Request, S3Response, URL_LIFETIME};
-pub use xml::Xml;

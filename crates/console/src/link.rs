@@ -2,17 +2,10 @@
 
 use std::fmt::{self, Display};
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+pub(crate) use cairn_s3::uri::{encode, encode_path, encode_query};
+use percent_encoding::percent_decode_str;
 
 use crate::{PageError, Route, text};
-
-/// Characters that Signature Version 4 encodes.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'_')
-    .remove(b'.')
-    .remove(b'~');
-const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
 
 /// Maximum number of fields of a form or a query.
 const FIELDS_MAX: usize = 10_000;
@@ -87,27 +80,6 @@ impl Fields {
             .iter()
             .filter_map(move |(key, value)| (key == name).then_some(value.as_str()))
     }
-}
-
-/// Percent-encodes all but letters, digits and `-_.~`.
-pub(crate) fn encode(text: &str) -> String {
-    utf8_percent_encode(text, RESERVED).to_string()
-}
-
-/// Like `encode`, but keeps slashes.
-pub(crate) fn encode_path(text: &str) -> String {
-    utf8_percent_encode(text, RESERVED_IN_PATH).to_string()
-}
-
-/// Joins parameters to a query or a form, in the canonical form of Signature Version 4.
-pub(crate) fn encode_query(parameters: &[(impl AsRef<str>, impl AsRef<str>)]) -> String {
-    let encoded = parameters
-        .iter()
-        .map(|(name, value)| [encode(name.as_ref()), encode(value.as_ref())]);
-    let mut pairs: Vec<_> = encoded.collect();
-    pairs.sort_unstable();
-    let pairs: Vec<_> = pairs.iter().map(|pair| pair.join("=")).collect();
-    pairs.join("&")
 }
 
 /// Decodes `%XX`, and `+` as a space. Rejects invalid UTF-8, because a replacement would name another key.

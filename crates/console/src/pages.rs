@@ -11,6 +11,7 @@ use cairn_request_log::AuditLog;
 use cairn_runtime::SharedClock;
 
 use crate::Config;
+use crate::preview::ParquetSlots;
 use crate::seal::Sealer;
 use crate::session::SignOuts;
 use crate::sign_in::{Failures, PendingForms};
@@ -43,13 +44,7 @@ pub struct Pages {
     pub(crate) sign_outs: SignOuts,
     pub(crate) failures: Failures,
     pub(crate) pending_forms: PendingForms,
-    pub(crate) areas: AreaState,
-}
-
-/// Caches and limits of single pages.
-#[derive(Default)]
-pub(crate) struct AreaState {
-    pub(crate) parquet_slots: crate::preview::ParquetSlots,
+    pub(crate) parquet_slots: ParquetSlots,
 }
 
 impl Pages {
@@ -64,7 +59,7 @@ impl Pages {
             sign_outs: SignOuts::new(&services.meta),
             failures: Failures::new(&services.clock),
             pending_forms: PendingForms::default(),
-            areas: AreaState::default(),
+            parquet_slots: ParquetSlots::default(),
             config,
             services,
         })

@@ -12,6 +12,7 @@ mod kind;
 mod list;
 mod managed;
 mod relations;
+mod results;
 mod users;
 
 use cairn_policy::Resource;

@@ -8,6 +8,7 @@ use askama::Template;
 use bytes::Bytes;
 use cairn_gateway::Browser;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -39,11 +40,15 @@ struct ErrorPage<'a> {
 
 impl Pages {
     /// Serves a request of a browser. Limits the size of the body and the time for all steps.
-    pub async fn respond(
+    pub fn respond(
         self: Arc<Self>,
         request: Request<Incoming>,
         browser: Browser,
-    ) -> Response {
+    ) -> BoxFuture<'static, Response> {
+        Box::pin(self.serve(request, browser))
+    }
+
+    async fn serve(self: Arc<Self>, request: Request<Incoming>, browser: Browser) -> Response {
         let Some((console, s3)) = self.config.addresses(&browser) else {
             let mut response = response::plain(StatusCode::BAD_REQUEST, text::error::host());
             response::protect(&mut response, "'self'");

@@ -10,12 +10,13 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use cairn_gateway::LOCAL_HOST;
+use cairn_s3::xml::{Element, Reply};
 use cairn_types::name::BucketName;
 use http::{Extensions, HeaderMap, Method, Request, StatusCode, header};
 use md5::{Digest, Md5};
 
 use crate::link::{encode_path, encode_query};
-use crate::{PageError, Xml, response, text};
+use crate::{Document, PageError, response, text};
 pub(crate) use signing::Signing;
 
 /// Lifetime of the presigned URLs that pages use themselves.
@@ -97,13 +98,9 @@ impl S3Request {
         self.header("content-md5", digest)
     }
 
-    pub(crate) fn xml(self, document: &Xml) -> Self {
-        self.body(document.to_string())
-    }
-
     /// Returns the request for the gateway of this process. Fails if a typed text does not fit into HTTP.
     pub(crate) fn into_http(self) -> Result<Request<Bytes>, PageError> {
-        let target = format!("{}?{}", self.encoded_path()?, encode_query(&self.query));
+        let target = format!("{}?{}", self.encoded_path()?, encode_query(self.query));
         let mut builder = Request::builder()
             .method(self.method)
             .uri(target.trim_end_matches('?'))
@@ -139,8 +136,12 @@ impl S3Response {
         response::header_text(&self.headers, name)
     }
 
-    pub(crate) fn xml(&self) -> Result<Xml, PageError> {
-        let document = Xml::parse(&String::from_utf8_lossy(&self.body));
+    pub(crate) fn read<T: Document>(&self) -> Result<T, PageError> {
+        Ok(T::read_xml(&self.xml()?))
+    }
+
+    pub(crate) fn xml(&self) -> Result<Element, PageError> {
+        let document = Reply::parse(&self.body).into_root();
         document.ok_or_else(|| PageError::new(StatusCode::BAD_GATEWAY, text::error::not_xml()))
     }
 }

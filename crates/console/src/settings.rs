@@ -57,11 +57,8 @@ struct SectionPage<'a> {
 }
 
 /// Whether the person may read a setting of the bucket. The quota does not count: the usage page has it too.
-pub(crate) async fn is_offered(context: &Context, bucket: &str) -> bool {
-    let Ok(bucket) = BucketName::parse(bucket) else {
-        return false;
-    };
-    let sections = readable(context, &bucket).await;
+pub(crate) async fn is_offered(context: &Context, bucket: &BucketName) -> bool {
+    let sections = readable(context, bucket).await;
     sections
         .iter()
         .any(|section| !matches!(section.store, Store::Quota))

@@ -2,11 +2,11 @@
 
 use cairn_admin::iam::{IamCall, IamHandler, IamOutput};
 use cairn_admin::manage::ChangeError;
-use cairn_console::Xml;
 use cairn_gateway::Identities;
 use cairn_identity_api::{ApiAction, Call, ErrorCode, Params, QueryError, Service};
 use cairn_policy::context::Context;
 use cairn_runtime::SharedClock;
+use cairn_s3::xml::{Element, Reply};
 use futures::future::BoxFuture;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -38,14 +38,17 @@ impl IamHandler for RootIam {
                 request_id: "",
             };
             let response = api.handle(&call).await.map_err(|error| failure(&error))?;
-            let document = Xml::parse(&String::from_utf8_lossy(response.body()));
+            let root = Reply::parse(response.body()).into_root();
             let unreadable = || {
                 ChangeError::Incomplete(
                     "the action succeeded, but its result is not XML".to_owned(),
                 )
             };
-            let parts = document.ok_or_else(unreadable)?.children;
-            let result = parts.iter().find(|part| part.name.ends_with("Result"));
+            let root = root.ok_or_else(unreadable)?;
+            let result = root
+                .elements()
+                .iter()
+                .find(|part| part.name().ends_with("Result"));
             Ok(result.map(members).unwrap_or_default())
         })
     }
@@ -61,25 +64,21 @@ fn failure(error: &QueryError) -> ChangeError {
     }
 }
 
-fn members(element: &Xml) -> IamOutput {
-    let children = element.children.iter();
+fn members(element: &Element) -> IamOutput {
+    let children = element.elements().iter();
     children
-        .map(|child| (child.name.clone(), value(child)))
+        .map(|child| (child.name().to_owned(), value(child)))
         .collect()
 }
 
 /// XML has no types, but the names that IAM uses imply them.
-fn value(element: &Xml) -> Value {
-    let Xml {
-        name,
-        text,
-        children,
-    } = element;
+fn value(element: &Element) -> Value {
+    let (name, text, children) = (element.name(), element.text(), element.elements());
     let is_json = name.starts_with("Is")
         || ["Count", "Duration", "Document"]
             .iter()
             .any(|end| name.ends_with(end));
-    match children.first().map(|first| first.name.as_str()) {
+    match children.first().map(Element::name) {
         Some("member" | "entry") => children.iter().map(value).collect(),
         Some(_) => members(element).into(),
         None if name.ends_with("LastUsed") => IamOutput::new().into(),
@@ -92,6 +91,6 @@ fn value(element: &Xml) -> Value {
             let decoded = percent_decode_str(text).decode_utf8_lossy();
             decoded.parse().unwrap_or_else(|_| decoded.into())
         }
-        None => text.as_str().into(),
+        None => text.into(),
     }
 }

@@ -3,9 +3,9 @@
 use cairn_types::name::BucketName;
 use serde_json::{Value, json};
 
-use super::policy::{escape, statements};
+use super::policy::{PolicyDocument, STATEMENTS, Statement, escape, statements};
 use crate::settings::json::{at, set};
-use crate::{PageError, text};
+use crate::{PageError, pointer, text};
 
 /// Version of the policy language that has variables, and so can escape wildcards.
 const VERSION: &str = "2012-10-17";
@@ -29,11 +29,8 @@ impl Grant {
         let mut listing = allow(&principal, &json!("s3:ListBucket"), bucket.as_str());
         let pattern = escape(prefix) + "*";
         if !prefix.is_empty() {
-            set(
-                &mut listing,
-                "/Condition/StringLike/s3:prefix",
-                json!(pattern),
-            );
+            let condition = json!({"StringLike": {"s3:prefix": pattern}});
+            set(&mut listing, pointer!(Statement: Condition), condition);
         }
         let actions = if may_write {
             json!(WRITE_ACTIONS)
@@ -64,7 +61,8 @@ impl Grant {
 
     /// Returns the policy with the statements that it lacks. Fails if that would change the meaning of others.
     pub(super) fn added_to(&self, policy: &Value) -> Result<Value, PageError> {
-        if at(policy, "/Version") != VERSION && policy.to_string().contains("${") {
+        let version = pointer!(PolicyDocument: Version);
+        if at(policy, version) != VERSION && policy.to_string().contains("${") {
             return Err(PageError::conflict(text::give::old_version(VERSION)));
         }
         let present = statements(policy);
@@ -73,12 +71,9 @@ impl Grant {
             .iter()
             .filter(|statement| !present.contains(statement));
         let mut extended = policy.clone();
-        set(&mut extended, "/Version", json!(VERSION));
-        set(
-            &mut extended,
-            "/Statement",
-            present.iter().chain(missing).cloned().collect(),
-        );
+        set(&mut extended, version, json!(VERSION));
+        let all = present.iter().chain(missing).cloned();
+        set(&mut extended, STATEMENTS, all.collect());
         Ok(extended)
     }
 }

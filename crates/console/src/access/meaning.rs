@@ -8,8 +8,8 @@ use askama::Template;
 use cairn_identity::DEFAULT_ACCOUNT;
 use serde_json::Value;
 
-use super::policy::statements;
-use crate::settings::json::{at, texts};
+use super::policy::{Statement, statements};
+use crate::Document;
 use crate::settings::sections::{Sentence, all_of};
 use crate::text::meaning as words;
 
@@ -58,40 +58,40 @@ impl Meaning {
 }
 
 pub(super) fn describe(statement: &Value) -> Sentence {
-    let subject = match (statement.get("Principal"), statement.get("NotPrincipal")) {
+    let statement = Statement::read(statement);
+    let subject = match (&statement.Principal, &statement.NotPrincipal) {
         (Some(named), _) => principals(named),
         (_, Some(named)) => words::everybody_except(principals(named)),
         _ => words::holder().to_owned(),
     };
-    let list = |pointer, phrase: fn(&str) -> String| {
-        let names = texts(statement, pointer);
+    let list = |names: &[String], phrase: fn(&str) -> String| {
         (!names.is_empty()).then(|| all_of(names.iter().map(|name| phrase(name))))
     };
     let parts = [
-        list("/Action", action),
-        list("/NotAction", action).map(words::anything_except),
-        list("/Resource", resource),
-        list("/NotResource", resource).map(words::anywhere_except),
-        conditions::describe(at(statement, "/Condition")),
+        list(&statement.Action, action),
+        list(&statement.NotAction, action).map(words::anything_except),
+        list(&statement.Resource, resource),
+        list(&statement.NotResource, resource).map(words::anywhere_except),
+        conditions::describe(&statement.Condition),
     ];
     let predicate = parts.into_iter().flatten().collect::<Vec<_>>().join(" ");
-    let sentence = if at(statement, "/Effect") == "Deny" {
+    let sentence = if statement.Effect == "Deny" {
         Sentence::new(words::denies(subject, predicate)).marked(words::deny(), "bad")
     } else {
         Sentence::new(words::allows(subject, predicate)).marked(words::allow(), "ok")
     };
-    sentence.named(at(statement, "/Sid"))
+    sentence.named(statement.Sid)
 }
 
 fn principals(named: &Value) -> String {
-    let Some(kinds) = named.as_object() else {
-        return all_of(texts(named, "").iter().map(|name| principal("AWS", name)));
+    let phrases = |kind: &str, names: &Value| -> Vec<String> {
+        let names = Vec::<String>::read(names);
+        names.iter().map(|name| principal(kind, name)).collect()
     };
-    all_of(kinds.iter().flat_map(|(kind, names)| {
-        texts(names, "")
-            .into_iter()
-            .map(|name| principal(kind, &name))
-    }))
+    match named.as_object() {
+        Some(kinds) => all_of(kinds.iter().flat_map(|(kind, names)| phrases(kind, names))),
+        None => all_of(phrases("AWS", named)),
+    }
 }
 
 fn principal(kind: &str, name: &str) -> String {

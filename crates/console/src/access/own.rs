@@ -9,36 +9,21 @@ use std::time::Duration;
 use cairn_gateway::BucketRights;
 use cairn_identity::Directory;
 use cairn_policy::{Identity, Subject};
-use cairn_runtime::timer_now;
 use cairn_types::name::BucketName;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
-use super::patterns::{key_patterns, keys_for};
-use super::policy::{self, named_in, statements};
+use super::patterns::{Budget, key_patterns, keys_for};
+use super::policy::{self, Statement, named_in, statements};
 use super::principals::Principal;
-use crate::settings::json::{at, elements, plain, texts};
-use crate::{Context, PageError};
+use crate::settings::json::at;
+use crate::{Context, Document, PageError, pointer};
 
-/// Time after which no further names are tried. Whoever writes a policy can make each decision slow.
+/// Time after which no further names are tried.
 const SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Time for trying names.
-pub(crate) struct Budget(Instant);
-
-impl Budget {
-    pub(crate) fn new() -> Self {
-        Self(timer_now() + SEARCH_TIMEOUT)
-    }
-
-    /// Lets other requests run, and returns whether there is time for another decision.
-    pub(crate) async fn remains(&self) -> bool {
-        if timer_now() > self.0 {
-            return false;
-        }
-        tokio::task::yield_now().await;
-        true
-    }
+/// Starts the time for trying names.
+pub(crate) fn budget() -> Budget {
+    Budget::new(SEARCH_TIMEOUT)
 }
 
 /// Returns the keys and prefixes in a bucket that the policies mention, with their wildcards.
@@ -46,10 +31,8 @@ pub(crate) async fn keys(
     context: &Context,
     bucket: &BucketRights,
 ) -> Result<BTreeSet<String>, PageError> {
-    let (identity, directory) = (
-        context.identity()?,
-        context.services().identities.current().await?,
-    );
+    let identity = context.identity()?;
+    let directory = context.services().identities.current().await?;
     let shared = policy::of(bucket);
     // The paths in the statements for others may be secret.
     let own = statements(&shared)
@@ -67,15 +50,13 @@ pub(crate) async fn keys(
 
 /// Returns a name for each pattern of buckets in the person's own policies.
 pub(crate) async fn buckets(context: &Context) -> Result<Vec<BucketName>, PageError> {
-    let (identity, directory) = (
-        context.identity()?,
-        context.services().identities.current().await?,
-    );
+    let identity = context.identity()?;
+    let directory = context.services().identities.current().await?;
     let policies = identity_policies(identity, &directory);
     let resources = policies
         .iter()
         .flat_map(statements)
-        .flat_map(|statement| texts(statement, "/Resource"));
+        .flat_map(|statement| Statement::read(statement).Resource);
     let paths = resources.filter_map(|arn| Some(arn.splitn(6, ':').nth(5)?.to_owned()));
     let example =
         |path: String| BucketName::parse(&path.replace('*', "new").replace('?', "0")).ok();
@@ -111,8 +92,9 @@ fn identity_policies(identity: &Identity, directory: &Directory) -> Vec<Value> {
 
 /// Whether a statement of a bucket policy allows something to this identity or to everybody.
 fn is_grant_to(statement: &Value, identity: &Identity, directory: &Directory) -> bool {
-    at(statement, "/Effect") == "Allow"
-        && (at(statement, "/Principal") == "*"
+    let read = Statement::read(statement);
+    read.Effect == "Allow"
+        && (read.Principal.is_some_and(|named| named == "*")
             || named_in(statement)
                 .iter()
                 .any(|name| name == "*" || name == identity.arn())
@@ -124,8 +106,8 @@ fn is_grant_to(statement: &Value, identity: &Identity, directory: &Directory) ->
 fn listed_prefixes(policy: &Value) -> impl Iterator<Item = String> {
     statements(policy)
         .iter()
-        .filter_map(|statement| at(statement, "/Condition").as_object())
+        .filter_map(|statement| at(statement, pointer!(Statement: Condition)).as_object())
         .flat_map(|operators| operators.values().filter_map(Value::as_object).flatten())
         .filter(|(key, _)| key.eq_ignore_ascii_case("s3:prefix"))
-        .flat_map(|(_, values)| elements(values).iter().map(plain))
+        .flat_map(|(_, values)| Vec::<String>::read(values))
 }

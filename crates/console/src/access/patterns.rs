@@ -1,13 +1,34 @@
 //! Keys that the resources of a policy mention. A pattern serves as a key, because it matches itself.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use cairn_policy::Identity;
+use cairn_runtime::timer_now;
 use cairn_types::name::BucketName;
 use serde_json::Value;
+use tokio::time::Instant;
 
-use super::policy::{statements, unescape};
-use crate::settings::json::texts;
+use super::policy::{Statement, statements, unescape};
+use crate::Document;
+
+/// Time for trying keys or names. Whoever writes a policy can make each decision slow.
+pub(crate) struct Budget(Instant);
+
+impl Budget {
+    pub(super) fn new(timeout: Duration) -> Self {
+        Self(timer_now() + timeout)
+    }
+
+    /// Lets other requests run, and returns whether there is time for another decision.
+    pub(crate) async fn remains(&self) -> bool {
+        if timer_now() > self.0 {
+            return false;
+        }
+        tokio::task::yield_now().await;
+        true
+    }
+}
 
 /// Returns keys that a pattern can match. The variables of a standalone user depend on the kind of the policy, so
 /// both values are tried.
@@ -31,13 +52,8 @@ pub(super) fn keys_for(pattern: &str, identity: Option<&Identity>, name: &str) -
 
 /// Returns the keys in those resources of a policy that can be in the bucket.
 pub(super) fn key_patterns(policy: &Value, bucket: &BucketName) -> BTreeSet<String> {
-    let resources = statements(policy).iter().flat_map(|statement| {
-        [
-            texts(statement, "/Resource"),
-            texts(statement, "/NotResource"),
-        ]
-        .concat()
-    });
+    let statements = statements(policy).iter().map(Statement::read);
+    let resources = statements.flat_map(|read| [read.Resource, read.NotResource].concat());
     let key_of = |arn: String| {
         let path = arn.splitn(6, ':').last()?;
         let (name, key) = path

@@ -11,9 +11,21 @@ use crate::settings::form::Form;
 use crate::settings::json;
 use crate::settings::sections::{RuleLists, Section};
 use crate::settings::store::{Store, Subresource};
-use crate::{Context, PageError, text};
+use crate::{Context, Document, PageError, documents, pointer, text};
 
-pub(super) static POLICY: Section = Section {
+documents! {
+    /// Bucket, identity or trust policy.
+    struct PolicyDocument { Version: String, Statement: Vec<Value> }
+    struct Statement {
+        Sid: String, Effect: String, Principal: Option<Value>, NotPrincipal: Option<Value>, Condition: Value,
+        Action: Vec<String>, NotAction: Vec<String>, Resource: Vec<String>, NotResource: Vec<String>,
+    }
+    struct Principals { AWS: Vec<String>, CanonicalUser: Vec<String> }
+}
+
+pub(super) const STATEMENTS: &str = pointer!(PolicyDocument: Statement);
+
+pub(crate) static POLICY: Section = Section {
     name: "",
     title: text::access::policy(),
     about: text::access::about(),
@@ -27,7 +39,7 @@ pub(super) static POLICY: Section = Section {
         delete: Some(Operation::DeleteBucketPolicy),
     }),
     rules: Some(RuleLists {
-        lists: &[("/Statement", "")],
+        lists: &[(STATEMENTS, "")],
         add: None,
     }),
     form: Form::new(&[]),
@@ -63,13 +75,12 @@ pub(crate) fn of(bucket: &BucketRights) -> Value {
 
 /// Returns the ARNs and canonical ids of a statement's principals.
 pub(super) fn named_in(statement: &Value) -> Vec<String> {
-    ["/Principal/AWS", "/Principal/CanonicalUser"]
-        .map(|pointer| json::texts(statement, pointer))
-        .concat()
+    let named = Principals::read(json::at(statement, pointer!(Statement: Principal)));
+    [named.AWS, named.CanonicalUser].concat()
 }
 
 pub(super) fn statements(policy: &Value) -> &[Value] {
-    json::elements(json::at(policy, "/Statement"))
+    json::elements(json::at(policy, STATEMENTS))
 }
 
 /// Returns a pattern that matches only `text`.

@@ -12,11 +12,9 @@ use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_policy::authorization::{AllowReason, Decision};
 use cairn_policy::context::Context as Conditions;
 use cairn_policy::{Action, Identity};
-use cairn_runtime::timer_now;
 use cairn_types::name::ObjectKey;
-use tokio::time::Instant;
 
-use super::patterns::{key_patterns, keys_for};
+use super::patterns::{Budget, key_patterns, keys_for};
 use super::policy::{named_in, statements};
 use super::principals::{Principal, Visibility};
 use crate::settings::sections::all_of;
@@ -62,7 +60,7 @@ struct Search<'a> {
     rights: &'a BucketRights,
     /// Patterns in the bucket policy, and `ANY_KEY`.
     patterns: BTreeSet<String>,
-    deadline: Instant,
+    budget: Budget,
 }
 
 impl Readers {
@@ -91,7 +89,7 @@ impl Readers {
         let search = Search {
             rights: &rights,
             patterns,
-            deadline: timer_now() + SEARCH_TIMEOUT,
+            budget: Budget::new(SEARCH_TIMEOUT),
         };
         let mut readers = Self {
             rows: Vec::new(),
@@ -158,8 +156,7 @@ impl Search<'_> {
         }
         let mut reach = Reach::default();
         for pattern in patterns {
-            tokio::task::yield_now().await;
-            if timer_now() > self.deadline {
+            if !self.budget.remains().await {
                 return None;
             }
             for key in keys_for(&pattern, identity, name) {

@@ -1,6 +1,7 @@
 //! Creation and deletion of a bucket.
 
 use askama::Template;
+use cairn_s3::xml::writer::XmlWriter;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
 use http::Method;
@@ -8,7 +9,7 @@ use http::Method;
 use super::pins;
 use crate::layout::{BucketTab, Layout};
 use crate::objects::{Folder, Item, Rights};
-use crate::{Context, Link, PageError, Response, S3Request, Xml, text};
+use crate::{Context, Link, PageError, Response, S3Request, text};
 
 #[derive(Template)]
 #[template(path = "buckets/delete.html")]
@@ -40,10 +41,10 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
     }
     context.s3(request).await?;
     if context.is_checked("versioning") && !has_lock {
-        let enabled = Xml::new("VersioningConfiguration").with_text("Status", "Enabled");
+        let enabled = XmlWriter::flat("VersioningConfiguration", &[("Status", "Enabled")]);
         let request = S3Request::bucket(Method::PUT, &name)
             .flag("versioning")
-            .xml(&enabled);
+            .body(enabled);
         context.s3(request).await.map_err(|error| {
             let message = text::buckets::versioning_failed(&name, &error);
             error.with_message(message)

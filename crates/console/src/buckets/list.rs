@@ -14,7 +14,7 @@ use super::pins;
 use crate::access::own;
 use crate::layout::{Layout, Place};
 use crate::objects::{Folder, Rights};
-use crate::{Context, Link, PageError, Response, S3Request, text};
+use crate::{Context, Link, PageError, Response, S3Request, documents, text};
 
 /// Buckets per page. Their details are queried concurrently.
 const PAGE_LEN: u32 = 50;
@@ -22,6 +22,13 @@ const PAGE_LEN: u32 = 50;
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Name for which the permission to create buckets is checked, besides the names in the person's policies.
 const SAMPLE_NAME: &str = "new-bucket";
+
+documents! {
+    /// Result of `ListBuckets`.
+    struct BucketListing { Buckets: ListedBuckets, ContinuationToken: Option<String> }
+    struct ListedBuckets { Bucket: Vec<ListedBucket> }
+    struct ListedBucket { Name: String, CreationDate: Option<Timestamp> }
+}
 
 #[derive(Template)]
 #[template(path = "buckets/list.html")]
@@ -86,7 +93,7 @@ async fn may_create(context: &Context, search: &str) -> Result<bool, PageError> 
         return Ok(true);
     }
     let usual = [search, SAMPLE_NAME].map(|name| BucketName::parse(name).ok());
-    let (mentioned, budget) = (own::buckets(context).await?, own::Budget::new());
+    let (mentioned, budget) = (own::buckets(context).await?, own::budget());
     for name in usual.into_iter().flatten().chain(mentioned) {
         if budget.remains().await
             && context
@@ -144,14 +151,14 @@ async fn own_names(
         .query("prefix", search)
         .query("max-buckets", len)
         .query("continuation-token", list_token::encode(None, after));
-    let page = context.s3(request).await?.xml()?;
-    let entries = page.all("Buckets/Bucket").map(|bucket| {
-        let name = BucketName::parse(bucket.text_of("Name")).map_err(PageError::internal)?;
-        Ok((name, bucket.time("CreationDate")))
+    let page: BucketListing = context.s3(request).await?.read()?;
+    let entries = page.Buckets.Bucket.iter().map(|bucket| {
+        let name = BucketName::parse(&bucket.Name).map_err(PageError::internal)?;
+        Ok((name, bucket.CreationDate))
     });
     Ok(Names {
         entries: entries.collect::<Result<_, PageError>>()?,
-        is_truncated: page.get("ContinuationToken").is_some(),
+        is_truncated: page.ContinuationToken.is_some(),
     })
 }
 

@@ -7,13 +7,14 @@ use cairn_admin::console::LocalCall;
 use cairn_gateway::{CallError, ORIGIN_PARAMETER};
 use cairn_identity_api::Service;
 use cairn_request_log::RequestRecord;
+use cairn_s3::xml::Element;
 use http::{Method, Request};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::link::encode_query;
 use crate::s3::Signing;
-use crate::{Context, PageError, S3Request, S3Response, Xml, text};
+use crate::{Context, PageError, S3Request, S3Response, text};
 
 /// Maximum length of a response of the gateway, in bytes.
 const RESPONSE_LEN_MAX: usize = 16 << 20;
@@ -61,29 +62,12 @@ impl Context {
         self.presign(&request, lifetime)
     }
 
-    /// Calls an action of IAM. Returns the element with its result, which is empty if there is none.
-    pub(crate) async fn iam(
-        &self,
-        action: &str,
-        parameters: &[(&str, &str)],
-    ) -> Result<Xml, PageError> {
-        self.call_action(Service::Iam, action, parameters).await
-    }
-
-    pub(crate) async fn sns(
-        &self,
-        action: &str,
-        parameters: &[(&str, &str)],
-    ) -> Result<Xml, PageError> {
-        self.call_action(Service::Sns, action, parameters).await
-    }
-
     /// Calls an action of STS that needs no signature.
     pub(crate) async fn sts(
         &self,
         action: &str,
         parameters: &[(&str, &str)],
-    ) -> Result<Xml, PageError> {
+    ) -> Result<Element, PageError> {
         let request = action_request(Service::Sts, action, parameters).into_http()?;
         action_result(action, &self.call(request).await?)
     }
@@ -114,12 +98,13 @@ impl Context {
         })
     }
 
-    async fn call_action(
+    /// Calls an action of IAM or SNS. Returns the element with its result, which is empty if there is none.
+    pub(crate) async fn call_action(
         &self,
         service: Service,
         action: &str,
         parameters: &[(&str, &str)],
-    ) -> Result<Xml, PageError> {
+    ) -> Result<Element, PageError> {
         let request = action_request(service, action, parameters);
         let response = self
             .call(self.signing()?.sign(request, service.name())?)
@@ -151,7 +136,7 @@ impl Context {
             body,
         };
         if !response.status.is_success()
-            || may_fail_late && response.xml().is_ok_and(|root| root.name == "Error")
+            || may_fail_late && response.xml().is_ok_and(|root| root.name() == "Error")
         {
             return Err(PageError::of_response(response));
         }
@@ -185,15 +170,11 @@ fn action_request(service: Service, action: &str, parameters: &[(&str, &str)]) -
     .concat();
     S3Request::new(Method::POST, String::new())
         .header("content-type", "application/x-www-form-urlencoded")
-        .body(encode_query(&fields))
+        .body(encode_query(fields))
 }
 
-fn action_result(action: &str, response: &S3Response) -> Result<Xml, PageError> {
-    let (name, mut children) = (
-        format!("{action}Result"),
-        response.xml()?.children.into_iter(),
-    );
-    Ok(children
-        .find(|child| child.name == name)
-        .unwrap_or_default())
+fn action_result(action: &str, response: &S3Response) -> Result<Element, PageError> {
+    let (name, root) = (format!("{action}Result"), response.xml()?);
+    let result = root.elements().iter().find(|child| child.name() == name);
+    Ok(result.cloned().unwrap_or_default())
 }

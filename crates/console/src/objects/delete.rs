@@ -7,12 +7,13 @@ mod step;
 use askama::Template;
 use http::StatusCode;
 
-use self::step::{Progress, Refusal};
+use self::step::Progress;
 use super::item::Item;
 use super::listing::{Cursor, ENTRIES_MAX, Listing};
 use super::location::{Folder, Object};
 use super::lock::{BYPASS_ACTION, BYPASS_FLAG};
 use super::rights::Rights;
+use crate::error::Failure;
 use crate::layout::{BucketTab, Layout};
 use crate::{Command, Context, Link, PageError, Response, format, text};
 
@@ -43,7 +44,7 @@ struct ProgressPage<'a> {
     deletion: &'a Deletion<'a>,
     summary: String,
     /// Refusals of the latest step.
-    refusals: Vec<Refusal>,
+    refusals: Vec<Failure>,
     next: Option<Link>,
 }
 

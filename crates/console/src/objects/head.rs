@@ -2,12 +2,13 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use cairn_s3::date::parse_http_date;
 use cairn_types::time::Timestamp;
 use http::{HeaderMap, Method, StatusCode};
 
 use super::location::Object;
 use crate::preview::Preview;
-use crate::{Context, PageError, format, text};
+use crate::{Context, PageError, response, text};
 
 /// Start of the header names of user-defined metadata.
 pub(super) const USER_PREFIX: &str = "x-amz-meta-";
@@ -78,7 +79,7 @@ impl Head {
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        std::str::from_utf8(self.0.get(name)?.as_bytes()).ok()
+        response::header_text(&self.0, name)
     }
 
     pub(super) fn size(&self) -> u64 {
@@ -88,7 +89,7 @@ impl Head {
     }
 
     pub(super) fn modified(&self) -> Option<Timestamp> {
-        self.get("last-modified").and_then(format::parse_time)
+        self.get("last-modified").and_then(parse_http_date)
     }
 
     pub(super) fn version(&self) -> Option<&str> {
@@ -101,7 +102,7 @@ impl Head {
 
     /// Returns the time at which a lifecycle rule deletes the object.
     pub(super) fn expiry(&self) -> Option<Timestamp> {
-        format::parse_time(self.get("x-amz-expiration")?.split('"').nth(1)?)
+        parse_http_date(self.get("x-amz-expiration")?.split('"').nth(1)?)
     }
 
     pub(super) fn is_being_retrieved(&self) -> bool {

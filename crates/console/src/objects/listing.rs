@@ -1,6 +1,7 @@
 //! Pages of `ListObjectsV2` and `ListObjectVersions` in one form.
 
 use cairn_s3::list_token;
+use cairn_s3::xml::Element;
 use cairn_types::name::BucketName;
 use cairn_types::time::Timestamp;
 use http::Method;
@@ -8,10 +9,22 @@ use http::Method;
 use super::item::Item;
 use super::location::Object;
 use crate::link::decode;
-use crate::{Context, Link, PageError, S3Request, Xml};
+use crate::{Context, Document, Link, PageError, S3Request, documents};
 
 /// Maximum number of entries in a listing or in a request to delete, as in S3.
 pub(super) const ENTRIES_MAX: usize = 1000;
+
+documents! {
+    /// Part of a result that leads to the next page.
+    struct Continuation {
+        IsTruncated: bool, NextContinuationToken: Option<String>, NextKeyMarker: String, NextVersionIdMarker: String,
+    }
+    /// Entry as S3 lists it. A folder has only `Prefix`, and the other entries lack it.
+    struct ListedEntry {
+        Key: String, Prefix: Option<String>, VersionId: Option<String>, IsLatest: Option<bool>,
+        Size: Option<u64>, LastModified: Option<Timestamp>,
+    }
+}
 
 /// Selection of keys to list.
 pub(super) struct Listing<'a> {
@@ -79,19 +92,20 @@ impl Listing<'_> {
         };
         let result = context.s3(request).await?.xml()?;
         let entries = result
-            .children
+            .elements()
             .iter()
             .filter_map(|child| Entry::parse(child).transpose());
         let mut entries = entries.collect::<Result<Vec<_>, _>>()?;
         entries.sort_by(|left, right| left.key.cmp(&right.key));
-        let key = match result.get("NextContinuationToken") {
+        let result = Continuation::read_xml(&result);
+        let key = match &result.NextContinuationToken {
             Some(token) => {
                 list_token::decode(Some(self.bucket), token).map_err(PageError::internal)?
             }
-            None => decode(result.text_of("NextKeyMarker"))?,
+            None => decode(&result.NextKeyMarker)?,
         };
-        let version = result.text_of("NextVersionIdMarker").to_owned();
-        let next = (result.text_of("IsTruncated") == "true").then_some(Cursor { key, version });
+        let version = result.NextVersionIdMarker;
+        let next = result.IsTruncated.then_some(Cursor { key, version });
         Ok(EntryPage { entries, next })
     }
 }
@@ -185,19 +199,20 @@ impl Entry {
     }
 
     /// Parses a child of the result; `None` if the child is no entry.
-    fn parse(element: &Xml) -> Result<Option<Self>, PageError> {
-        let (kind, key) = match element.name.as_str() {
-            "Contents" | "Version" => (EntryKind::Object, "Key"),
-            "DeleteMarker" => (EntryKind::DeleteMarker, "Key"),
-            "CommonPrefixes" => (EntryKind::Folder, "Prefix"),
+    fn parse(element: &Element) -> Result<Option<Self>, PageError> {
+        let kind = match element.name() {
+            "Contents" | "Version" => EntryKind::Object,
+            "DeleteMarker" => EntryKind::DeleteMarker,
+            "CommonPrefixes" => EntryKind::Folder,
             _ => return Ok(None),
         };
+        let listed = ListedEntry::read_xml(element);
         Ok(Some(Self {
-            key: decode(element.text_of(key))?,
-            version: element.get("VersionId").map(str::to_owned),
-            size: element.number("Size"),
-            modified: element.time("LastModified"),
-            is_latest: element.text_of("IsLatest") != "false",
+            key: decode(&listed.Prefix.unwrap_or(listed.Key))?,
+            version: listed.VersionId,
+            size: listed.Size,
+            modified: listed.LastModified,
+            is_latest: listed.IsLatest.unwrap_or(true),
             kind,
         }))
     }

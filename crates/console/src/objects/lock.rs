@@ -2,6 +2,7 @@
 
 use askama::Template;
 use cairn_s3::date::{format_iso8601, parse_iso8601};
+use cairn_s3::xml::writer::XmlWriter;
 use cairn_types::time::Timestamp;
 use http::Method;
 use serde_json::json;
@@ -9,7 +10,7 @@ use serde_json::json;
 use super::head::Head;
 use super::location::Object;
 use super::rights::Rights;
-use crate::{Context, PageError, Response, Xml, format, text};
+use crate::{Context, PageError, Response, format, text};
 
 pub(super) const BYPASS_ACTION: &str = "s3:BypassGovernanceRetention";
 pub(super) const BYPASS_HEADER: &str = "x-amz-bypass-governance-retention";
@@ -75,23 +76,21 @@ impl<'a> LockCard<'a> {
 pub(super) async fn save_retention(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?;
     let version = object.at(Object::version_in(context.field("version"))?);
-    let (mut document, mut argument) = (Xml::new("Retention"), json!({}));
+    let (mut document, mut argument) = (XmlWriter::flat("Retention", &[]), json!({}));
     let mut notice = text::retention::retention_removed().to_owned();
     let mode = context.field("mode");
     if mode != "NONE" {
         let until = format!("{}T23:59:59Z", context.field("until").trim());
         let end = parse_iso8601(&until).filter(|end| *end > context.now());
         let end = end.ok_or_else(|| PageError::invalid(text::retention::invalid_date()))?;
-        document = document
-            .with_text("Mode", mode)
-            .with_text("RetainUntilDate", &until);
+        document = XmlWriter::flat("Retention", &[("Mode", mode), ("RetainUntilDate", &until)]);
         argument = json!({ "Mode": mode, "RetainUntilDate": until });
         notice = text::retention::retention_saved(format::time(end));
     }
     let mut request = version
         .request(Method::PUT)
         .flag("retention")
-        .xml(&document);
+        .body(document);
     let mut command = version
         .command(context, "put-object-retention")
         .option("--retention", argument);
@@ -107,12 +106,12 @@ pub(super) async fn save_legal_hold(context: &Context) -> Result<Response, PageE
     let object = Object::of(context)?;
     let version = object.at(Object::version_in(context.field("version"))?);
     let status = context.field("status");
-    let document = Xml::new("LegalHold").with_text("Status", status);
+    let document = XmlWriter::flat("LegalHold", &[("Status", status)]);
     context
         .s3(version
             .request(Method::PUT)
             .flag("legal-hold")
-            .xml(&document))
+            .body(document))
         .await?;
     let notice = if status == "ON" {
         text::retention::hold_placed()

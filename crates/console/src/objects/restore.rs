@@ -1,11 +1,12 @@
 //! Ways to get an object back: from an earlier version, from behind delete markers, and from a cold tier.
 
+use cairn_s3::xml::writer::XmlWriter;
 use http::Method;
 
 use super::head::{Head, REDIRECT_HEADER};
 use super::listing::{self, Cursor};
 use super::location::Object;
-use crate::{Command, Context, PageError, Response, S3Request, Xml, link, text};
+use crate::{Command, Context, PageError, Response, S3Request, link, text};
 
 /// Maximum length of the source of `CopyObject`.
 pub(super) const COPY_LEN_MAX: u64 = 5 << 30;
@@ -133,9 +134,9 @@ pub(super) async fn undelete(context: &Context) -> Result<Response, PageError> {
 /// Requests a readable copy of an object in a cold tier.
 pub(super) async fn retrieve(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?;
-    let document = Xml::new("RestoreRequest").with_text("Days", RETRIEVAL_DAYS);
+    let document = XmlWriter::flat("RestoreRequest", &[("Days", &RETRIEVAL_DAYS.to_string())]);
     context
-        .s3(object.request(Method::POST).flag("restore").xml(&document))
+        .s3(object.request(Method::POST).flag("restore").body(document))
         .await?;
     let command = object
         .command(context, "restore-object")

@@ -116,7 +116,7 @@ impl<'a> Rights<'a> {
             .iter()
             .filter_map(|key| key.rsplit('/').next())
             .collect();
-        let budget = own::Budget::new();
+        let budget = own::budget();
         for name in names.into_iter().filter(|name| !name.is_empty()) {
             if budget.remains().await
                 && self.on_key("s3:PutObject", &format!("{prefix}{name}"), None)
@@ -131,7 +131,7 @@ impl<'a> Rights<'a> {
     pub(super) async fn open_prefixes(&self) -> Result<Vec<String>, PageError> {
         let keys = own::keys(self.context, &self.bucket).await?;
         let prefixes: BTreeSet<_> = keys.iter().map(|key| key.trim_end_matches('*')).collect();
-        let budget = own::Budget::new();
+        let budget = own::budget();
         let mut open: Vec<String> = Vec::new();
         for prefix in prefixes
             .into_iter()

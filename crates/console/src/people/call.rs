@@ -1,7 +1,11 @@
 //! Calls of IAM. Request and command line are built from the same parameters, so they cannot differ.
 
+use cairn_identity_api::Service;
+use cairn_s3::xml::Element;
+
+use super::results::{Listing, Page};
 use crate::command::hyphenated;
-use crate::{Command, Context, Link, PageError, Response, Xml, text};
+use crate::{Command, Context, Document, Link, PageError, Response, text};
 
 /// Maximum number of pages, of 1,000 entities each, that are read from one listing.
 const PAGES_MAX: usize = 100;
@@ -26,13 +30,15 @@ impl Call {
         self
     }
 
-    pub(super) async fn send(&self, context: &Context) -> Result<Xml, PageError> {
+    pub(super) async fn send(&self, context: &Context) -> Result<Element, PageError> {
         let parameters: Vec<_> = self
             .parameters
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_str()))
             .collect();
-        context.iam(self.action, &parameters).await
+        context
+            .call_action(Service::Iam, self.action, &parameters)
+            .await
     }
 
     /// Makes a change, and redirects with a notice.
@@ -46,16 +52,17 @@ impl Call {
         Ok(context.done(to, notice, self.command(context)))
     }
 
-    /// Returns the elements at `path` from all pages of a listing.
-    pub(super) async fn list(self, context: &Context, path: &str) -> Result<Vec<Xml>, PageError> {
+    /// Reads all pages of a listing.
+    pub(super) async fn list(self, context: &Context) -> Result<Listing, PageError> {
         let first = self.with("MaxItems", "1000");
-        let (mut call, mut members) = (first.clone(), Vec::new());
+        let (mut call, mut pages) = (first.clone(), Vec::new());
         for _ in 0..PAGES_MAX {
-            let page = call.send(context).await?;
-            members.extend(page.all(path).cloned());
-            match page.get("Marker") {
-                Some(marker) => call = first.clone().with("Marker", marker),
-                None => return Ok(members),
+            let mut page = Page::read_xml(&call.send(context).await?);
+            let marker = page.Marker.take();
+            pages.push(page);
+            match marker {
+                Some(marker) => call = first.clone().with("Marker", &marker),
+                None => return Ok(Listing(pages)),
             }
         }
         Err(PageError::conflict(text::people::too_many()))

@@ -8,7 +8,8 @@ use serde_json::json;
 use super::call::Call;
 use super::kind::{Entity, Kind};
 use super::may;
-use crate::{Command, Context, PageError, text};
+use super::results::Simulation;
+use crate::{Command, Context, Document, PageError, text};
 
 const SIMULATE: &str = "iam:SimulatePrincipalPolicy";
 
@@ -157,12 +158,15 @@ async fn simulated(context: &Context, question: &Question) -> Result<Answer, Pag
     if !entries.is_empty() {
         command = command.document("--context-entries", json!(entries));
     }
-    let result = call.send(context).await?;
-    let policy = result.get("EvaluationResults/member/MatchedStatements/member/SourcePolicyId");
+    let simulation = Simulation::read_xml(&call.send(context).await?);
+    let result = simulation.EvaluationResults.0.first();
+    let statement = result.and_then(|result| result.MatchedStatements.0.first());
     Ok(Answer {
-        is_allowed: result.text_of("EvaluationResults/member/EvalDecision") == "allowed",
-        reason: policy
-            .unwrap_or(text::access_check::no_statement())
+        is_allowed: result.is_some_and(|result| result.EvalDecision == "allowed"),
+        reason: statement
+            .map_or(text::access_check::no_statement(), |found| {
+                &found.SourcePolicyId
+            })
             .to_owned(),
         command,
     })

@@ -8,10 +8,11 @@ use super::call::Call;
 use super::kind::{Entity, Kind, action};
 use super::managed::{self, Details};
 use super::may;
+use super::results::{InlinePolicy, Record};
 use crate::access::meaning::Meaning;
 use crate::layout::{Layout, Place};
 use crate::settings::difference::Difference;
-use crate::{Context, Link, PageError, Response, Xml, link, settings, text};
+use crate::{Context, Document, Link, PageError, Response, link, settings, text};
 
 /// Document that the query selects.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -75,7 +76,7 @@ impl<'a> Editor<'a> {
         let entity = Entity::requested(context)?;
         let target = Target::requested(context, entity);
         let record = match target {
-            Target::NewManaged | Target::NewRole => Xml::default(),
+            Target::NewManaged | Target::NewRole => Record::default(),
             _ => entity.describe(context).await?,
         };
         let mut details = Details::default();
@@ -83,24 +84,19 @@ impl<'a> Editor<'a> {
             Target::NewManaged | Target::NewRole | Target::NewInline => String::new(),
             Target::Managed => {
                 details = Details::load(context, entity, &record).await?;
-                managed::document(context, entity, record.text_of("DefaultVersionId")).await?
+                managed::document(context, entity, &record.DefaultVersionId).await?
             }
-            Target::Trust => link::decode(record.text_of("AssumeRolePolicyDocument"))?,
+            Target::Trust => link::decode(&record.AssumeRolePolicyDocument.unwrap_or_default())?,
             Target::Inline(name) => {
                 let call = entity
                     .call(action!(entity.kind, "Get", "Policy"))
                     .with("PolicyName", name);
-                link::decode(call.send(context).await?.text_of("PolicyDocument"))?
+                link::decode(&InlinePolicy::read_xml(&call.send(context).await?).PolicyDocument)?
             }
         };
-        let any = entity.kind.arn(context, "*");
-        let may_save = !entity.is_built_in()
-            && may(
-                context,
-                target.action(entity.kind),
-                record.get("Arn").unwrap_or(&any),
-            )
-            .await;
+        let arn = record.Arn.unwrap_or_else(|| entity.kind.arn(context, "*"));
+        let may_save =
+            !entity.is_built_in() && may(context, target.action(entity.kind), &arn).await;
         let initial = match (stored.is_empty(), may_save) {
             (true, true) => target.example(context),
             (true, false) => return Err(PageError::denied()),
@@ -148,10 +144,10 @@ impl<'a> Editor<'a> {
         }
         if self.target == Target::NewInline {
             let call = entity.call(action!(entity.kind, "List", "Policies"));
-            let names = call.list(context, "PolicyNames/member").await?;
+            let names = call.list(context).await?.members(|page| page.PolicyNames);
             if names
                 .iter()
-                .any(|name| name.text.eq_ignore_ascii_case(self.name()))
+                .any(|name| name.eq_ignore_ascii_case(self.name()))
             {
                 return Err(PageError::conflict(text::policy_editor::name_taken(
                     self.name(),

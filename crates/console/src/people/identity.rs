@@ -7,11 +7,12 @@ use super::check::Check;
 use super::keys::Keys;
 use super::kind::{Entity, Kind, action};
 use super::relations::{self, Relation};
+use super::results::Record;
 use super::{may, users};
 use crate::access::meaning::Meaning;
 use crate::access::shares::Shares;
 use crate::layout::{Layout, Place};
-use crate::{Context, PageError, Response, Xml, link, text};
+use crate::{Context, PageError, Response, link, text};
 
 #[derive(Template)]
 #[template(path = "people/identity.html")]
@@ -41,10 +42,10 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let entity = user.map_or(requested, users::entity);
     let foreign = user.filter(|user| users::is_foreign(user));
     let stored = match foreign {
-        Some(_) => Xml::default(),
+        Some(_) => Record::default(),
         None => entity.describe(context).await?,
     };
-    let arn = stored.get("Arn").unwrap_or(entity.name);
+    let arn = stored.Arn.as_deref().unwrap_or(entity.name);
     let (keys, relations) = match foreign {
         Some(user) => (Some(Keys::of_foreign(context, user)), Vec::new()),
         None => (
@@ -52,17 +53,15 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
             relations::load(context, entity, arn).await?,
         ),
     };
-    let trust = stored
-        .get("AssumeRolePolicyDocument")
-        .map(link::decode)
-        .transpose()?;
-    let boundary = stored.get("PermissionsBoundary/PermissionsBoundaryArn");
+    let trust = stored.AssumeRolePolicyDocument.as_deref();
+    let trust = trust.map(link::decode).transpose()?;
+    let boundary = stored.PermissionsBoundary.as_ref();
     let page = IdentityPage {
         context,
         entity,
         arn,
         user,
-        boundary: boundary.map(|arn| Kind::Policy.named(arn)),
+        boundary: boundary.map(|policy| Kind::Policy.named(&policy.PermissionsBoundaryArn)),
         trust: trust.as_deref().map(Meaning::of),
         keys,
         relations,

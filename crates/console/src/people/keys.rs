@@ -8,9 +8,10 @@ use serde_json::json;
 
 use super::call::Call;
 use super::kind::{Entity, Kind};
+use super::results::{CreatedKey, KeyUsage};
 use super::{identity, may, users};
 use crate::layout::{Layout, Place};
-use crate::{Command, Context, Link, PageError, Response, text};
+use crate::{Command, Context, Document, Link, PageError, Response, text};
 
 #[derive(Template)]
 #[template(path = "people/keys.html")]
@@ -65,16 +66,15 @@ impl<'a> Keys<'a> {
             return Ok(None);
         }
         let mut rows = Vec::new();
-        for key in call("iam:ListAccessKeys", holder.name)
-            .list(context, "AccessKeyMetadata/member")
-            .await?
-        {
-            let id = key.text_of("AccessKeyId");
+        let listing = call("iam:ListAccessKeys", holder.name)
+            .list(context)
+            .await?;
+        for key in listing.members(|page| page.AccessKeyMetadata) {
             rows.push(Key {
-                id: id.to_owned(),
-                is_active: key.text_of("Status") == "Active",
-                created: key.time("CreateDate"),
-                last_use: last_use(context, id, arn).await,
+                last_use: last_use(context, &key.AccessKeyId, arn).await,
+                id: key.AccessKeyId,
+                is_active: key.Status == "Active",
+                created: key.CreateDate,
             });
         }
         rows.sort_by_key(|key| key.created);
@@ -164,11 +164,11 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
         )
     } else {
         let call = call("iam:CreateAccessKey", name);
-        let result = call.send(context).await?;
+        let key = CreatedKey::read_xml(&call.send(context).await?).AccessKey;
         Secret {
             holder: Kind::User.named(name),
-            access_key: result.text_of("AccessKey/AccessKeyId").to_owned(),
-            value: result.text_of("AccessKey/SecretAccessKey").to_owned(),
+            access_key: key.AccessKeyId,
+            value: key.SecretAccessKey,
             command: call.command(context),
         }
     };
@@ -214,16 +214,12 @@ async fn last_use(context: &Context, id: &str, holder_arn: &str) -> LastUse {
     if !may(context, action, holder_arn).await {
         return LastUse::Unknown;
     }
-    match Call::new(action)
-        .with("AccessKeyId", id)
-        .send(context)
-        .await
-    {
-        Ok(result) => result
-            .time("AccessKeyLastUsed/LastUsedDate")
-            .map_or(LastUse::Never, LastUse::At),
-        Err(_) => LastUse::Unknown,
-    }
+    let call = Call::new(action).with("AccessKeyId", id);
+    let Ok(result) = call.send(context).await else {
+        return LastUse::Unknown;
+    };
+    let used = KeyUsage::read_xml(&result).AccessKeyLastUsed;
+    used.LastUsedDate.map_or(LastUse::Never, LastUse::At)
 }
 
 fn call(action: &'static str, name: &str) -> Call {

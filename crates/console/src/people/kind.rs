@@ -3,7 +3,8 @@
 use cairn_policy::{Arn, ArnKind};
 
 use super::call::Call;
-use crate::{Context, Link, PageError, Xml, text};
+use super::results::{Description, Page, Record};
+use crate::{Context, Document, Link, Members, PageError, text};
 
 /// Returns the permission whose name has the noun of a kind between two words.
 macro_rules! action {
@@ -28,11 +29,11 @@ pub(super) enum Kind {
 
 /// Names of a kind in the API and on pages.
 pub(super) struct Words {
-    pub(super) noun: &'static str,
-    pub(super) name_parameter: &'static str,
+    id: &'static str,
+    name_parameter: &'static str,
     pub(super) list_action: &'static str,
-    /// Path of the entities in the result of a listing.
-    pub(super) members: &'static str,
+    /// Selects the entities in a page of a listing.
+    pub(super) members: fn(Page) -> Members<Record>,
     arn_kind: ArnKind,
     pub(super) icon: &'static str,
     pub(super) title: &'static str,
@@ -53,10 +54,10 @@ impl Kind {
     pub(super) const fn words(self) -> Words {
         match self {
             Self::User => Words {
-                noun: "User",
+                id: "user",
                 name_parameter: "UserName",
                 list_action: "iam:ListUsers",
-                members: "Users/member",
+                members: |page| page.Users,
                 arn_kind: ArnKind::User,
                 icon: "user",
                 title: text::people::users(),
@@ -64,10 +65,10 @@ impl Kind {
                 new: text::people::new_user(),
             },
             Self::Group => Words {
-                noun: "Group",
+                id: "group",
                 name_parameter: "GroupName",
                 list_action: "iam:ListGroups",
-                members: "Groups/member",
+                members: |page| page.Groups,
                 arn_kind: ArnKind::Group,
                 icon: "users",
                 title: text::people::groups(),
@@ -75,10 +76,10 @@ impl Kind {
                 new: text::people::new_group(),
             },
             Self::Role => Words {
-                noun: "Role",
+                id: "role",
                 name_parameter: "RoleName",
                 list_action: "iam:ListRoles",
-                members: "Roles/member",
+                members: |page| page.Roles,
                 arn_kind: ArnKind::Role,
                 icon: "key",
                 title: text::people::roles(),
@@ -86,10 +87,10 @@ impl Kind {
                 new: text::people::new_role(),
             },
             Self::Policy => Words {
-                noun: "Policy",
-                name_parameter: "PolicyName",
+                id: "policy",
+                name_parameter: "PolicyArn",
                 list_action: "iam:ListPolicies",
-                members: "Policies/member",
+                members: |page| page.Policies,
                 arn_kind: ArnKind::Policy,
                 icon: "file",
                 title: text::people::policies(),
@@ -100,8 +101,8 @@ impl Kind {
     }
 
     /// Returns the value of `kind` in a query.
-    pub(super) fn id(self) -> String {
-        self.words().noun.to_ascii_lowercase()
+    pub(super) const fn id(self) -> &'static str {
+        self.words().id
     }
 
     pub(super) fn link(self, route: &'static str) -> Link {
@@ -168,19 +169,18 @@ impl<'a> Entity<'a> {
 
     /// Starts a call that selects the entity.
     pub(super) fn call(self, action: &'static str) -> Call {
-        let parameter = match self.kind {
-            Kind::Policy => "PolicyArn",
-            kind => kind.words().name_parameter,
-        };
-        Call::new(action).with(parameter, self.name)
+        Call::new(action).with(self.kind.words().name_parameter, self.name)
     }
 
     /// Returns the stored properties of the entity.
-    pub(super) async fn describe(self, context: &Context) -> Result<Xml, PageError> {
+    pub(super) async fn describe(self, context: &Context) -> Result<Record, PageError> {
         let result = self.call(action!(self.kind, "Get")).send(context).await?;
-        Ok(result
-            .child(self.kind.words().noun)
-            .cloned()
-            .unwrap_or_default())
+        let result = Description::read_xml(&result);
+        Ok(match self.kind {
+            Kind::User => result.User,
+            Kind::Group => result.Group,
+            Kind::Role => result.Role,
+            Kind::Policy => result.Policy,
+        })
     }
 }

@@ -6,9 +6,10 @@ use cairn_types::time::Timestamp;
 
 use super::call::Call;
 use super::kind::{Kind, Words, action};
+use super::results::Record;
 use super::{may, users};
 use crate::layout::{Layout, Place};
-use crate::{Command, Context, Link, PageError, Response, Xml, format, text};
+use crate::{Command, Context, Link, PageError, Response, format, text};
 
 const ROWS_PER_PAGE: usize = 100;
 
@@ -108,14 +109,9 @@ async fn load(context: &Context, kind: Kind) -> Result<(Vec<Row>, Command), Page
     }
     let call = Call::new(kind.words().list_action);
     let command = call.command(context);
-    let members = call.list(context, kind.words().members).await?;
-    Ok((
-        members
-            .iter()
-            .map(|member| Row::of_member(kind, member))
-            .collect(),
-        command,
-    ))
+    let members = call.list(context).await?.members(kind.words().members);
+    let rows = members.iter().map(|member| Row::of_member(kind, member));
+    Ok((rows.collect(), command))
 }
 
 impl Row {
@@ -138,22 +134,19 @@ impl Row {
         }
     }
 
-    fn of_member(kind: Kind, member: &Xml) -> Self {
-        let (name, arn) = (
-            member.text_of(kind.words().name_parameter),
-            member.text_of("Arn"),
-        );
+    fn of_member(kind: Kind, member: &Record) -> Self {
+        let (name, arn) = (member.name(kind), member.arn());
         let entity = kind.named(if kind == Kind::Policy { arn } else { name });
         Self {
             name: name.to_owned(),
             arn: arn.to_owned(),
             link: Some(entity.page()),
-            details: match member.number("AttachmentCount") {
+            details: match member.AttachmentCount {
                 Some(0) => text::people::not_attached().to_owned(),
                 Some(count) => text::people::attachment_count(count),
                 None => arn.to_owned(),
             },
-            created: member.time("CreateDate").filter(|_| !entity.is_built_in()),
+            created: member.CreateDate.filter(|_| !entity.is_built_in()),
             ..Self::default()
         }
     }

@@ -5,7 +5,8 @@ use cairn_identity::Limits;
 use super::call::Call;
 use super::kind::{Entity, Kind};
 use super::may;
-use crate::{Command, Context, PageError, Response, Xml, link, text};
+use super::results::{Page, PolicyVersion, Record, StoredVersion};
+use crate::{Command, Context, Document, PageError, Response, link, text};
 
 const LIST_VERSIONS: &str = "iam:ListPolicyVersions";
 const LIST_HOLDERS: &str = "iam:ListEntitiesForPolicy";
@@ -14,9 +15,9 @@ const LIST_HOLDERS: &str = "iam:ListEntitiesForPolicy";
 #[derive(Default)]
 pub(super) struct Details {
     /// Versions that are not in effect, newest first.
-    pub(super) other_versions: Vec<Xml>,
+    pub(super) other_versions: Vec<PolicyVersion>,
     /// First page of the users, groups and roles that use the policy.
-    pub(super) holders: Option<Xml>,
+    pub(super) holders: Option<Page>,
     pub(super) may_delete: bool,
 }
 
@@ -24,10 +25,12 @@ impl Details {
     pub(super) async fn load(
         context: &Context,
         policy: Entity<'_>,
-        stored: &Xml,
+        stored: &Record,
     ) -> Result<Self, PageError> {
         let holders = if may(context, LIST_HOLDERS, policy.name).await {
-            Some(policy.call(LIST_HOLDERS).send(context).await?)
+            Some(Page::read_xml(
+                &policy.call(LIST_HOLDERS).send(context).await?,
+            ))
         } else {
             None
         };
@@ -40,11 +43,14 @@ impl Details {
 
     pub(super) fn holder_entities(&self) -> Vec<Entity<'_>> {
         let mut entities = Vec::new();
-        for kind in [Kind::Group, Kind::Role, Kind::User] {
-            let words = kind.words();
-            let path = format!("Policy{}", words.members);
-            let members = self.holders.iter().flat_map(|holders| holders.all(&path));
-            entities.extend(members.map(|member| kind.named(member.text_of(words.name_parameter))));
+        if let Some(page) = &self.holders {
+            for (kind, members) in [
+                (Kind::Group, &page.PolicyGroups),
+                (Kind::Role, &page.PolicyRoles),
+                (Kind::User, &page.PolicyUsers),
+            ] {
+                entities.extend(members.0.iter().map(|member| kind.named(member.name(kind))));
+            }
         }
         entities
     }
@@ -52,7 +58,7 @@ impl Details {
     /// Returns the version that has to go before another one can be saved.
     pub(super) fn displaced_version(&self) -> Option<&str> {
         let oldest = self.other_versions.get(Limits::POLICY_VERSIONS - 2)?;
-        oldest.get("VersionId")
+        Some(&oldest.VersionId)
     }
 }
 
@@ -64,7 +70,8 @@ pub(super) async fn document(
     let call = policy
         .call("iam:GetPolicyVersion")
         .with("VersionId", version);
-    link::decode(call.send(context).await?.text_of("PolicyVersion/Document"))
+    let stored = StoredVersion::read_xml(&call.send(context).await?);
+    link::decode(&stored.PolicyVersion.Document)
 }
 
 pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
@@ -74,10 +81,7 @@ pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
     if is_deletable(context, policy, &policy.describe(context).await?).await {
         versions = other_versions(context, policy).await?;
     }
-    let ids: Vec<_> = versions
-        .iter()
-        .map(|version| version.text_of("VersionId"))
-        .collect();
+    let ids: Vec<_> = versions.iter().map(|version| &*version.VersionId).collect();
     let command =
         send_after_deleting(context, policy, &ids, policy.call("iam:DeletePolicy")).await?;
     Ok(context.done(
@@ -106,24 +110,21 @@ pub(super) async fn send_after_deleting(
     Ok(command)
 }
 
-async fn is_deletable(context: &Context, policy: Entity<'_>, stored: &Xml) -> bool {
-    let uses = [
-        stored.number("AttachmentCount"),
-        stored.number("PermissionsBoundaryUsageCount"),
-    ];
-    uses == [Some(0); 2]
+async fn is_deletable(context: &Context, policy: Entity<'_>, stored: &Record) -> bool {
+    [stored.AttachmentCount, stored.PermissionsBoundaryUsageCount] == [Some(0); 2]
         && !policy.is_built_in()
         && may(context, "iam:DeletePolicy", policy.name).await
 }
 
-async fn other_versions(context: &Context, policy: Entity<'_>) -> Result<Vec<Xml>, PageError> {
+async fn other_versions(
+    context: &Context,
+    policy: Entity<'_>,
+) -> Result<Vec<PolicyVersion>, PageError> {
     if !may(context, LIST_VERSIONS, policy.name).await {
         return Ok(Vec::new());
     }
-    let mut versions = policy
-        .call(LIST_VERSIONS)
-        .list(context, "Versions/member")
-        .await?;
-    versions.retain(|version| version.text_of("IsDefaultVersion") == "false");
+    let listing = policy.call(LIST_VERSIONS).list(context).await?;
+    let mut versions = listing.members(|page| page.Versions);
+    versions.retain(|version| !version.IsDefaultVersion);
     Ok(versions)
 }

@@ -5,7 +5,8 @@ use cairn_policy::Resource;
 use super::call::Call;
 use super::kind::{Entity, Kind, action};
 use super::may;
-use crate::{Context, Link, PageError, Response, Xml, text};
+use super::results::{Listing, Page, Record};
+use crate::{Context, Document, Link, PageError, Response, text};
 
 /// Maximum number of items that a list shows.
 const ITEMS_MAX: usize = 200;
@@ -89,9 +90,10 @@ impl Source<'_> {
                 text::people::user(),
             ),
         };
-        let Some(members) = self.list(action, self.other.words().members).await? else {
+        let Some(listing) = self.list(action).await? else {
             return Ok(None);
         };
+        let members = listing.members(self.other.words().members);
         let choices = self.choices("iam:AddUserToGroup", &members).await?;
         Ok(Some(Relation {
             title,
@@ -119,15 +121,8 @@ impl Source<'_> {
             ..
         } = *self;
         let kind = holder.kind;
-        let attached = self
-            .list(
-                action!(kind, "ListAttached", "Policies"),
-                "AttachedPolicies/member",
-            )
-            .await?;
-        let inline = self
-            .list(action!(kind, "List", "Policies"), "PolicyNames/member")
-            .await?;
+        let attached = self.list(action!(kind, "ListAttached", "Policies")).await?;
+        let inline = self.list(action!(kind, "List", "Policies")).await?;
         let empty = match (&attached, &inline) {
             (None, None) => return Ok(None),
             (Some(_), Some(_)) => text::people::no_policies(),
@@ -136,7 +131,9 @@ impl Source<'_> {
         let may_put = inline.is_some() && may(context, action!(kind, "Put", "Policy"), arn).await;
         let may_get = may(context, action!(kind, "Get", "Policy"), arn).await;
         let may_delete = may(context, action!(kind, "Delete", "Policy"), arn).await;
+        let attached = attached.map(|listing| listing.members(|page| page.AttachedPolicies));
         let attached = attached.unwrap_or_default();
+        let inline = inline.map(|listing| listing.members(|page| page.PolicyNames));
         let mut items = self
             .items(
                 &attached,
@@ -145,10 +142,10 @@ impl Source<'_> {
             )
             .await;
         items.extend(inline.into_iter().flatten().map(|name| Item {
-            link: may_get.then(|| holder.link("policy").with("inline", &name.text)),
+            link: may_get.then(|| holder.link("policy").with("inline", &name)),
             removal: may_delete.then(|| holder.link("delete-inline-policy")),
-            label: name.text.clone(),
-            value: name.text,
+            label: name.clone(),
+            value: name,
             is_inline: true,
         }));
         let choices = self
@@ -175,20 +172,16 @@ impl Source<'_> {
     }
 
     /// Returns `None` if the person lacks the permission, without a refused request in the audit log.
-    async fn list(&self, action: &'static str, path: &str) -> Result<Option<Vec<Xml>>, PageError> {
+    async fn list(&self, action: &'static str) -> Result<Option<Listing>, PageError> {
         if !may(self.context, action, self.arn).await {
             return Ok(None);
         }
-        self.holder
-            .call(action)
-            .list(self.context, path)
-            .await
-            .map(Some)
+        self.holder.call(action).list(self.context).await.map(Some)
     }
 
     async fn items(
         &self,
-        members: &[Xml],
+        members: &[Record],
         removal: &'static str,
         route: &'static str,
     ) -> Vec<Item> {
@@ -214,28 +207,24 @@ impl Source<'_> {
     async fn choices(
         &self,
         addition: &'static str,
-        present: &[Xml],
+        present: &[Record],
     ) -> Result<Option<Vec<(String, String)>>, PageError> {
         let (context, words) = (self.context, self.other.words());
         let listing = if may(context, words.list_action, &self.other.arn(context, "")).await {
-            Some(
-                Call::new(words.list_action)
-                    .with("MaxItems", CHOICES_MAX)
-                    .send(context)
-                    .await?,
-            )
+            let call = Call::new(words.list_action).with("MaxItems", CHOICES_MAX);
+            Some(Page::read_xml(&call.send(context).await?))
         } else {
             None
         };
-        let Some(listing) = listing.filter(|listing| listing.get("Marker").is_none()) else {
+        let Some(listing) = listing.filter(|listing| listing.Marker.is_none()) else {
             return Ok(self
                 .may_change(addition, &self.other.arn(context, "*"))
                 .await
                 .then(Vec::new));
         };
-        let present: Vec<_> = present.iter().map(|member| self.read(member).1).collect();
+        let present: Vec<_> = present.iter().map(Record::arn).collect();
         let mut choices = Vec::new();
-        for member in listing.all(words.members) {
+        for member in &(words.members)(listing).0 {
             let (entity, arn) = self.read(member);
             if !present.contains(&arn) && self.may_change(addition, arn).await {
                 // An account's policy may have the name of a built-in one.
@@ -251,13 +240,11 @@ impl Source<'_> {
     }
 
     /// Returns the entity that a member of a listing describes, and its ARN.
-    fn read<'x>(&self, member: &'x Xml) -> (Entity<'x>, &'x str) {
-        let arn = member
-            .get("Arn")
-            .unwrap_or_else(|| member.text_of("PolicyArn"));
+    fn read<'x>(&self, member: &'x Record) -> (Entity<'x>, &'x str) {
+        let arn = member.arn();
         let name = match self.other {
             Kind::Policy => arn,
-            kind => member.text_of(kind.words().name_parameter),
+            kind => member.name(kind),
         };
         (self.other.named(name), arn)
     }

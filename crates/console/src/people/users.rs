@@ -76,12 +76,8 @@ pub(super) async fn edit(context: &Context) -> Result<Response, PageError> {
 pub(super) async fn suspend(context: &Context) -> Result<Response, PageError> {
     let user = Kind::User.named(context.query("name"));
     let is_suspended = !context.is_checked("resume");
-    change(
-        context,
-        EDIT_USER,
-        json!({"id": user.name, "suspended": is_suspended}),
-    )
-    .await?;
+    let body = json!({"id": user.name, "suspended": is_suspended});
+    change(context, EDIT_USER, body).await?;
     let notice = if is_suspended {
         text::people::did_suspend(user.label())
     } else {

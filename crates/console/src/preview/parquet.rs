@@ -44,7 +44,7 @@ pub(super) async fn head(context: &Context) -> Result<Response, PageError> {
     let etag = stored.header("etag").unwrap_or_default();
     let request = object_request(context, Method::GET)?.header("if-match", etag);
 
-    let slots = &context.state().areas.parquet_slots.0;
+    let slots = &context.state().parquet_slots.0;
     let Ok(Ok(_slot)) = timeout(QUEUE_TIMEOUT, slots.acquire()).await else {
         return Err(PageError::new(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -4,18 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_policy::SecretKey;
-use cairn_s3::auth::{Purpose, sign_request};
-use cairn_s3::date::format_iso8601_seconds;
+use cairn_s3::auth::{Purpose, presign_request, sign_request};
 use cairn_types::time::Timestamp;
-use http::Request;
+use http::{Request, header};
 use sha2::{Digest, Sha256};
 
-use crate::link::{encode, encode_query};
-use crate::seal::mac;
+use crate::link::encode;
 use crate::session::SessionKey;
 use crate::{BaseUrl, PageError, S3Request, text};
-
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
 /// Inputs of a signature besides the request.
 pub(crate) struct Signing<'a> {
@@ -38,10 +34,7 @@ impl Signing<'_> {
         let hash = hex::encode(Sha256::digest(&request.body));
         let request = request.header("x-amz-content-sha256", hash).into_http()?;
         let (mut head, body) = request.into_parts();
-        let purpose = Purpose {
-            service,
-            region: self.region,
-        };
+        let purpose = self.purpose(service);
         sign_request(&mut head, &self.key.id, self.secret, purpose, self.now);
         Ok(Request::from_parts(head, body))
     }
@@ -49,56 +42,34 @@ impl Signing<'_> {
     /// Returns the URL of the request at `s3`, with the signature in the query.
     pub(crate) fn presign(
         &self,
-        request: S3Request,
+        mut request: S3Request,
         s3: &BaseUrl,
         lifetime: Duration,
     ) -> Result<String, PageError> {
-        let time = format_iso8601_seconds(self.now).replace(['-', ':'], "");
-        let time = format!("{time:.15}Z");
-        let steps = [&format!("{time:.8}"), self.region, "s3", "aws4_request"];
-        let scope = steps.join("/");
-        let mut request = request.header("host", s3.authority());
-        let (mut names, mut lines) = (Vec::new(), String::new());
-        for (name, value) in &request.headers {
-            let words: Vec<_> = value.split_ascii_whitespace().collect();
-            lines.extend([name, ":", &words.join(" "), "\n"]);
-            names.push(name.as_str());
-        }
-        let names = names.join(";");
-        request = request
-            .query("X-Amz-Algorithm", ALGORITHM)
-            .query("X-Amz-Credential", format!("{}/{scope}", self.key.id))
-            .query("X-Amz-Date", &time)
-            .query("X-Amz-Expires", lifetime.as_secs())
-            .query("X-Amz-SignedHeaders", &names);
         if let Some(token) = &self.key.token {
             request = request.query("X-Amz-Security-Token", token);
         }
-        let (path, query) = (request.encoded_path()?, encode_query(&request.query));
-        let canonical = [
-            request.method.as_str(),
-            &path,
-            &query,
-            &lines,
-            &names,
-            "UNSIGNED-PAYLOAD",
-        ];
-        let hash = hex::encode(Sha256::digest(canonical.join("\n")));
-        let secret = format!("AWS4{}", self.secret.expose()).into_bytes();
-        let key = steps.iter().fold(secret, mac);
-        let signature = hex::encode(mac(key, [ALGORITHM, &time, &scope, &hash].join("\n")));
         // Browsers remove the segments `.` and `..`, even encoded ones, unless the slashes are encoded too.
         let path = match request.path.split_once('/') {
             Some((_, "." | "..")) => return Err(PageError::invalid(text::error::dot_key())),
             Some((bucket, key)) if key.split('/').any(|part| matches!(part, "." | "..")) => {
                 format!("/{bucket}/{}", encode(key))
             }
-            _ => path,
+            _ => request.encoded_path()?,
         };
-        Ok(format!(
-            "{}{path}?{query}&X-Amz-Signature={signature}",
-            s3.origin()
-        ))
+        let (mut head, _) = request.into_http()?.into_parts();
+        let host = s3.authority().parse().map_err(PageError::internal)?;
+        head.headers.insert(header::HOST, host);
+        let (id, purpose) = (&self.key.id, self.purpose("s3"));
+        let query = presign_request(&head, id, self.secret, purpose, self.now, lifetime);
+        Ok(format!("{}{path}?{query}", s3.origin()))
+    }
+
+    const fn purpose<'a>(&'a self, service: &'a str) -> Purpose<'a> {
+        Purpose {
+            service,
+            region: self.region,
+        }
     }
 }
 

@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use super::json;
-use crate::{PageError, text};
+use crate::{Document, PageError, text};
 
 /// Maximum number of values or lines in one field, which bounds the memory and the time for a form.
 pub(super) const FIELD_VALUES_MAX: usize = 1_000;
@@ -134,7 +134,7 @@ impl Field {
         match self.input {
             Input::Switch if part != true => Vec::new(),
             Input::Size => part.as_u64().map(exact_size).into_iter().collect(),
-            _ => json::texts(rule, self.pointer),
+            _ => Vec::read(part),
         }
     }
 

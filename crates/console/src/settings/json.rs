@@ -53,14 +53,10 @@ pub(crate) fn plain(value: &Value) -> String {
     }
 }
 
-/// Returns the value or the values at a JSON pointer, without quotes.
-pub(crate) fn texts(value: &Value, pointer: &str) -> Vec<String> {
-    elements(at(value, pointer)).iter().map(plain).collect()
-}
-
-/// Removes a member of the object at a JSON pointer, and returns its value.
-pub(super) fn take(value: &mut Value, pointer: &str, member: &str) -> Option<Value> {
-    value.pointer_mut(pointer)?.as_object_mut()?.remove(member)
+/// Removes the member at a JSON pointer, and returns its value.
+pub(super) fn take(value: &mut Value, pointer: &str) -> Option<Value> {
+    let (parent, member) = pointer.rsplit_once('/')?;
+    value.pointer_mut(parent)?.as_object_mut()?.remove(member)
 }
 
 /// Replaces the part at a JSON pointer, and creates its missing parents. The only index may be 0.

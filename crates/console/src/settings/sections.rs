@@ -164,11 +164,8 @@ impl Sentence {
         }
     }
 
-    pub(crate) fn named(self, name: &Value) -> Self {
-        Self {
-            name: json::plain(name),
-            ..self
-        }
+    pub(crate) fn named(self, name: String) -> Self {
+        Self { name, ..self }
     }
 }
 

@@ -3,6 +3,7 @@
 use cairn_gateway::SettingMode;
 use cairn_policy::Resource;
 use cairn_s3::operations::Operation;
+use cairn_s3::xml::Reply;
 use cairn_s3::xml::lifecycle::MINIMUM_SIZE_HEADER;
 use cairn_types::id::Epoch;
 use cairn_types::name::BucketName;
@@ -141,7 +142,10 @@ impl Store {
         };
         let checked = context.s3(request.extension(SettingMode::Check)).await;
         match (checked, names.root) {
-            (Ok(_), Some(root)) => Ok(xml_mapping::to_json(&xml_mapping::to_xml(root, &document))),
+            (Ok(_), Some(root)) => {
+                let sent = Reply::parse(xml_mapping::to_xml(root, &document).as_bytes());
+                Ok(xml_mapping::to_json(&sent.into_root().unwrap_or_default()))
+            }
             (Ok(_), None) => Ok(document),
             (Err(error), None) => {
                 Err(policy::explain(context, &stored.bucket, &document, error).await)
@@ -193,7 +197,7 @@ impl Subresource {
                 format::name(name),
             )));
         }
-        let put = request(Method::PUT).xml(&xml_mapping::to_xml(root, document));
+        let put = request(Method::PUT).body(xml_mapping::to_xml(root, document));
         Ok(match &stored.minimum_size {
             Some(size) => put.header(MINIMUM_SIZE_HEADER, size),
             None => put,

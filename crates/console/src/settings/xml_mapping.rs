@@ -2,10 +2,11 @@
 //!
 //! Elements that are not in the tables keep their names, so the gateway decides about unknown ones.
 
+use cairn_s3::xml::Element;
+use cairn_s3::xml::writer::XmlWriter;
 use serde_json::{Map, Value};
 
 use super::json;
-use crate::Xml;
 
 /// Elements that can be repeated: the parent, the element, and the name of the list in JSON.
 const LISTS: [(&str, &str, &str); 19] = [
@@ -75,9 +76,9 @@ const OBJECTS: [&str; 3] = ["Filter", "And", "S3Key"];
 const NAME_LEN_MAX: usize = 40;
 
 /// Returns the JSON for a document; `null` if its root is empty.
-pub(super) fn to_json(root: &Xml) -> Value {
-    let root = root.child(TAG_SET).unwrap_or(root);
-    if root.children.is_empty() {
+pub(super) fn to_json(root: &Element) -> Value {
+    let root = root.find_all(&[TAG_SET]).pop().unwrap_or(root);
+    if root.elements().is_empty() {
         Value::Null
     } else {
         value_of(root)
@@ -85,11 +86,15 @@ pub(super) fn to_json(root: &Xml) -> Value {
 }
 
 /// Returns the XML for a document.
-pub(super) fn to_xml(root: &str, document: &Value) -> Xml {
+pub(super) fn to_xml(root: &str, document: &Value) -> String {
+    let mut xml = XmlWriter::fragment();
+    xml.open(root);
     match document.get(TAG_SET) {
-        Some(_) => Xml::new(root).with(element_of(TAG_SET, document)),
-        None => element_of(root, document),
+        Some(_) => write_element(&mut xml, TAG_SET, document),
+        None => write_content(&mut xml, root, document),
     }
+    xml.close(root);
+    xml.finish()
 }
 
 /// Returns the name of a member that cannot be the name of an element.
@@ -109,24 +114,24 @@ pub(super) fn malformed_name(value: &Value) -> Option<&str> {
     }
 }
 
-fn value_of(element: &Xml) -> Value {
-    let name = element.name.as_str();
-    if element.children.is_empty() && !OBJECTS.contains(&name) {
+fn value_of(element: &Element) -> Value {
+    let name = element.name();
+    if element.elements().is_empty() && !OBJECTS.contains(&name) {
         let unquoted = UNQUOTED
             .contains(&name)
-            .then(|| element.text.trim().parse().ok());
+            .then(|| element.text().trim().parse().ok());
         return unquoted
             .flatten()
-            .unwrap_or_else(|| Value::from(element.text.as_str()));
+            .unwrap_or_else(|| Value::from(element.text()));
     }
     let mut members = Map::new();
-    for child in &element.children {
-        let is_child = |row: &&(&str, &str, &str)| row.0 == name && row.1 == child.name;
+    for child in element.elements() {
+        let is_child = |row: &&(&str, &str, &str)| row.0 == name && row.1 == child.name();
         let Some((.., list)) = LISTS.iter().find(is_child) else {
             let member = RENAMED
                 .iter()
                 .find(is_child)
-                .map_or(child.name.as_str(), |row| row.2);
+                .map_or(child.name(), |row| row.2);
             members.insert(member.to_owned(), value_of(child));
             continue;
         };
@@ -137,11 +142,15 @@ fn value_of(element: &Xml) -> Value {
     Value::Object(members)
 }
 
-fn element_of(name: &str, value: &Value) -> Xml {
-    let mut element = Xml::new(name);
+fn write_element(xml: &mut XmlWriter, name: &str, value: &Value) {
+    xml.open(name);
+    write_content(xml, name, value);
+    xml.close(name);
+}
+
+fn write_content(xml: &mut XmlWriter, name: &str, value: &Value) {
     let Value::Object(members) = value else {
-        element.text = json::plain(value);
-        return element;
+        return xml.characters(&json::plain(value));
     };
     for (member, value) in members {
         let row = LISTS
@@ -149,11 +158,8 @@ fn element_of(name: &str, value: &Value) -> Xml {
             .chain(&RENAMED)
             .find(|row| row.0 == name && row.2 == member);
         let child = row.map_or(member.as_str(), |row| row.1);
-        element.children.extend(
-            json::elements(value)
-                .iter()
-                .map(|value| element_of(child, value)),
-        );
+        for value in json::elements(value) {
+            write_element(xml, child, value);
+        }
     }
-    element
 }

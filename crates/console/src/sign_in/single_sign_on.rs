@@ -14,7 +14,13 @@ use crate::cookie::Cookie;
 use crate::link::{Fields, encode_query};
 use crate::seal::random_token;
 use crate::session::{SESSION_TIMEOUT, Session, SessionKey};
-use crate::{Context, Link, PageError, Response, response, text};
+use crate::{Context, Document, Link, PageError, Response, documents, response, text};
+
+documents! {
+    /// Result of an action of STS that assumes a role.
+    struct AssumedRole { Credentials: Credentials }
+    struct Credentials { AccessKeyId: String, SessionToken: String, Expiration: Option<Timestamp> }
+}
 
 /// Seed, provider and destination of a sign-in that has begun. It needs no seal: it grants nothing, and only
 /// shows that the returning browser is the one that began.
@@ -42,7 +48,7 @@ pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
         ("seed", &seed),
         ("back", back.unwrap_or_default()),
     ];
-    COOKIE.set(context, &mut response, &encode_query(&fields));
+    COOKIE.set(context, &mut response, &encode_query(fields));
     Ok(response)
 }
 
@@ -140,13 +146,11 @@ async fn assume(
     });
     let seconds = limits.fold(SESSION_TIMEOUT.as_secs(), u64::min).to_string();
     let parameters = [parameters, &[("DurationSeconds", &seconds)]].concat();
-    let result = context.sts(action, &parameters).await?;
+    let issued = AssumedRole::read_xml(&context.sts(action, &parameters).await?).Credentials;
     let key = SessionKey {
-        id: result.text_of("Credentials/AccessKeyId").to_owned(),
-        token: Some(result.text_of("Credentials/SessionToken").to_owned()),
-        end_ms: result
-            .time("Credentials/Expiration")
-            .map(Timestamp::as_millis),
+        id: issued.AccessKeyId,
+        token: Some(issued.SessionToken),
+        end_ms: issued.Expiration.map(Timestamp::as_millis),
     };
     let signer = key.signer(context).await?.ok_or_else(PageError::denied)?;
     Ok(Session::start(context, key, signer))

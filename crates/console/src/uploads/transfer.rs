@@ -6,14 +6,23 @@
 use std::collections::BTreeMap;
 
 use cairn_policy::Resource;
+use cairn_s3::xml::writer::XmlWriter;
 use http::Method;
 use serde_json::json;
 
 use super::upload_request;
-use crate::{Context, PageError, Response, S3Request, URL_LIFETIME, Xml, link, response};
+use crate::{Context, PageError, Response, S3Request, URL_LIFETIME, documents, link, response};
 
 /// Highest part number that S3 accepts.
 const MAX_PARTS: u16 = 10_000;
+
+documents! {
+    /// Result of `CreateMultipartUpload`.
+    struct CreatedUpload { UploadId: String }
+    /// Result of `ListObjectsV2` with at most one entry.
+    struct FirstObject { Contents: ListedObject }
+    struct ListedObject { Key: String }
+}
 
 /// Checks whether the upload would replace an object, and creates a multipart upload if one is requested.
 pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
@@ -29,10 +38,8 @@ pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
     let request = S3Request::object(Method::POST, &bucket, key.as_str())
         .flag("uploads")
         .header("content-type", content_type(context));
-    let created = context.s3(request).await?.xml()?;
-    Ok(response::json(
-        &json!({ "upload": created.text_of("UploadId") }),
-    ))
+    let created: CreatedUpload = context.s3(request).await?.read()?;
+    Ok(response::json(&json!({ "upload": created.UploadId })))
 }
 
 /// Presigns the upload of one part, or of a whole small file. The signature covers the checksum.
@@ -58,14 +65,18 @@ pub(super) async fn sign(context: &Context) -> Result<Response, PageError> {
 /// Joins the parts. S3 compares their ETags and their total length with the values from the browser.
 pub(super) async fn complete(context: &Context) -> Result<Response, PageError> {
     let etags = context.field("etags").split(',');
-    let parts = (1..=MAX_PARTS).zip(etags).map(|(number, etag)| {
-        Xml::new("Part")
-            .with_text("PartNumber", number)
-            .with_text("ETag", etag)
-    });
+    let mut document = XmlWriter::fragment();
+    document.open("CompleteMultipartUpload");
+    for (number, etag) in (1..=MAX_PARTS).zip(etags) {
+        document.group(
+            "Part",
+            &[("PartNumber", &number.to_string()), ("ETag", etag)],
+        );
+    }
+    document.close("CompleteMultipartUpload");
     let mut request = upload_request(context, Method::POST)?
         .header("x-amz-mp-object-size", context.field("size"))
-        .xml(&Xml::new("CompleteMultipartUpload").with_all(parts));
+        .body(document.finish());
     if let Some((name, value)) = condition(context) {
         request = request.header(name, value);
     }
@@ -109,8 +120,8 @@ async fn is_listed(context: &Context) -> Result<bool, PageError> {
         .query("prefix", key.as_str())
         .query("delimiter", "/")
         .query("max-keys", 1);
-    let listing = context.s3(request).await?.xml()?;
-    Ok(link::decode(listing.text_of("Contents/Key"))? == key.as_str())
+    let listing: FirstObject = context.s3(request).await?.read()?;
+    Ok(link::decode(&listing.Contents.Key)? == key.as_str())
 }
 
 /// Returns the type that the browser reported, except for formats that browsers report wrongly or not at all.

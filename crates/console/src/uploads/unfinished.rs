@@ -9,10 +9,22 @@ use http::Method;
 
 use super::upload_request;
 use crate::layout::{BucketTab, Layout};
-use crate::{Context, Link, PageError, Response, S3Request, Xml, format, link, text};
+use crate::{Context, Link, PageError, Response, S3Request, documents, format, link, text};
 
 /// Uploads on one page. Each costs one `ListParts`.
 const PAGE_LEN: usize = 25;
+
+documents! {
+    /// Result of `ListMultipartUploads`.
+    struct UploadListing {
+        Upload: Vec<ListedUpload>, IsTruncated: bool, NextKeyMarker: String, NextUploadIdMarker: String,
+    }
+    struct ListedUpload { Key: String, UploadId: String, Initiated: Option<Timestamp>, Initiator: Initiator }
+    struct Initiator { DisplayName: String }
+    /// Result of `ListParts`.
+    struct PartListing { Part: Vec<ListedPart>, IsTruncated: bool }
+    struct ListedPart { Size: Option<u64> }
+}
 
 #[derive(Template)]
 #[template(path = "uploads/unfinished.html")]
@@ -49,20 +61,17 @@ pub(super) async fn list(context: &Context) -> Result<Response, PageError> {
             request = request.query(name, marker);
         }
     }
-    let listing = context.s3(request).await?.xml()?;
-    let rows = listing.all("Upload");
+    let listing: UploadListing = context.s3(request).await?.read()?;
+    let rows = listing.Upload.into_iter();
     let uploads = try_join_all(rows.map(|row| describe(context, &bucket, row)));
     let next = first_page(&bucket)
-        .with(
-            "key-marker",
-            link::decode(listing.text_of("NextKeyMarker"))?,
-        )
-        .with("upload-id-marker", listing.text_of("NextUploadIdMarker"));
+        .with("key-marker", link::decode(&listing.NextKeyMarker)?)
+        .with("upload-id-marker", listing.NextUploadIdMarker);
     let page = UnfinishedPage {
         context,
         uploads: uploads.await?,
         first: context.optional("key-marker").map(|_| first_page(&bucket)),
-        next: (listing.text_of("IsTruncated") == "true").then_some(next),
+        next: listing.IsTruncated.then_some(next),
     };
     let layout = Layout::bucket(&bucket, BucketTab::Uploads, text::uploads::title());
     layout.render(context, &page).await
@@ -84,8 +93,12 @@ fn first_page(bucket: &BucketName) -> Link {
     Link::to("uploads").with("bucket", bucket)
 }
 
-async fn describe(context: &Context, bucket: &BucketName, row: &Xml) -> Result<Upload, PageError> {
-    let (key, id) = (link::decode(row.text_of("Key"))?, row.text_of("UploadId"));
+async fn describe(
+    context: &Context,
+    bucket: &BucketName,
+    row: ListedUpload,
+) -> Result<Upload, PageError> {
+    let (key, id) = (link::decode(&row.Key)?, &row.UploadId);
     let parsed = ObjectKey::parse(&key).map_err(PageError::internal)?;
     let object = Resource::Object(bucket, &parsed);
     let stored = if context.may("s3:ListMultipartUploadParts", object).await {
@@ -101,8 +114,8 @@ async fn describe(context: &Context, bucket: &BucketName, row: &Xml) -> Result<U
         .with("upload", id);
     Ok(Upload {
         key,
-        started: row.time("Initiated"),
-        initiator: row.text_of("Initiator/DisplayName").to_owned(),
+        started: row.Initiated,
+        initiator: row.Initiator.DisplayName,
         stored,
         abort: may_abort.then_some(abort),
     })
@@ -110,12 +123,9 @@ async fn describe(context: &Context, bucket: &BucketName, row: &Xml) -> Result<U
 
 /// Returns `None` on errors: the upload may just have ended, or need the key of its SSE-C encryption.
 async fn stored_parts(context: &Context, request: S3Request) -> Option<StoredParts> {
-    let parts = context.s3(request).await.ok()?.xml().ok()?;
+    let parts: PartListing = context.s3(request).await.ok()?.read().ok()?;
     Some(StoredParts {
-        len: parts
-            .all("Part")
-            .filter_map(|part| part.number("Size"))
-            .sum(),
-        has_more: parts.text_of("IsTruncated") == "true",
+        len: parts.Part.iter().filter_map(|part| part.Size).sum(),
+        has_more: parts.IsTruncated,
     })
 }

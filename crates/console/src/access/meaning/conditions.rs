@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::phrase_for;
-use crate::settings::json::texts;
+use crate::Document;
 use crate::settings::sections::all_of;
 use crate::text::condition as words;
 
@@ -42,7 +42,7 @@ pub(super) fn describe(condition: &Value) -> Option<String> {
     let mut phrases = Vec::new();
     for (operator, keys) in condition.as_object()? {
         for (key, values) in keys.as_object().into_iter().flatten() {
-            phrases.push(phrase(operator, key, &texts(values, "")));
+            phrases.push(phrase(operator, key, &Vec::<String>::read(values)));
         }
     }
     (!phrases.is_empty()).then(|| words::clause(all_of(phrases)))

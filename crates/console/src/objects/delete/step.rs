@@ -4,6 +4,7 @@ use cairn_s3::xml::writer::XmlWriter;
 use http::Method;
 
 use super::Deletion;
+use crate::error::{Failure, Failures};
 use crate::objects::item::Item;
 use crate::objects::listing::{Cursor, ENTRIES_MAX};
 use crate::objects::lock::BYPASS_HEADER;
@@ -20,12 +21,6 @@ pub(super) struct Progress {
     cursor: Cursor,
     pub(super) deleted: usize,
     pub(super) refused: usize,
-}
-
-/// Key that was not deleted, with S3's message.
-pub(super) struct Refusal {
-    pub(super) key: String,
-    pub(super) reason: String,
 }
 
 impl Progress {
@@ -54,7 +49,7 @@ impl Progress {
     pub(super) async fn advance(
         &mut self,
         deletion: &Deletion<'_>,
-    ) -> Result<Vec<Refusal>, PageError> {
+    ) -> Result<Vec<Failure>, PageError> {
         let batch = self.next_batch(deletion).await?;
         if batch.is_empty() {
             return Ok(Vec::new());
@@ -94,9 +89,8 @@ impl Progress {
     }
 }
 
-async fn delete(deletion: &Deletion<'_>, items: &[Item]) -> Result<Vec<Refusal>, PageError> {
-    let mut document = XmlWriter::document();
-    document.open_root("Delete");
+async fn delete(deletion: &Deletion<'_>, items: &[Item]) -> Result<Vec<Failure>, PageError> {
+    let mut document = XmlWriter::with_root("Delete");
     document.text("Quiet", "true");
     for item in items {
         document.open("Object");
@@ -104,17 +98,16 @@ async fn delete(deletion: &Deletion<'_>, items: &[Item]) -> Result<Vec<Refusal>,
         document.optional_text("VersionId", item.version());
         document.close("Object");
     }
-    document.close("Delete");
     let mut request = S3Request::bucket(Method::POST, &deletion.folder.bucket)
         .flag("delete")
         .body(document.finish());
     if deletion.bypasses_governance() {
         request = request.header(BYPASS_HEADER, true);
     }
-    let result = deletion.context.s3(request).await?.xml()?;
-    let refusals = result.all("Error").map(|error| Refusal {
-        key: error.text_of("Key").to_owned(),
-        reason: error.text_of("Message").to_owned(),
-    });
-    Ok(refusals.collect())
+    Ok(deletion
+        .context
+        .s3(request)
+        .await?
+        .read::<Failures>()?
+        .Error)
 }

@@ -5,9 +5,16 @@ use serde_json::Value;
 
 use super::{RuleLists, Section, Sentence, all_of};
 use crate::settings::form::{Choices, Field, Form, Input};
-use crate::settings::json::{at, texts};
 use crate::settings::store::{Store, Subresource};
-use crate::text;
+use crate::{Document, documents, pointer, text};
+
+documents! {
+    struct Configuration { CORSRules: Vec<Rule> }
+    struct Rule {
+        ID: String, AllowedOrigins: Vec<String>, AllowedMethods: Vec<String>,
+        AllowedHeaders: Vec<String>, ExposeHeaders: Vec<String>, MaxAgeSeconds: Option<u64>,
+    }
+}
 
 pub(super) const SECTION: Section = Section {
     name: "cors",
@@ -23,7 +30,7 @@ pub(super) const SECTION: Section = Section {
         delete: Some(Operation::DeleteBucketCors),
     }),
     rules: Some(RuleLists {
-        lists: &[("/CORSRules", "")],
+        lists: &[(pointer!(Configuration: CORSRules), "")],
         add: Some(text::cors::add()),
     }),
     form: Form {
@@ -34,25 +41,21 @@ pub(super) const SECTION: Section = Section {
     warning: |_, _| None,
 };
 
-const ORIGINS: &str = "/AllowedOrigins";
-const METHODS: &str = "/AllowedMethods";
+const ORIGINS: &str = pointer!(Rule: AllowedOrigins);
+const METHODS: &str = pointer!(Rule: AllowedMethods);
 
+#[rustfmt::skip]
 const FIELDS: &[&[Field]] = &[
     &[Field::new(ORIGINS, text::cors::origins(), Input::Lines).hint(text::cors::origins_hint())],
-    &[Field::new(
-        METHODS,
-        text::cors::methods(),
-        Input::AnyOf(METHOD_NAMES),
-    )],
+    &[Field::new(METHODS, text::cors::methods(), Input::AnyOf(METHOD_NAMES))],
     &[
-        Field::new("/AllowedHeaders", text::cors::allowed(), Input::Lines)
+        Field::new(pointer!(Rule: AllowedHeaders), text::cors::allowed(), Input::Lines)
             .hint(text::cors::allowed_hint()),
-        Field::new("/ExposeHeaders", text::cors::exposed(), Input::Lines)
-            .hint(text::cors::exposed_hint()),
+        Field::new(pointer!(Rule: ExposeHeaders), text::cors::exposed(), Input::Lines).hint(text::cors::exposed_hint()),
     ],
     &[
-        Field::new("/ID", text::settings::rule_name(), Input::Text),
-        Field::new("/MaxAgeSeconds", text::cors::max_age(), Input::Number),
+        Field::new(pointer!(Rule: ID), text::settings::rule_name(), Input::Text),
+        Field::new(pointer!(Rule: MaxAgeSeconds), text::cors::max_age(), Input::Number),
     ],
 ];
 
@@ -65,18 +68,20 @@ const METHOD_NAMES: Choices = &[
 ];
 
 fn finish(rule: &mut Value) -> Result<(), &'static str> {
-    if at(rule, ORIGINS).is_null() || at(rule, METHODS).is_null() {
+    let rule = Rule::read(rule);
+    if rule.AllowedOrigins.is_empty() || rule.AllowedMethods.is_empty() {
         return Err(text::cors::incomplete());
     }
     Ok(())
 }
 
 fn describe(rule: &Value) -> Sentence {
-    let (origins, methods) = (texts(rule, ORIGINS), all_of(texts(rule, METHODS)));
+    let rule = Rule::read(rule);
+    let (origins, methods) = (rule.AllowedOrigins, all_of(rule.AllowedMethods));
     let sentence = if origins.iter().any(|origin| origin == "*") {
         text::cors::rule_for_all(methods)
     } else {
         text::cors::rule(all_of(origins), methods)
     };
-    Sentence::new(sentence).named(at(rule, "/ID"))
+    Sentence::new(sentence).named(rule.ID)
 }

@@ -7,7 +7,14 @@ use super::{Section, Sentence};
 use crate::settings::form::{Choices, Field, Form, Input};
 use crate::settings::json::at;
 use crate::settings::store::{Store, Stored, Subresource};
-use crate::text;
+use crate::{documents, pointer, text};
+
+documents! {
+    struct Configuration { Rules: Vec<Rule> }
+    struct Rule { ApplyServerSideEncryptionByDefault: ByDefault, BlockedEncryptionTypes: BlockedTypes }
+    struct ByDefault { SSEAlgorithm: Option<String>, KMSMasterKeyID: Option<String> }
+    struct BlockedTypes { EncryptionType: Vec<String> }
+}
 
 pub(super) const SECTION: Section = Section {
     name: "encryption",
@@ -31,22 +38,17 @@ pub(super) const SECTION: Section = Section {
     warning,
 };
 
-const ALGORITHM: &str = "/Rules/0/ApplyServerSideEncryptionByDefault/SSEAlgorithm";
-const KEY: &str = "/Rules/0/ApplyServerSideEncryptionByDefault/KMSMasterKeyID";
-const BLOCKED: &str = "/Rules/0/BlockedEncryptionTypes/EncryptionType/0";
+const ALGORITHM: &str =
+    pointer!(Configuration: Rules[0].ApplyServerSideEncryptionByDefault.SSEAlgorithm);
+const KEY: &str =
+    pointer!(Configuration: Rules[0].ApplyServerSideEncryptionByDefault.KMSMasterKeyID);
+const BLOCKED: &str = pointer!(Configuration: Rules[0].BlockedEncryptionTypes.EncryptionType[0]);
 
+#[rustfmt::skip]
 const FIELDS: &[&[Field]] = &[
-    &[Field::new(
-        ALGORITHM,
-        text::encryption::algorithm(),
-        Input::OneOf(ALGORITHMS),
-    )],
+    &[Field::new(ALGORITHM, text::encryption::algorithm(), Input::OneOf(ALGORITHMS))],
     &[Field::new(KEY, text::encryption::key(), Input::Text).hint(text::encryption::key_hint())],
-    &[Field::new(
-        BLOCKED,
-        text::encryption::customer_keys(),
-        Input::Menu(CUSTOMER_KEYS),
-    )],
+    &[Field::new(BLOCKED, text::encryption::customer_keys(), Input::Menu(CUSTOMER_KEYS))],
 ];
 
 const ALGORITHMS: Choices = &[
@@ -65,7 +67,7 @@ fn finish(document: &mut Value) -> Result<(), &'static str> {
     if at(document, ALGORITHM) != "aws:kms" && !at(document, KEY).is_null() {
         return Err(text::encryption::needs_kms());
     }
-    if at(document, "/Rules") == &json!([{"BucketKeyEnabled": false}]) {
+    if at(document, pointer!(Configuration: Rules)) == &json!([{"BucketKeyEnabled": false}]) {
         *document = Value::Null;
     }
     Ok(())

@@ -4,11 +4,33 @@ use cairn_s3::operations::Operation;
 use cairn_types::storage_class::StorageClass;
 use serde_json::{Value, json};
 
+use super::tags::Tag;
 use super::{RuleLists, Section, Sentence, all_of};
 use crate::settings::form::{Choices, Field, Form, Input};
-use crate::settings::json::{at, elements, plain, set, take};
+use crate::settings::json::{at, set, take};
 use crate::settings::store::{Store, Stored, Subresource};
-use crate::{format, text};
+use crate::{Document, documents, format, pointer, text};
+
+documents! {
+    struct Configuration { Rules: Vec<Value> }
+    struct Rule {
+        ID: String, Status: String, Prefix: String, Filter: Filter,
+        Transitions: Vec<Action>, Expiration: Action,
+        NoncurrentVersionTransitions: Vec<Action>, NoncurrentVersionExpiration: Action,
+        AbortIncompleteMultipartUpload: Action,
+    }
+    struct Filter { And: Conditions, Prefix: String }
+    /// Conditions in a rule, in its `Filter`, or in the `And` of that.
+    struct Conditions {
+        Prefix: String, Tag: Vec<Tag>, Tags: Vec<Tag>,
+        ObjectSizeGreaterThan: Option<u64>, ObjectSizeLessThan: Option<u64>,
+    }
+    /// Transition, expiration or abort. Each has only some of the members.
+    struct Action {
+        Days: Option<u64>, Date: Option<String>, NoncurrentDays: Option<u64>, NewerNoncurrentVersions: Option<u64>,
+        DaysAfterInitiation: Option<u64>, StorageClass: String, ExpiredObjectDeleteMarker: bool,
+    }
+}
 
 pub(super) const SECTION: Section = Section {
     name: "lifecycle",
@@ -24,7 +46,7 @@ pub(super) const SECTION: Section = Section {
         delete: Some(Operation::DeleteBucketLifecycle),
     }),
     rules: Some(RuleLists {
-        lists: &[("/Rules", "")],
+        lists: &[(pointer!(Configuration: Rules), "")],
         add: Some(text::lifecycle::add()),
     }),
     form: Form {
@@ -36,25 +58,23 @@ pub(super) const SECTION: Section = Section {
     warning,
 };
 
-const OLD_DAYS: &str = "/NoncurrentVersionExpiration/NoncurrentDays";
-const OLD_KEPT: &str = "/NoncurrentVersionExpiration/NewerNoncurrentVersions";
-const UPLOAD_DAYS: &str = "/AbortIncompleteMultipartUpload/DaysAfterInitiation";
-const MARKERS: &str = "/Expiration/ExpiredObjectDeleteMarker";
-const MOVE_CLASS: &str = "/Transitions/0/StorageClass";
+const PREFIX: &str = pointer!(Rule: Prefix);
+const FILTER: &str = pointer!(Rule: Filter);
+const AND: &str = pointer!(Rule: Filter.And);
+const OLD_DAYS: &str = pointer!(Rule: NoncurrentVersionExpiration.NoncurrentDays);
+const OLD_KEPT: &str = pointer!(Rule: NoncurrentVersionExpiration.NewerNoncurrentVersions);
+const UPLOAD_DAYS: &str = pointer!(Rule: AbortIncompleteMultipartUpload.DaysAfterInitiation);
+const MOVE_CLASS: &str = pointer!(Rule: Transitions[0].StorageClass);
 
+#[rustfmt::skip]
 const FIELDS: &[&[Field]] = &[
     &[
-        Field::new("/ID", text::settings::rule_name(), Input::Text),
-        Field::new("/Status", text::lifecycle::status(), Input::Menu(STATES)),
+        Field::new(pointer!(Rule: ID), text::settings::rule_name(), Input::Text),
+        Field::new(pointer!(Rule: Status), text::lifecycle::status(), Input::Menu(STATES)),
     ],
-    &[Field::new("/Prefix", text::settings::prefix(), Input::Text)
-        .hint(text::lifecycle::prefix_hint())],
+    &[Field::new(PREFIX, text::settings::prefix(), Input::Text).hint(text::lifecycle::prefix_hint())],
     &[
-        Field::new(
-            "/Expiration/Days",
-            text::lifecycle::expire_days(),
-            Input::Number,
-        ),
+        Field::new(pointer!(Rule: Expiration.Days), text::lifecycle::expire_days(), Input::Number),
         Field::new(UPLOAD_DAYS, text::lifecycle::upload_days(), Input::Number),
     ],
     &[
@@ -62,22 +82,10 @@ const FIELDS: &[&[Field]] = &[
         Field::new(OLD_KEPT, text::lifecycle::old_kept(), Input::Number),
     ],
     &[
-        Field::new(
-            "/Transitions/0/Days",
-            text::lifecycle::move_days(),
-            Input::Number,
-        ),
-        Field::new(
-            MOVE_CLASS,
-            text::lifecycle::move_class(),
-            Input::Menu(CLASSES),
-        ),
+        Field::new(pointer!(Rule: Transitions[0].Days), text::lifecycle::move_days(), Input::Number),
+        Field::new(MOVE_CLASS, text::lifecycle::move_class(), Input::Menu(CLASSES)),
     ],
-    &[Field::new(
-        MARKERS,
-        text::lifecycle::markers(),
-        Input::Switch,
-    )],
+    &[Field::new(pointer!(Rule: Expiration.ExpiredObjectDeleteMarker), text::lifecycle::markers(), Input::Switch)],
 ];
 
 const STATES: Choices = &[
@@ -99,127 +107,121 @@ const fn class(class: StorageClass) -> (&'static str, &'static str) {
     (class.name(), class.name())
 }
 
-/// Returns the JSON pointer of the object that holds the conditions of a rule.
-fn conditions_of(rule: &Value) -> &'static str {
-    let found = ["/Filter/And", "/Filter"]
-        .into_iter()
-        .find(|place| rule.pointer(place).is_some());
-    found.unwrap_or_default()
+/// Returns the JSON pointer of the prefix, which is beside the other conditions of a rule.
+fn place_of_prefix(rule: &Value) -> &'static str {
+    match (rule.pointer(FILTER), rule.pointer(AND)) {
+        (_, Some(_)) => pointer!(Rule: Filter.And.Prefix),
+        (Some(_), None) => pointer!(Rule: Filter.Prefix),
+        (None, None) => PREFIX,
+    }
 }
 
 fn prepare(rule: &mut Value) {
     if rule.is_null() {
-        *rule = json!({"Status": "Enabled", "Filter": {}});
+        set(rule, pointer!(Rule: Status), "Enabled".into());
+        set(rule, FILTER, json!({}));
     }
-    if let Some(prefix) = take(rule, conditions_of(rule), "Prefix") {
-        set(rule, "/Prefix", prefix);
+    if let Some(prefix) = take(rule, place_of_prefix(rule)) {
+        set(rule, PREFIX, prefix);
     }
 }
 
 fn finish(rule: &mut Value) -> Result<(), &'static str> {
-    if rule.get("Transitions").is_some() && at(rule, MOVE_CLASS).is_null() {
+    if !Rule::read(rule).Transitions.is_empty() && at(rule, MOVE_CLASS).is_null() {
         return Err(text::lifecycle::needs_class());
     }
-    let Some(prefix) = take(rule, "", "Prefix") else {
+    let Some(prefix) = take(rule, PREFIX) else {
         return Ok(());
     };
     // Several conditions must be inside `And`.
-    let mut filter = at(rule, "/Filter").clone();
-    if conditions_of(rule) == "/Filter" && filter != json!({}) {
-        if let Some(tag) = take(&mut filter, "", "Tag") {
-            set(&mut filter, "/Tags/0", tag);
+    if rule.pointer(AND).is_none()
+        && let Some(mut filter) = take(rule, FILTER)
+    {
+        if let Some(tag) = take(&mut filter, pointer!(Conditions: Tag)) {
+            set(&mut filter, pointer!(Conditions: Tags[0]), tag);
         }
-        set(rule, "/Filter", json!({"And": filter}));
+        set(rule, if filter == json!({}) { FILTER } else { AND }, filter);
     }
-    set(rule, &format!("{}/Prefix", conditions_of(rule)), prefix);
+    set(rule, place_of_prefix(rule), prefix);
     Ok(())
 }
 
-fn describe(rule: &Value) -> Sentence {
-    let mut actions = Vec::new();
+fn describe(document: &Value) -> Sentence {
+    let (rule, mut actions) = (Rule::read(document), Vec::new());
     for (transitions, expiration, subject) in [
-        ("/Transitions", "/Expiration", text::lifecycle::current()),
         (
-            "/NoncurrentVersionTransitions",
-            "/NoncurrentVersionExpiration",
+            &rule.Transitions,
+            &rule.Expiration,
+            text::lifecycle::current(),
+        ),
+        (
+            &rule.NoncurrentVersionTransitions,
+            &rule.NoncurrentVersionExpiration,
             text::lifecycle::old(),
         ),
     ] {
-        for transition in elements(at(rule, transitions)) {
+        for transition in transitions {
             let time = time_of(transition).unwrap_or_else(|| text::lifecycle::after(0_u64));
             actions.push(text::lifecycle::moves(
                 subject,
-                plain(at(transition, "/StorageClass")),
+                &transition.StorageClass,
                 time,
             ));
         }
-        actions.extend(
-            time_of(at(rule, expiration)).map(|time| text::lifecycle::deletes(subject, time)),
-        );
+        actions.extend(time_of(expiration).map(|time| text::lifecycle::deletes(subject, time)));
     }
-    if at(rule, MARKERS) == true {
+    if rule.Expiration.ExpiredObjectDeleteMarker {
         actions.push(text::lifecycle::removes_markers().to_owned());
     }
-    let upload_time = at(rule, UPLOAD_DAYS).as_u64().map(text::lifecycle::after);
-    actions.extend(upload_time.map(text::lifecycle::aborts));
-    let sentence = Sentence::new(text::lifecycle::rule(scope_of(rule), all_of(actions)))
-        .named(at(rule, "/ID"));
-    if is_enabled(rule) {
-        sentence
-    } else {
+    let days = rule.AbortIncompleteMultipartUpload.DaysAfterInitiation;
+    actions.extend(days.map(|days| text::lifecycle::aborts(text::lifecycle::after(days))));
+    let words = text::lifecycle::rule(scope_of(document), all_of(actions));
+    let sentence = Sentence::new(words).named(rule.ID);
+    if rule.Status == "Disabled" {
         sentence.marked(text::lifecycle::disabled(), "")
+    } else {
+        sentence
     }
 }
 
 fn scope_of(rule: &Value) -> String {
     let mut phrases = Vec::new();
     // The dialect `ceph` accepts conditions both beside and inside `And`.
-    for conditions in [rule, at(rule, "/Filter"), at(rule, "/Filter/And")] {
-        let part = |pointer| at(conditions, pointer);
-        let size = |pointer| part(pointer).as_u64().map(format::size);
-        let prefix = part("/Prefix").as_str().filter(|prefix| !prefix.is_empty());
-        phrases.extend(prefix.map(text::settings::under));
-        for tag in elements(part("/Tag")).iter().chain(elements(part("/Tags"))) {
-            phrases.push(text::lifecycle::tagged(
-                plain(at(tag, "/Key")),
-                plain(at(tag, "/Value")),
-            ));
+    for conditions in [rule, at(rule, FILTER), at(rule, AND)].map(Conditions::read) {
+        if !conditions.Prefix.is_empty() {
+            phrases.push(text::settings::under(conditions.Prefix));
         }
-        phrases.extend(size("/ObjectSizeGreaterThan").map(text::lifecycle::larger));
-        phrases.extend(size("/ObjectSizeLessThan").map(text::lifecycle::smaller));
+        for tag in conditions.Tag.into_iter().chain(conditions.Tags) {
+            phrases.push(text::lifecycle::tagged(tag.Key, tag.Value));
+        }
+        let lower = conditions.ObjectSizeGreaterThan.map(format::size);
+        let upper = conditions.ObjectSizeLessThan.map(format::size);
+        phrases.extend(lower.map(text::lifecycle::larger));
+        phrases.extend(upper.map(text::lifecycle::smaller));
     }
     super::objects_with(phrases)
 }
 
-fn time_of(action: &Value) -> Option<String> {
-    let days = at(action, "/Days")
-        .as_u64()
-        .or(at(action, "/NoncurrentDays").as_u64());
-    let date = at(action, "/Date")
-        .as_str()
-        .and_then(|date| date.split('T').next());
+fn time_of(action: &Action) -> Option<String> {
+    let days = action.Days.or(action.NoncurrentDays);
+    let date = action.Date.as_ref().and_then(|date| date.split('T').next());
     let time = days
         .map(text::lifecycle::after)
         .or(date.map(text::lifecycle::from_date))?;
-    Some(match at(action, "/NewerNoncurrentVersions").as_u64() {
+    Some(match action.NewerNoncurrentVersions {
         Some(kept) => text::lifecycle::except_newest(time, kept),
         None => time,
     })
 }
 
-fn is_enabled(rule: &Value) -> bool {
-    at(rule, "/Status") != "Disabled"
-}
-
 fn warning(stored: &Stored, proposed: &Value) -> Option<&'static str> {
-    let known = elements(at(&stored.document, "/Rules"));
-    let deletes = |rule| {
-        ["/Expiration/Days", "/Expiration/Date", OLD_DAYS]
-            .iter()
-            .any(|time| !at(rule, time).is_null())
+    let deletes = |rule: Rule| {
+        let expirations = [rule.Expiration, rule.NoncurrentVersionExpiration];
+        rule.Status != "Disabled" && expirations.iter().any(|action| time_of(action).is_some())
     };
-    let mut rules = elements(at(proposed, "/Rules")).iter();
+    let known = Configuration::read(&stored.document).Rules;
+    let mut rules = Configuration::read(proposed).Rules.into_iter();
     rules
-        .any(|rule| is_enabled(rule) && deletes(rule) && !known.contains(rule))
+        .any(|rule| !known.contains(&rule) && deletes(Rule::read(&rule)))
         .then_some(text::lifecycle::warning())
 }

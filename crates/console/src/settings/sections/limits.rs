@@ -4,9 +4,12 @@ use serde_json::Value;
 
 use super::{Section, Sentence, all_of};
 use crate::settings::form::{Field, Form, Input};
-use crate::settings::json::at;
 use crate::settings::store::Store;
-use crate::{format, text};
+use crate::{Document, documents, format, pointer, text};
+
+documents! {
+    struct Limits { bytes: Option<u64>, objects: Option<u64>, requests_per_second: Option<u64> }
+}
 
 pub(super) const SECTION: Section = Section {
     name: "quota",
@@ -20,20 +23,21 @@ pub(super) const SECTION: Section = Section {
     warning: |_, _| None,
 };
 
+#[rustfmt::skip]
 const FIELDS: &[&[Field]] = &[
-    &[Field::new("/bytes", text::quota::bytes(), Input::Size).hint(text::quota::bytes_hint())],
+    &[Field::new(pointer!(Limits: bytes), text::quota::bytes(), Input::Size).hint(text::quota::bytes_hint())],
     &[
-        Field::new("/objects", text::quota::objects(), Input::Number),
-        Field::new("/requests_per_second", text::quota::rate(), Input::Number),
+        Field::new(pointer!(Limits: objects), text::quota::objects(), Input::Number),
+        Field::new(pointer!(Limits: requests_per_second), text::quota::rate(), Input::Number),
     ],
 ];
 
 fn describe(document: &Value) -> Sentence {
-    let limit = |pointer| at(document, pointer).as_u64();
+    let quota = Limits::read(document);
     let limits = [
-        limit("/bytes").map(format::size),
-        limit("/objects").map(text::quota::object_count),
-        limit("/requests_per_second").map(text::quota::request_count),
+        quota.bytes.map(format::size),
+        quota.objects.map(text::quota::object_count),
+        quota.requests_per_second.map(text::quota::request_count),
     ];
     Sentence::new(text::quota::at_most(all_of(limits.into_iter().flatten())))
 }

@@ -5,9 +5,15 @@ use serde_json::Value;
 
 use super::{Section, Sentence};
 use crate::settings::form::{Choices, Field, Form, Input};
-use crate::settings::json::{at, set, take};
+use crate::settings::json::{set, take};
 use crate::settings::store::{Store, Stored, Subresource};
-use crate::text;
+use crate::{Document, documents, pointer, text};
+
+documents! {
+    struct Configuration { ObjectLockEnabled: String, Rule: Rule }
+    struct Rule { DefaultRetention: Retention }
+    struct Retention { Mode: String, Days: Option<u64>, Years: Option<u64> }
+}
 
 pub(super) const SECTION: Section = Section {
     name: "lock",
@@ -31,16 +37,13 @@ pub(super) const SECTION: Section = Section {
     warning,
 };
 
-const MODE: &str = "/Rule/DefaultRetention/Mode";
-const DAYS: &str = "/Rule/DefaultRetention/Days";
-const YEARS: &str = "/Rule/DefaultRetention/Years";
+const MODE: &str = pointer!(Configuration: Rule.DefaultRetention.Mode);
+const DAYS: &str = pointer!(Configuration: Rule.DefaultRetention.Days);
+const YEARS: &str = pointer!(Configuration: Rule.DefaultRetention.Years);
 
+#[rustfmt::skip]
 const FIELDS: &[&[Field]] = &[
-    &[Field::new(
-        MODE,
-        text::object_lock::mode(),
-        Input::OneOf(MODES),
-    )],
+    &[Field::new(MODE, text::object_lock::mode(), Input::OneOf(MODES))],
     &[
         Field::new(DAYS, text::object_lock::days(), Input::Number),
         Field::new(YEARS, text::object_lock::years(), Input::Number),
@@ -53,27 +56,31 @@ const MODES: Choices = &[
     ("COMPLIANCE", text::object_lock::compliance()),
 ];
 
+fn retention(document: &Value) -> Retention {
+    Configuration::read(document).Rule.DefaultRetention
+}
+
 fn finish(document: &mut Value) -> Result<(), &'static str> {
-    if at(document, MODE).is_null() {
-        take(document, "", "Rule");
-    } else if at(document, DAYS).is_null() == at(document, YEARS).is_null() {
+    let retention = retention(document);
+    if retention.Mode.is_empty() {
+        take(document, pointer!(Configuration: Rule));
+    } else if retention.Days.is_none() == retention.Years.is_none() {
         return Err(text::object_lock::needs_period());
     }
-    set(document, "/ObjectLockEnabled", "Enabled".into());
+    set(
+        document,
+        pointer!(Configuration: ObjectLockEnabled),
+        "Enabled".into(),
+    );
     Ok(())
 }
 
 fn describe(document: &Value) -> Sentence {
-    let days = at(document, DAYS)
-        .as_u64()
-        .map(text::object_lock::day_count);
-    let period = days.or(at(document, YEARS)
-        .as_u64()
-        .map(text::object_lock::year_count));
+    let retention = retention(document);
+    let days = retention.Days.map(text::object_lock::day_count);
+    let period = days.or(retention.Years.map(text::object_lock::year_count));
     let sentence = match period {
-        Some(period) if at(document, MODE) == "COMPLIANCE" => {
-            text::object_lock::in_compliance(period)
-        }
+        Some(period) if retention.Mode == "COMPLIANCE" => text::object_lock::in_compliance(period),
         Some(period) => text::object_lock::in_governance(period),
         None => text::object_lock::without_default().to_owned(),
     };
@@ -81,7 +88,7 @@ fn describe(document: &Value) -> Sentence {
 }
 
 fn warning(stored: &Stored, proposed: &Value) -> Option<&'static str> {
-    if at(proposed, MODE) == "COMPLIANCE" {
+    if retention(proposed).Mode == "COMPLIANCE" {
         return Some(text::object_lock::compliance_warning());
     }
     stored

@@ -7,7 +7,11 @@ use super::{Section, Sentence, all_of};
 use crate::settings::form::{Field, Form, Input};
 use crate::settings::json::at;
 use crate::settings::store::{Store, Stored, Subresource};
-use crate::text;
+use crate::{documents, pointer, text};
+
+documents! {
+    struct Block { BlockPublicPolicy: bool, RestrictPublicBuckets: bool, BlockPublicAcls: bool, IgnorePublicAcls: bool }
+}
 
 pub(super) const SECTION: Section = Section {
     name: "public-access",
@@ -28,31 +32,17 @@ pub(super) const SECTION: Section = Section {
     warning,
 };
 
-const NEW_POLICIES: &str = "/BlockPublicPolicy";
-const POLICY: &str = "/RestrictPublicBuckets";
-const NEW_ACLS: &str = "/BlockPublicAcls";
-const ACLS: &str = "/IgnorePublicAcls";
+const NEW_POLICIES: &str = pointer!(Block: BlockPublicPolicy);
+const POLICY: &str = pointer!(Block: RestrictPublicBuckets);
+const NEW_ACLS: &str = pointer!(Block: BlockPublicAcls);
+const ACLS: &str = pointer!(Block: IgnorePublicAcls);
 
+#[rustfmt::skip]
 const FIELDS: &[&[Field]] = &[
-    &[Field::new(
-        NEW_POLICIES,
-        text::public_access::block_policies(),
-        Input::Switch,
-    )],
-    &[
-        Field::new(POLICY, text::public_access::restrict(), Input::Switch)
-            .hint(text::public_access::restrict_hint()),
-    ],
-    &[Field::new(
-        NEW_ACLS,
-        text::public_access::block_acls(),
-        Input::Switch,
-    )],
-    &[Field::new(
-        ACLS,
-        text::public_access::ignore_acls(),
-        Input::Switch,
-    )],
+    &[Field::new(NEW_POLICIES, text::public_access::block_policies(), Input::Switch)],
+    &[Field::new(POLICY, text::public_access::restrict(), Input::Switch).hint(text::public_access::restrict_hint())],
+    &[Field::new(NEW_ACLS, text::public_access::block_acls(), Input::Switch)],
+    &[Field::new(ACLS, text::public_access::ignore_acls(), Input::Switch)],
 ];
 
 fn describe(document: &Value) -> Sentence {

@@ -5,9 +5,14 @@ use serde_json::Value;
 
 use super::{RuleLists, Section, Sentence};
 use crate::settings::form::{Field, Form, Input};
-use crate::settings::json::{at, plain, set};
+use crate::settings::json::set;
 use crate::settings::store::{Store, Subresource};
-use crate::text;
+use crate::{Document, documents, pointer, text};
+
+documents! {
+    struct Tagging { TagSet: Vec<Tag> }
+    struct Tag { Key: String, Value: String }
+}
 
 pub(super) const SECTION: Section = Section {
     name: "tags",
@@ -23,7 +28,7 @@ pub(super) const SECTION: Section = Section {
         delete: Some(Operation::DeleteBucketTagging),
     }),
     rules: Some(RuleLists {
-        lists: &[("/TagSet", "")],
+        lists: &[(pointer!(Tagging: TagSet), "")],
         add: Some(text::bucket_tags::add()),
     }),
     form: Form {
@@ -35,16 +40,22 @@ pub(super) const SECTION: Section = Section {
 };
 
 const FIELDS: &[&[Field]] = &[&[
-    Field::new("/Key", text::bucket_tags::key(), Input::Text),
-    Field::new("/Value", text::bucket_tags::value(), Input::Text),
+    Field::new(pointer!(Tag: Key), text::bucket_tags::key(), Input::Text),
+    Field::new(
+        pointer!(Tag: Value),
+        text::bucket_tags::value(),
+        Input::Text,
+    ),
 ]];
 
 fn finish(tag: &mut Value) -> Result<(), &'static str> {
-    tag.get("Key").ok_or(text::bucket_tags::needs_key())?;
-    set(tag, "/Value", plain(at(tag, "/Value")).into());
+    tag.pointer(pointer!(Tag: Key))
+        .ok_or(text::bucket_tags::needs_key())?;
+    set(tag, pointer!(Tag: Value), Tag::read(tag).Value.into());
     Ok(())
 }
 
 fn describe(tag: &Value) -> Sentence {
-    Sentence::new(plain(at(tag, "/Value"))).named(at(tag, "/Key"))
+    let tag = Tag::read(tag);
+    Sentence::new(tag.Value).named(tag.Key)
 }

@@ -5,9 +5,12 @@ use serde_json::Value;
 
 use super::{Section, Sentence};
 use crate::settings::form::{Choices, Field, Form, Input};
-use crate::settings::json::at;
 use crate::settings::store::{Store, Subresource};
-use crate::text;
+use crate::{Document, documents, pointer, text};
+
+documents! {
+    struct Configuration { Status: String }
+}
 
 pub(super) const SECTION: Section = Section {
     name: "versioning",
@@ -28,11 +31,12 @@ pub(super) const SECTION: Section = Section {
     warning: |_, _| None,
 };
 
-const FIELDS: &[&[Field]] =
-    &[&[
-        Field::new("/Status", text::versioning::title(), Input::OneOf(STATES))
-            .hint(text::versioning::hint()),
-    ]];
+const FIELDS: &[&[Field]] = &[&[Field::new(
+    pointer!(Configuration: Status),
+    text::versioning::title(),
+    Input::OneOf(STATES),
+)
+.hint(text::versioning::hint())]];
 
 const STATES: Choices = &[
     ("Enabled", text::settings::enabled()),
@@ -40,7 +44,7 @@ const STATES: Choices = &[
 ];
 
 fn describe(document: &Value) -> Sentence {
-    if at(document, "/Status") == "Enabled" {
+    if Configuration::read(document).Status == "Enabled" {
         Sentence::new(text::versioning::is_enabled()).marked(text::settings::enabled(), "ok")
     } else {
         Sentence::new(text::versioning::is_suspended())
