@@ -12,7 +12,7 @@ WRITE_QUORUM = 5
 
 
 def restore(run: Run, cluster: Cluster, destroyed: list[str], source: str) -> None:
-    """Destroys metadata nodes, and restores the cluster on meta-1 as docs/operate/monitoring.md says."""
+    """Destroys metadata nodes, and restores the cluster on meta-1 as docs/operate/backup.md says."""
     config = cluster.processes["meta-1"]["config"]
     command = [cluster.binary, "admin", "restore-metadata", "--config", config, source]
     cluster.kill(["meta-1"])

@@ -1,8 +1,9 @@
 //! Tables in `docs/` that are generated from the code and from test results.
 
-use std::fmt::Write as _;
+use cairn_runtime::metrics::{MetricKind, MetricRow, TABLE};
 
-use cairn_runtime::metrics::{MetricKind, TABLE};
+/// Width at which the manual's prose is wrapped.
+const COLUMNS: usize = 100;
 
 /// A table in a page of the manual, between two markers.
 #[derive(Debug, Clone, Copy)]
@@ -29,9 +30,9 @@ pub const TEST_SUITE: GeneratedTable = GeneratedTable {
     end: "<!-- compatibility:end -->",
 };
 
-/// Table of metrics with their types and meanings.
+/// List of metrics with their meanings.
 pub const METRICS: GeneratedTable = GeneratedTable {
-    page: "docs/operate/monitoring.md",
+    page: "docs/reference/metrics.md",
     begin: "<!-- metrics:begin -->",
     end: "<!-- metrics:end -->",
 };
@@ -56,19 +57,29 @@ pub fn operations() -> String {
     cairn_s3::operations::compatibility_markdown()
 }
 
-/// Formats the table of metrics as Markdown.
+/// Formats the list of metrics as Markdown. The page explains how a name shows counters and gauges.
 pub fn metrics() -> String {
-    let mut text = "| metric | type | meaning |\n|---|---|---|\n".to_owned();
-    for row in TABLE {
-        let kind = match row.kind {
-            MetricKind::Counter => "counter",
-            MetricKind::Gauge => "gauge",
-            MetricKind::Seconds => "histogram, seconds",
-        };
-        writeln!(text, "| `{}` | {kind} | {} |", row.name, row.help)
-            .expect("writing to a string does not fail");
+    let item = |row: &MetricRow| match row.kind {
+        MetricKind::Counter | MetricKind::Gauge => format!("`{}`: {}", row.name, row.help),
+        MetricKind::Seconds => format!("`{}` (histogram): {}", row.name, row.help),
+    };
+    TABLE.iter().map(|row| list_item(&item(row))).collect()
+}
+
+/// Formats an item of a Markdown list, wrapped at [`COLUMNS`].
+fn list_item(text: &str) -> String {
+    let mut lines = String::new();
+    let mut line = "-".to_owned();
+    for word in text.split(' ') {
+        if line.len() + 1 + word.len() > COLUMNS {
+            lines.push_str(&line);
+            lines.push('\n');
+            " ".clone_into(&mut line);
+        }
+        line.push(' ');
+        line.push_str(word);
     }
-    text
+    format!("{lines}{line}\n")
 }
 
 #[cfg(test)]
@@ -107,6 +118,24 @@ mod tests {
     #[test]
     fn tables_contain_operations_and_metrics() {
         assert!(operations().contains("PutObject"));
-        assert!(metrics().contains("| `cairn_http_connections` | gauge | "));
+        assert!(metrics().contains("- `cairn_http_connections`: Open connections"));
+    }
+
+    #[test]
+    fn long_list_item_continues_indented() {
+        let word = "x".repeat(COLUMNS - 4);
+
+        assert_eq!(
+            list_item(&format!("{word} a b")),
+            format!("- {word} a\n  b\n")
+        );
+    }
+
+    #[test]
+    fn only_names_of_counters_end_in_total() {
+        for row in TABLE {
+            let is_counter = row.kind == MetricKind::Counter;
+            assert_eq!(row.name.ends_with("_total"), is_counter, "{}", row.name);
+        }
     }
 }

@@ -1,4 +1,5 @@
 # Alerting rules. The chart replaces the matcher of the job with those of the release.
+# deploy/prometheus/alerts.yaml has the same rules, with summaries that do not speak of pods.
 groups:
   - name: cairn
     rules:

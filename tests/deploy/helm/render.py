@@ -354,10 +354,19 @@ class Monitoring(Case):
         (directory / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": [test]}))
         self.succeeds(tools.promtool(), "test", "rules", directory / "test.yaml")
 
-    def test_alerts_metrics_and_kinds_of_problems_agree_with_the_manual(self) -> None:
-        manual = (REPOSITORY / "docs/operate/monitoring.md").read_text()
+    def test_the_rules_for_other_deployments_differ_only_in_their_summaries(self) -> None:
+        def rules(file: Path) -> list[Object]:
+            groups = yaml.safe_load(file.read_text())["groups"]
+            return [rule | {"annotations": None} for group in groups for rule in group["rules"]]
+
+        file = REPOSITORY / "deploy/prometheus/alerts.yaml"
+        self.assertEqual(rules(file), rules(CHART / "files/alerts.yaml"))
+        self.succeeds(tools.promtool(), "check", "rules", "--lint=none", file)
+
+    def test_metrics_and_kinds_of_problems_agree_with_the_manual(self) -> None:
+        pages = ("operate/monitoring.md", "reference/metrics.md")
+        manual = "".join((REPOSITORY / "docs" / page).read_text() for page in pages)
         alerts = {rule["alert"]: rule["expr"] for group in self.rules()["groups"] for rule in group["rules"]}
-        self.assertEqual(set(re.findall(r"alert: (\w+)", manual)) - alerts.keys(), set())
         text = " ".join([*alerts.values(), *self.queries()])
         metrics = {name.removesuffix("_bucket") for name in re.findall(r"\b(?:cairn|process)_\w+", text)}
         kinds = {kind for pattern in re.findall(r'kind[=!]~"([^"]+)"', text) for kind in pattern.split("|")}

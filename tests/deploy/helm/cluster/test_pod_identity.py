@@ -34,7 +34,8 @@ class PodIdentity(ReleaseTest):
     def create_role(self) -> None:
         root = self.release.secret(f"{NAME}-root")
         keys = {"AWS_ACCESS_KEY_ID": root["access-key"], "AWS_SECRET_ACCESS_KEY": root["secret-key"]}
-        exports = [f"export {name}={shlex.quote(value)}" for name, value in (self.outside_pods | keys).items()]
+        variables = self.outside_pods | keys | {"S3": self.outside_pods["AWS_ENDPOINT_URL"]}
+        exports = [f"export {name}={shlex.quote(value)}" for name, value in variables.items()]
         self.release.shell(*exports, *documented(HEADING))
 
     def start_pod(self) -> None:

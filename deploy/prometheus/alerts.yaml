@@ -1,0 +1,121 @@
+# Alerting rules for a Prometheus that scrapes the console of every process in a job named `cairn`.
+# docs/operate/monitoring.md explains the kinds of problems and warnings. The target "sns" stands for the topics of
+# users. If one disk takes longer than 6 hours to rebuild, raise the time of CairnUnderReplicated.
+groups:
+  - name: cairn
+    rules:
+      - alert: CairnProcessDown
+        expr: up{job="cairn"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not respond to Prometheus."
+      - alert: CairnAbsent
+        expr: absent(cairn_build_info{job="cairn"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No process of Cairn reports metrics. Check the processes and the scrape configuration.
+      - alert: CairnUnavailable
+        expr: max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind=~"no-leader|no-write-quorum|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Requests fail or data is at risk: {{ $labels.kind }}. Run `cairn admin status`."
+      - alert: CairnProblem
+        expr: max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind!~"no-leader|no-write-quorum|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has the problem {{ $labels.kind }}. Run `cairn admin status`."
+      - alert: CairnDataUnreadable
+        expr: max by (namespace, job) (cairn_cluster_unreadable_versions{job="cairn"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} versions cannot be read. Bring back nodes and disks, and wipe none. `cairn admin fsck` names the objects."
+      - alert: CairnUnderReplicated
+        expr: max by (namespace, job) (cairn_cluster_under_replicated_versions{job="cairn"}) > 0
+        for: 6h
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} versions still lack shards after 6 hours. Run `cairn admin status`."
+      - alert: CairnRepairStalled
+        expr: max by (namespace, job) (min_over_time(cairn_cluster_repair_pending_bytes{job="cairn"}[1h])) > 0 and sum by (namespace, job) (increase(cairn_repair_written_bytes_total{job="cairn"}[1h])) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Repair has work, but has written nothing for 2 hours. Run `cairn admin status`."
+      - alert: CairnCensusOld
+        expr: time() - max by (namespace, job) (cairn_cluster_census_time_seconds{job="cairn"}) > 2 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last census ended {{ $value | humanizeDuration }} ago. Run `cairn admin census`."
+      - alert: CairnScrubOverdue
+        expr: cairn_disk_scrub_overdue{job="cairn"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} was not scrubbed within its period. Run `cairn admin scrub`."
+      - alert: CairnWarning
+        expr: max by (namespace, job, kind) (cairn_cluster_warnings{job="cairn",kind!~"consumer-failing|consumer-lagging|consumer-missed-changes"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has the warning {{ $labels.kind }}. Run `cairn admin status`."
+      - alert: CairnDeliveryFailing
+        expr: max by (namespace, job, kind, target) (cairn_feed_failing_consumers{job="cairn",target!="sns"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Deliveries ({{ $labels.kind }}) to {{ $labels.target }} fail. Run `cairn admin events status`."
+      - alert: CairnDeliveryBehind
+        expr: max by (namespace, job, kind, target) (cairn_feed_lag_seconds{job="cairn",kind=~"notification|replication",target!="sns"}) > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} to {{ $labels.target }} is {{ $value | humanizeDuration }} behind. Run `cairn admin events status`."
+      - alert: CairnChangesMissed
+        expr: max by (namespace, job, kind, target) (cairn_feed_missed_changes{job="cairn",kind!="replication",target!="sns"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} changes were removed from a full feed before {{ $labels.target }} got them. Run `cairn admin status`."
+      - alert: CairnLogRecordsDropped
+        expr: increase(cairn_log_records_total{job="cairn",result="dropped"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has dropped records of the log {{ $labels.log }}. Its own log has the reason."
+      - alert: CairnDiskFullWithinADay
+        expr: (predict_linear(cairn_disk_available_bytes{job="cairn"}[6h], 86400) < 0) * on (instance, disk) group_left (node, path) cairn_disk_info{job="cairn"}
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "At the present rate, {{ $labels.path }} of {{ $labels.node }} is full within a day."
+      - alert: CairnServerErrors
+        expr: sum by (namespace, job) (rate(cairn_http_requests_total{job="cairn",status=~"500|503"}[5m])) / sum by (namespace, job) (rate(cairn_http_requests_total{job="cairn"}[5m])) > 0.01
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the S3 requests fail with 500 or 503."
+      - alert: CairnRestarting
+        expr: changes(process_start_time_seconds{job="cairn"}[30m]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes."
+      - alert: CairnCertificateExpiring
+        expr: cairn_tls_certificate_expiry_time_seconds{job="cairn"} - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The S3 certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+      - alert: CairnNodeCertificateExpiring
+        expr: cairn_rpc_certificate_expiry_time_seconds{job="cairn"} - time() < 14 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate with which {{ $labels.instance }} reaches the other roles expires in {{ $value | humanizeDuration }}."
+      - alert: CairnProvisioningFailed
+        expr: max by (namespace, job) (cairn_provisioning_failed{job="cairn"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The provisioning file cannot be applied. The log of the gateways has the reason.
