@@ -20,7 +20,7 @@ use cairn_types::settings::Quota;
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 
-use self::room::Backoff;
+use self::room::Retries;
 use crate::buckets::{Buckets, groups};
 use crate::meta::{MutateError, QueryError};
 
@@ -65,9 +65,9 @@ impl Quotas {
         owner: &CanonicalId,
         edit: impl Fn(Quota) -> Quota,
     ) -> Result<(Quota, bool), MutateError> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::new();
         let (quota, is_changed) = loop {
-            backoff.pause().await?;
+            retries.pause().await?;
             let (mut ledger, _) = self.ledger(owner).await?;
             let quota = edit(ledger.quota);
             if quota == ledger.quota {
@@ -80,7 +80,7 @@ impl Quotas {
         };
         let counting = async {
             while unless_overtaken(self.counted_ledger(owner).await)?.is_none() {
-                backoff.pause().await?;
+                retries.pause().await?;
             }
             Ok((quota, is_changed))
         };

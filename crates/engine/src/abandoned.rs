@@ -13,8 +13,8 @@
 use std::time::Duration;
 
 use cairn_client::{Blobs, ShardClient, ShardErrorKind};
-use cairn_runtime::Tasks;
 use cairn_runtime::metrics::Counter;
+use cairn_runtime::{Backoff, Tasks};
 use cairn_types::id::{BlobId, DiskId, GroupId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -163,7 +163,8 @@ async fn remove(mut abandoned: AbandonedWrite, blobs: &Blobs, shards: &ShardClie
 
 /// Returns the pauses between the attempts of one removal. No pause follows the last attempt.
 fn retry_pauses() -> impl Iterator<Item = Duration> {
-    (0..ATTEMPTS - 1).map(|retry| Duration::from_secs(1 << retry))
+    let mut backoff = Backoff::new(Duration::from_secs(1), Duration::MAX);
+    (1..ATTEMPTS).map(move |_| backoff.next_delay())
 }
 
 async fn try_remove(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::error_chain;
+use cairn_runtime::{Backoff, error_chain};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::{Consumer, ConsumerId, ConsumerKind, Progress};
 use tokio::sync::watch;
@@ -13,9 +13,8 @@ use crate::{Handler, POLL_INTERVAL, Shared, Work};
 /// Maximum number of entries per step.
 const BATCH_LEN: u32 = 1000;
 
-/// Pause after the first step that does not advance. It doubles with each further failure.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(15);
+/// Pauses after steps that fail or do not advance.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(15));
 
 type MetadataError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -29,7 +28,7 @@ pub(crate) struct ConsumerTask {
     /// Revision in the group's latest list of consumers.
     listed: watch::Receiver<u64>,
     is_failing: bool,
-    backoff: Duration,
+    backoff: Backoff,
 }
 
 impl ConsumerTask {
@@ -48,7 +47,7 @@ impl ConsumerTask {
             revision: consumer.revision,
             listed,
             is_failing: consumer.progress.failure.is_some(),
-            backoff: BACKOFF_MIN,
+            backoff: BACKOFF,
         })
     }
 
@@ -75,7 +74,7 @@ impl ConsumerTask {
             tokio::select! {
                 biased;
                 () = self.shared.tasks.stopped() => return,
-                () = self.changed_by_others() => self.backoff = BACKOFF_MIN,
+                () = self.changed_by_others() => self.backoff.reset(),
                 () = tokio::time::sleep(pause) => {}
             }
         }
@@ -116,16 +115,13 @@ impl ConsumerTask {
         log_changes(&work, &after);
         self.is_failing = after.failure.is_some();
         if !self.is_failing || after.cursor > work.consumer.progress.cursor {
-            self.backoff = BACKOFF_MIN;
+            self.backoff.reset();
         }
-        let backoff = if self.is_failing || after == before {
-            self.backoff
-        } else {
-            Duration::ZERO
-        };
-        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
+        let delay = self.backoff.next_delay();
+        let is_stalled = self.is_failing || after == before;
+        let pause = if is_stalled { pause.max(delay) } else { pause };
         let has_work = after.is_busy || after.cursor < work.consumer.head;
-        Ok(has_work.then_some(pause.max(backoff)))
+        Ok(has_work.then_some(pause))
     }
 
     /// Whether new rules also hold for earlier entries, and so outdate a running step.

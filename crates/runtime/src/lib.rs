@@ -3,6 +3,7 @@
 //! Other crates access these services only through this crate, so that tests can stop the clock and wait for
 //! all tasks to end.
 
+mod backoff;
 pub mod clock;
 pub mod cpu;
 mod error_chain;
@@ -18,6 +19,7 @@ pub mod text;
 pub mod trace;
 pub mod warnings;
 
+pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SharedClock, SystemClock, millis, timer_now};
 pub use cpu::CpuPool;
 pub use error_chain::error_chain;

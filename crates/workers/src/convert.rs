@@ -16,18 +16,18 @@ use cairn_client::{
     Blobs, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_engine::{Engine, Recoded};
-use cairn_runtime::Metrics;
+use cairn_runtime::{Backoff, Metrics};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::BlobEntry;
 
 use crate::IsResponsible;
 
-/// Interval of rounds while there is nothing to do, and the first pause after a failure.
+/// Interval of rounds while there is nothing to do.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Longest pause after failures. The pause doubles with each failure in a row.
-const MAX_RETRY_INTERVAL: Duration = Duration::from_mins(1);
+/// Pauses after stalled rounds.
+const BACKOFF: Backoff = Backoff::new(IDLE_INTERVAL, Duration::from_mins(1));
 
 /// Time after which a round begins no further blob, so that progress is stored and requests are read again.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
@@ -94,7 +94,7 @@ impl Converter {
     /// Runs rounds until the future is dropped.
     pub async fn run(self) {
         let mut fallback = FallbackPass::default();
-        let mut retry_interval = IDLE_INTERVAL;
+        let mut backoff = BACKOFF;
         let mut has_maintenance = false;
         loop {
             let is_responsible = (self.is_responsible)(GroupId::ROOT);
@@ -109,13 +109,10 @@ impl Converter {
             };
             match result {
                 Ok(RoundResult::Worked) => {
-                    retry_interval = IDLE_INTERVAL;
+                    backoff.reset();
                     self.rest(self.now().saturating_sub(started)).await;
                 }
-                Ok(RoundResult::Stalled) => {
-                    tokio::time::sleep(retry_interval).await;
-                    retry_interval = MAX_RETRY_INTERVAL.min(2 * retry_interval);
-                }
+                Ok(RoundResult::Stalled) => tokio::time::sleep(backoff.next_delay()).await,
                 Ok(RoundResult::Idle) => tokio::time::sleep(IDLE_INTERVAL).await,
                 Err(error) => {
                     // Elections cause these errors, and the metadata nodes report their own problems.

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use cairn_client::QueryError;
+use cairn_runtime::Backoff;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::FreedBlob;
 
@@ -18,9 +19,6 @@ const PAGE: u32 = 500;
 
 /// Longest pause after a round that has removed blobs. While clients delete, a longer one would hold much space.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Initial and maximum backoff before retrying blobs that a disk did not remove. The pause doubles each time.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
 /// Failure of a round.
 #[derive(Debug, thiserror::Error)]
@@ -41,7 +39,7 @@ pub enum ReclaimError {
 struct FreedListCursor {
     after: Option<FreedBlob>,
     has_skipped: bool,
-    retry_pause: Duration,
+    backoff: Backoff,
     /// End of the retry pause, on the monotonic clock.
     retry_at: Duration,
 }
@@ -112,12 +110,10 @@ impl FreedListCursor {
     /// Moves past a page. `has_skipped` means that some of the page's blobs were not removed. Returns whether
     /// another page follows.
     fn advance(&mut self, page: Vec<FreedBlob>, has_skipped: bool, now: Duration) -> bool {
-        let (first_pause, longest) = RETRY_PAUSES;
         let is_full = page.len() == PAGE as usize;
         if has_skipped && !self.has_skipped {
             self.has_skipped = true;
-            self.retry_pause = (self.retry_pause * 2).clamp(first_pause, longest);
-            self.retry_at = now + self.retry_pause;
+            self.retry_at = now + self.backoff.next_delay();
         }
         if is_full || self.has_skipped {
             self.after = page.into_iter().next_back().or(self.after.take());
@@ -132,6 +128,7 @@ impl FreedListCursor {
 
 #[cfg(test)]
 mod tests {
+    use cairn_runtime::Backoff;
     use cairn_types::id::PlacementGroupId;
     use cairn_types::time::Timestamp;
 
@@ -181,6 +178,6 @@ mod tests {
         assert_eq!(cursor.position(now), None);
         assert!(!cursor.advance(page(2, 1), false, now));
         assert!(!cursor.advance(page(2, 1), true, now));
-        assert_eq!(cursor.retry_at, now + RETRY_PAUSES.0);
+        assert_eq!(cursor.retry_at, now + Duration::from_secs(1));
     }
 }

@@ -7,15 +7,12 @@ use std::time::Duration;
 
 use cairn_client::topology::Layout;
 use cairn_client::{ShardErrorKind, TopologyCache};
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Backoff, SharedClock};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, DiskId};
 use futures::future::join_all;
 
 use crate::Workers;
-
-/// Initial and maximum backoff before retrying a disk that did not reply. The pause doubles each time.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
 /// Time after which a removal stops waiting for a disk that does not reply, although the topology does not
 /// show it as down.
@@ -45,7 +42,7 @@ struct Absences(HashMap<DiskId, Absence>);
 #[derive(Debug)]
 struct Absence {
     since: Duration,
-    next_pause: Duration,
+    backoff: Backoff,
     retry_at: Duration,
 }
 
@@ -168,15 +165,13 @@ impl Absences {
     /// Records that the disk did not reply, and schedules a retry. Returns `true` once per absence: for the
     /// first retry that is scheduled at least `ABSENCE_TIMEOUT` after the absence began.
     fn record_missing_reply(&mut self, disk: DiskId, now: Duration) -> bool {
-        let (first, longest) = RETRY_PAUSES;
         let absence = self.0.entry(disk).or_insert(Absence {
             since: now,
-            next_pause: first,
+            backoff: Backoff::default(),
             retry_at: now,
         });
         let was_long = absence.retry_at.saturating_sub(absence.since) >= ABSENCE_TIMEOUT;
-        absence.retry_at = now + absence.next_pause;
-        absence.next_pause = (absence.next_pause * 2).min(longest);
+        absence.retry_at = now + absence.backoff.next_delay();
         !was_long && absence.retry_at.saturating_sub(absence.since) >= ABSENCE_TIMEOUT
     }
 

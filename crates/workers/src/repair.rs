@@ -20,8 +20,6 @@ mod progress;
 mod queue;
 mod restore;
 
-use std::time::Duration;
-
 use cairn_census::BlobSurvey;
 
 use crate::coordinator::Term;
@@ -30,9 +28,6 @@ pub(crate) use census::CensusState;
 pub(crate) use progress::Progress;
 pub(crate) use queue::Queue;
 pub(crate) use restore::{Transfer, by_data_group, transfer};
-
-/// First and longest pause before failed work is tried again. The pause doubles each time.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
 /// Ratio of the pause after a search that achieved nothing to the duration of the search.
 pub(crate) const PAUSE_PER_SEARCH_TIME: u32 = 10;
@@ -96,10 +91,4 @@ pub(crate) async fn run(term: &Term<'_>) {
         queue::run(term),
         progress::run(term),
     );
-}
-
-/// Returns the pause that follows a pause of `last`, which is 0 after a success.
-fn next_retry_pause(last: Duration) -> Duration {
-    let (first, longest) = RETRY_PAUSES;
-    (last * 2).clamp(first, longest)
 }

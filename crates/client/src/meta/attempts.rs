@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_rpc::proto::meta::{MutateRequest, MutateResponse, QueryRequest, QueryResponse};
 use cairn_rpc::status;
-use cairn_runtime::random;
+use cairn_runtime::{Backoff, random};
 use cairn_types::id::{GroupId, NodeId};
 use tonic::{Code, Request, Response, Status};
 
@@ -15,10 +15,9 @@ use super::{Node, NodeStub, QueryError, SharedMetaClient};
 /// doubles after each attempt that times out, so that a slow leader has time to reply.
 const FIRST_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Pause after the first round of attempts; a round has as many attempts as there are nodes. The pause doubles
-/// with each round, up to `LONGEST_PAUSE`. For comparison, an election takes about 600 ms.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+/// Pauses between rounds of attempts; a round has as many attempts as there are nodes. For comparison, an
+/// election takes about 600 ms.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(200));
 
 /// State of all attempts of one request.
 pub(super) struct Attempts<'a> {
@@ -29,7 +28,7 @@ pub(super) struct Attempts<'a> {
     /// Deadline on the monotonic clock.
     deadline: Duration,
     timeout: Duration,
-    pause: Duration,
+    backoff: Backoff,
     /// Number of attempts since `nodes` was set.
     count: usize,
     /// Index in `nodes` of the node that is being tried, or that will be tried next.
@@ -61,7 +60,7 @@ impl<'a> Attempts<'a> {
             group,
             deadline: deadline.map_or(latest, |deadline| deadline.min(latest)),
             timeout: FIRST_TIMEOUT,
-            pause: FIRST_PAUSE,
+            backoff: BACKOFF,
             count: 0,
             node_index: leader.unwrap_or_else(|| random::below(nodes.len())),
             nodes,
@@ -77,8 +76,8 @@ impl<'a> Attempts<'a> {
             return None;
         }
         if self.count > 0 && self.count.is_multiple_of(self.nodes.len()) {
-            let pause = self.pause / 2 + self.pause.mul_f64(random_fraction()) / 2;
-            self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+            let limit = self.backoff.next_delay();
+            let pause = limit / 2 + limit.mul_f64(random_fraction()) / 2;
             tokio::time::sleep(pause.min(self.remaining())).await;
             self.reload_nodes();
         }

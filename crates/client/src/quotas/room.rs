@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_runtime::random;
+use cairn_runtime::{Backoff, millis, random};
 use cairn_types::account::CanonicalId;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::quota::{Ledger, Usage};
@@ -16,13 +16,12 @@ use crate::meta::{Indexed, MutateError, QueryError};
 /// Maximum number of attempts while other clients keep changing a ledger. Their pauses take about ten seconds.
 const ATTEMPTS: u32 = 48;
 
-/// Limits of the random pause before the second attempt, and before any attempt, in milliseconds.
-const FIRST_PAUSE_MS: u64 = 8;
-const LONGEST_PAUSE_MS: u64 = 500;
+/// Upper limits of the random pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(8), Duration::from_millis(500));
 
 /// Random, growing pauses, without which writers could take the last room from each other forever.
-#[derive(Default)]
-pub(super) struct Backoff {
+pub(super) struct Retries {
+    backoff: Backoff,
     attempts: u32,
 }
 
@@ -37,14 +36,21 @@ enum Room {
     Contended,
 }
 
-impl Backoff {
+impl Retries {
+    pub(super) const fn new() -> Self {
+        Self {
+            backoff: BACKOFF,
+            attempts: 0,
+        }
+    }
+
     /// Waits before each attempt except the first. Fails if no attempt is left.
     pub(super) async fn pause(&mut self) -> Result<(), MutateError> {
         if self.attempts == ATTEMPTS {
             return Err(unavailable(&"other clients keep changing its division"));
         }
-        if let Some(doublings) = self.attempts.checked_sub(1) {
-            let limit_ms = (FIRST_PAUSE_MS << doublings).min(LONGEST_PAUSE_MS);
+        if self.attempts > 0 {
+            let limit_ms = millis(self.backoff.next_delay());
             tokio::time::sleep(Duration::from_millis(random::u64() % limit_ms)).await;
         }
         self.attempts += 1;
@@ -62,7 +68,7 @@ impl Buckets {
         mutation: impl Fn() -> DataMutation,
     ) -> Result<Indexed<DataReply>, MutateError> {
         let meta = self.guarded_meta();
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::new();
         let mut too_large = None;
         loop {
             // The mutation is repeated even if there was no room, because it may need less by now: another
@@ -79,7 +85,7 @@ impl Buckets {
             let search = Box::pin(async {
                 let owner =
                     CanonicalId::parse(&bucket.owner).map_err(|error| unavailable(&error))?;
-                backoff.pause().await?;
+                retries.pause().await?;
                 let room = Quotas::new(self.clone())
                     .find_room(&owner, group, growth)
                     .await;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cairn_runtime::Backoff;
 use cairn_types::id::{BlobId, DiskId};
 use tokio::sync::oneshot;
 
@@ -37,13 +38,15 @@ impl BlobPins {
         let task_shared = Arc::clone(shared);
         shared.tasks.spawn("pin blobs", async move {
             let mut pause = first_pause(&task_shared);
+            let (shortest, longest) = RENEWAL_INTERVALS;
+            let mut renewals = Backoff::new((pause * 2).clamp(shortest, longest), longest);
             loop {
                 // Nothing is ever sent: the receiver resolves when the sender is dropped.
                 if tokio::time::timeout(pause, &mut stopped).await.is_ok() {
                     return;
                 }
                 let unread = sections.get(position.load(Ordering::Relaxed)..);
-                pause = (pause * 2).clamp(RENEWAL_INTERVALS.0, RENEWAL_INTERVALS.1);
+                pause = renewals.next_delay();
                 let timeout = pause * INTERVALS_PER_PIN;
                 pin(&task_shared, unread.unwrap_or_default(), timeout).await;
             }

@@ -32,6 +32,7 @@ use cairn_client::shards::Slice;
 use cairn_client::{ShardError, ShardErrorKind};
 use cairn_erasure::frame::verify_frames;
 use cairn_erasure::{CellSlice, FRAME_LEN, Restore, codec};
+use cairn_runtime::Backoff;
 use cairn_types::id::DiskId;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -47,9 +48,8 @@ use crate::error::ReadError;
 /// Time after which a cell that has not arrived counts as failed.
 const CELL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Initial and maximum backoff before unavailable disks are retried, which happens when no other cells are
-/// left. The pause doubles each time.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+/// Pauses before unavailable disks are retried, which happens when no other cells are left.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// Maximum number of bytes that are decoded directly on the async thread. For so few bytes, handing the work
 /// to the CPU pool costs more time than it saves.
@@ -164,7 +164,7 @@ pub(super) async fn read_stripe(
     reader.request_slices();
     let mut hedge_after = shared.read_latency.hedge_after();
     let deadline = shared.clock.monotonic() + shared.config.disk_timeout;
-    let mut pause = RETRY_PAUSES.0;
+    let mut backoff = BACKOFF;
     loop {
         let received_len = reader.received_len;
         let with_len = |slices| StripeBytes {
@@ -183,11 +183,11 @@ pub(super) async fn read_stripe(
             if Box::pin(reader.relocate()).await {
                 continue;
             }
+            let pause = backoff.next_delay();
             if !reader.may_recover() || shared.clock.monotonic() + pause > deadline {
                 return Err(reader.failure());
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(RETRY_PAUSES.1);
             reader.retry_unavailable();
             continue;
         }

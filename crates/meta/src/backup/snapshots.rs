@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
+use cairn_runtime::Backoff;
 
 use super::files::{self, Folder, MESSAGE_LEN};
 use super::replay::{Replay, TRIAL_DIRECTORY};
@@ -36,7 +37,8 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     // A trial restore that a crash interrupted must not keep its space.
     drop(Scratch::create(node.dir().join(TRIAL_DIRECTORY)));
     let (config, mut seen_stream) = (backup.config.clone(), None);
-    let (mut due, mut pause) = (Duration::ZERO, config.interval);
+    let mut due = Duration::ZERO;
+    let mut backoff = Backoff::new(config.interval, RETRY_INTERVAL);
     let mut snapshotter = Snapshotter {
         node,
         backup: Arc::clone(&backup),
@@ -82,10 +84,9 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         });
         if result.is_ok() {
             due = clock.monotonic() + LOOK_UP_INTERVAL.min(config.snapshot_interval / 4);
-            pause = config.interval;
+            backoff.reset();
         } else {
-            due = clock.monotonic() + pause;
-            pause = (pause * 2).min(RETRY_INTERVAL);
+            due = clock.monotonic() + backoff.next_delay();
         }
     }
 }

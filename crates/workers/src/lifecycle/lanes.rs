@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use cairn_lifecycle::{Transfer, TransferKind};
+use cairn_runtime::Backoff;
 use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
 use cairn_types::storage_class::StorageClass;
@@ -23,11 +23,11 @@ use super::{batch, job};
 /// Maximum number of jobs per lane in a group, and of transfers per lane in the process.
 const CONCURRENCY: usize = 4;
 
-/// First and longest backoff of a key whose transfer has failed.
-const KEY_BACKOFFS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(10));
+/// Pauses of a key whose transfer has failed.
+const KEY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(10));
 
-/// First and longest pause before a transfer if the previous ones of its lane have failed.
-const LANE_BACKOFFS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(3));
+/// Pauses before a transfer if the previous ones of its lane have failed.
+const LANE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(3));
 
 /// Maximum number of keys whose failures are counted. Beyond it, all counts start again.
 const FAILING_KEYS_MAX: usize = 4096;
@@ -53,7 +53,7 @@ pub(super) struct Lanes {
     /// Keys with a running job.
     claimed: Mutex<HashSet<BucketKey>>,
     /// Number of consecutive jobs with a failed transfer, by key.
-    failures: Mutex<HashMap<BucketKey, u32>>,
+    failures: Mutex<HashMap<BucketKey, Backoff>>,
 }
 
 #[derive(Default)]
@@ -71,7 +71,7 @@ pub(super) struct Claim<'a> {
 /// Limit on the transfers of one lane in the process.
 pub(super) struct TransferSlots {
     permits: Semaphore,
-    consecutive_failures: AtomicU32,
+    backoff: Mutex<Backoff>,
 }
 
 /// Runs the jobs of a lane, forever. Cancel safe.
@@ -158,9 +158,10 @@ impl Lanes {
         if failures.len() >= FAILING_KEYS_MAX {
             failures.clear();
         }
-        let count = failures.entry(key.clone()).or_default();
-        *count = count.saturating_add(1);
-        backoff(*count, KEY_BACKOFFS)
+        failures
+            .entry(key.clone())
+            .or_insert(KEY_BACKOFF)
+            .next_delay()
     }
 
     pub(super) fn forget_failures(&self, key: &BucketKey) {
@@ -182,33 +183,27 @@ impl TransferSlots {
     pub(super) fn new() -> Self {
         Self {
             permits: Semaphore::new(CONCURRENCY),
-            consecutive_failures: AtomicU32::new(0),
+            backoff: Mutex::new(LANE_BACKOFF),
         }
     }
 
     /// Waits for a free slot, and after failures also for the backoff. Cancel safe.
     pub(super) async fn acquire(&self) -> SemaphorePermit<'_> {
         let permit = self.permits.acquire().await.expect("never closed");
-        let failures = self.consecutive_failures.load(Ordering::Relaxed);
-        if failures > 0 {
-            tokio::time::sleep(backoff(failures, LANE_BACKOFFS)).await;
+        let pause = lock(&self.backoff).last_delay();
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
         }
         permit
     }
 
     pub(super) fn record_success(&self) {
-        self.consecutive_failures.store(0, Ordering::Relaxed);
+        lock(&self.backoff).reset();
     }
 
     pub(super) fn record_failure(&self) {
-        self.consecutive_failures.fetch_add(1, Ordering::Relaxed);
+        lock(&self.backoff).next_delay();
     }
-}
-
-/// Returns a pause that doubles with each failure after the first.
-fn backoff(failures: u32, (first, longest): (Duration, Duration)) -> Duration {
-    let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
-    first.saturating_mul(factor).min(longest)
 }
 
 #[cfg(test)]

@@ -3,12 +3,13 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use cairn_runtime::Backoff;
 use cairn_types::id::{BlobId, DiskId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
+use super::PAUSE_PER_SEARCH_TIME;
 use super::restore::{by_data_group, survey_and_restore};
-use super::{PAUSE_PER_SEARCH_TIME, next_retry_pause};
 use crate::coordinator::{StepError, Term};
 
 /// Interval at which the last reports of the nodes are checked for damage.
@@ -27,7 +28,7 @@ struct DiskRepair {
     ready_at: Duration,
     /// Time of the next attempt in any case.
     retry_at: Duration,
-    retry_pause: Duration,
+    backoff: Backoff,
 }
 
 /// Repairs the damage that the nodes report, forever. Each disk is handled on its own.
@@ -59,8 +60,10 @@ impl DiskRepair {
     /// Schedules the next attempt. `fruitless` is the duration of an attempt that has restored nothing.
     fn finish(&mut self, fruitless: Option<Duration>, now: Duration) {
         self.is_running = false;
-        self.retry_pause = next_retry_pause(fruitless.map_or(Duration::ZERO, |_| self.retry_pause));
-        self.retry_at = now + self.retry_pause;
+        if fruitless.is_none() {
+            self.backoff.reset();
+        }
+        self.retry_at = now + self.backoff.next_delay();
         self.ready_at = now + fruitless.unwrap_or_default() * PAUSE_PER_SEARCH_TIME;
     }
 }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
+use cairn_runtime::Backoff;
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
 use super::pass::{self, Assignment, PassResult, Sequel};
-use super::{Backlog, Urgency, next_retry_pause};
+use super::{Backlog, Urgency};
 use crate::coordinator::{Term, lock};
 
 /// Interval at which the queue is checked for passes that are due.
@@ -40,7 +41,7 @@ struct GroupWork {
     due: Option<Duration>,
     /// Urgency of the running pass.
     running: Option<Urgency>,
-    retry_pause: Duration,
+    backoff: Backoff,
     backlog: Backlog,
     /// Disks that have shards of the group, although they are neither member nor source.
     stale_copies: Vec<DiskId>,
@@ -129,7 +130,8 @@ impl Queue {
                 work.noticed = Some((group.epoch, now + NOTICE_GRACE));
             }
             if has_changed || have_disks_changed {
-                (work.due, work.retry_pause) = (Some(now), Duration::ZERO);
+                work.due = Some(now);
+                work.backoff.reset();
             }
             true
         });
@@ -184,12 +186,12 @@ impl Queue {
             Sequel::At(at) => work.due = Some(at),
             // Only a change of the group or of the disks resets the pause, and so overrides the backoff.
             Sequel::Retry { least_pause } => {
-                let is_woken = work.due.is_some() && work.retry_pause.is_zero();
-                work.retry_pause = next_retry_pause(work.retry_pause);
+                let is_woken = work.due.is_some() && work.backoff.last_delay().is_zero();
+                let pause = work.backoff.next_delay();
                 if !is_woken {
-                    work.due = Some(now + work.retry_pause.max(least_pause));
+                    work.due = Some(now + pause.max(least_pause));
                 }
-                if work.retry_pause >= PERSISTENT_FAILURE_INTERVAL && work.obstacle.is_none() {
+                if pause >= PERSISTENT_FAILURE_INTERVAL && work.obstacle.is_none() {
                     work.obstacle = result.error.map(|error| Obstacle {
                         reason: format!("repair keeps failing ({error})"),
                         advice: "check that disk and the log of its node".to_owned(),

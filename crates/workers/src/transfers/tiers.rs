@@ -8,16 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_engine::stored_bodies;
 use cairn_remote::{Bucket, Volumes};
-use cairn_runtime::Metrics;
+use cairn_runtime::{Backoff, Metrics};
 use cairn_types::archive::RemoteCopy;
 use cairn_types::object::ObjectVersion;
 use sha2::{Digest, Sha256};
 
 use crate::coordinator::lock;
-
-/// First and longest pause of a tier's uploads after a failure. The pause doubles with each failure in a row.
-/// Without it, each waiting version would add a log line and a reserved copy while the tier is away.
-const PAUSE_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
 pub(super) struct Tiers {
     buckets: BTreeMap<String, Bucket>,
@@ -28,9 +24,11 @@ pub(super) struct Tiers {
     metrics: Metrics,
 }
 
+/// Pause of a tier's uploads after a failure. Without it, each waiting version would add a log line and a reserved
+/// copy while the tier is away.
 #[derive(Default)]
 struct UploadPause {
-    len: Duration,
+    backoff: Backoff,
     /// End on the monotonic clock.
     until: Duration,
 }
@@ -100,8 +98,7 @@ impl Tiers {
         let mut pauses = lock(&self.pauses);
         let pause = pauses.entry(tier.to_owned()).or_default();
         if now >= pause.until {
-            pause.len = (2 * pause.len).clamp(PAUSE_INTERVALS.0, PAUSE_INTERVALS.1);
-            pause.until = now + pause.len;
+            pause.until = now + pause.backoff.next_delay();
         }
     }
 
