@@ -1,14 +1,14 @@
 //! Lists the shards that one disk has of one placement group, a window at a time.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::shards::ShardSummary;
 use cairn_client::topology::Layout;
 use cairn_client::{ShardClient, ShardError};
 use cairn_erasure::Geometry;
-use cairn_runtime::timer_now;
+use cairn_runtime::{Mutex, timer_now};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, DiskId};
 use cairn_types::object::Extent;
@@ -94,7 +94,7 @@ impl Lister {
                 retry_at: now + pause,
                 was_unavailable: !self.shards.is_readable(disk),
             };
-            self.failures().insert(disk, failure);
+            self.failures.lock().insert(disk, failure);
             unreachable
         })
     }
@@ -125,7 +125,7 @@ impl Lister {
     }
 
     fn is_paused(&self, disk: DiskId) -> bool {
-        let mut failures = self.failures();
+        let mut failures = self.failures.lock();
         let is_paused = failures.get(&disk).is_some_and(|failure| {
             let has_returned = failure.was_unavailable && self.shards.is_readable(disk);
             timer_now() < failure.retry_at && !has_returned
@@ -134,10 +134,6 @@ impl Lister {
             failures.remove(&disk);
         }
         is_paused
-    }
-
-    fn failures(&self) -> MutexGuard<'_, HashMap<DiskId, ListingFailure>> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

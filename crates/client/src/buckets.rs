@@ -35,9 +35,10 @@ mod purge;
 mod transition;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::Mutex;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
@@ -153,7 +154,7 @@ impl Buckets {
     /// # Errors
     /// `NoSuchBucket`, or no node replies.
     pub async fn lookup(&self, name: &BucketName) -> Result<Arc<BucketEntry>, QueryError> {
-        let cached = self.cache().get(name).cloned();
+        let cached = self.cache.lock().get(name).cloned();
         match cached {
             Some(entry) => Ok(entry),
             None => self.fetch(name).await.map(|fetched| fetched.value),
@@ -374,7 +375,7 @@ impl Buckets {
 
     /// Removes a bucket from the cache.
     pub fn forget(&self, name: &BucketName) {
-        self.cache().remove(name);
+        self.cache.lock().remove(name);
     }
 
     /// Runs `request` on the bucket. If the data group returns `NoSuchBucket`, looks up the name again and
@@ -440,16 +441,12 @@ impl Buckets {
 
     fn store(&self, entry: BucketEntry) -> Arc<BucketEntry> {
         let entry = Arc::new(entry);
-        let mut cache = self.cache();
+        let mut cache = self.cache.lock();
         if cache.len() >= CACHE_LEN {
             cache.clear();
         }
         cache.insert(entry.name.clone(), Arc::clone(&entry));
         entry
-    }
-
-    fn cache(&self) -> std::sync::MutexGuard<'_, HashMap<BucketName, Arc<BucketEntry>>> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,12 +7,12 @@
 
 mod copy;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use cairn_runtime::{Tasks, random};
+use cairn_runtime::{Mutex, Tasks, random};
 use cairn_types::account::CanonicalId;
 use cairn_types::namespace::identity::{IdentityVersion, LEASE_TIMEOUT, RecordChange};
 use tokio::sync::watch;
@@ -187,8 +187,7 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
 
     /// Returns the time until the next update that `refresh` may start.
     fn plan_refresh(&self) -> Duration {
-        let planned = self.shared.refresh_at.lock();
-        let mut planned = planned.unwrap_or_else(PoisonError::into_inner);
+        let mut planned = self.shared.refresh_at.lock();
         let now = self.now();
         let at = match *planned {
             Some(at) if at > now => at,

@@ -10,7 +10,7 @@ mod typed;
 mod watch;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -22,7 +22,7 @@ use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_rpc::socket::{AddressError, Dialer};
 use cairn_rpc::status;
 use cairn_rpc::tls::NodeName;
-use cairn_runtime::{SharedClock, random};
+use cairn_runtime::{Mutex, SharedClock, random};
 use cairn_types::cluster::Topology;
 use cairn_types::id::{GroupId, NodeId, RequestId};
 use cairn_types::namespace::feed::Origin;
@@ -388,22 +388,17 @@ impl std::fmt::Debug for MetaClient {
 
 impl SharedMetaClient {
     fn leader(&self, group: GroupId) -> Option<NodeId> {
-        self.leaders
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&group)
-            .copied()
+        self.leaders.lock().get(&group).copied()
     }
 
     fn unanswered_since(&self) -> MutexGuard<'_, Option<Duration>> {
-        let since = self.unanswered_since.lock();
-        since.unwrap_or_else(PoisonError::into_inner)
+        self.unanswered_since.lock()
     }
 
     /// Remembers `node` as the group's leader after a reply from it, because only leaders reply successfully.
     fn record_leader(&self, group: GroupId, node: NodeId) {
         *self.unanswered_since() = None;
-        let mut leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut leaders = self.leaders.lock();
         leaders.insert(group, node);
     }
 
@@ -412,7 +407,7 @@ impl SharedMetaClient {
     fn record_failure(&self, group: GroupId, node: NodeId, leader: Option<NodeId>) {
         let now = self.clock.monotonic();
         self.unanswered_since().get_or_insert(now);
-        let mut leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut leaders = self.leaders.lock();
         match leader.filter(|leader| *leader != node) {
             Some(leader) => {
                 leaders.insert(group, leader);

@@ -2,10 +2,9 @@
 
 use std::collections::HashMap;
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use cairn_runtime::Tasks;
+use cairn_runtime::{Mutex, Tasks};
 
 use crate::meta::MetaClient;
 use crate::topology::TopologyCache;
@@ -35,7 +34,7 @@ impl OutageLog {
     /// Records a probe of a node. `error` is `None` if the node answered.
     pub(crate) fn record(&self, name: &str, address: &str, error: Option<impl Display>) {
         let role = self.role;
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock();
         if let Some(error) = error {
             let count = failures.entry(name.to_owned()).or_default();
             *count = count.saturating_add(1);

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
@@ -14,6 +14,7 @@ use cairn_rpc::proto::storage::DescribeRequest;
 use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::status::is_wrong_role;
+use cairn_runtime::Mutex;
 use cairn_types::cluster::StorageNode;
 use cairn_types::id::NodeId;
 
@@ -84,11 +85,7 @@ impl Peers {
         if let Some(channel) = self.shared.in_process.get(&node.id) {
             return Some(channel.clone());
         }
-        let mut nodes = self
-            .shared
-            .dialed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.shared.dialed.lock();
         let dialed = nodes.entry(node.id).or_default();
         if dialed.address != node.address || dialed.name != node.name {
             *dialed = DialedNode {

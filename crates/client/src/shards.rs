@@ -12,7 +12,7 @@ mod repair;
 mod writer;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::channel::Channel;
@@ -23,7 +23,7 @@ use cairn_rpc::proto::storage::{
     PinBlobsRequest, RemoveBlobsRequest,
 };
 use cairn_rpc::server::MAX_MESSAGE_LEN;
-use cairn_runtime::{SharedClock, Tasks};
+use cairn_runtime::{Mutex, SharedClock, Tasks};
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::{BlobId, DiskId, Epoch, NodeId, PlacementGroupId};
 use tonic::Request;
@@ -183,7 +183,6 @@ impl ShardClient {
     /// shortest time that any node has reported, or `None` if no node has reported one.
     pub fn read_grace(&self) -> Option<Duration> {
         let graces = self.read_graces.lock();
-        let graces = graces.unwrap_or_else(PoisonError::into_inner);
         graces.values().min().copied()
     }
 
@@ -463,8 +462,7 @@ impl ShardClient {
     }
 
     fn store_read_grace(&self, node: NodeId, read_grace: Option<Duration>) {
-        let graces = self.read_graces.lock();
-        let mut graces = graces.unwrap_or_else(PoisonError::into_inner);
+        let mut graces = self.read_graces.lock();
         match read_grace {
             Some(read_grace) => graces.insert(node, read_grace),
             None => graces.remove(&node),

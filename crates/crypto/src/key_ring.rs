@@ -1,8 +1,8 @@
 //! Master keys of a process: several while the cluster changes from one key to another.
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
-use cairn_runtime::{Secret, text};
+use cairn_runtime::{RwLock, Secret, text};
 
 use crate::package::sealed_under;
 use crate::{KeyId, MasterKey, MasterKeyError, OpenError, Purpose};
@@ -79,22 +79,22 @@ impl KeyRing {
     /// If `keys` is empty.
     pub fn replace(&self, keys: Vec<MasterKey>) {
         assert!(!keys.is_empty(), "a ring has at least one key");
-        *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys;
+        *self.keys.write() = keys;
     }
 
     /// Returns a copy of the keys, newest first.
     pub fn keys(&self) -> Vec<MasterKey> {
-        self.read().clone()
+        self.keys.read().clone()
     }
 
     /// Returns the ids of the keys, newest first.
     pub fn ids(&self) -> Vec<KeyId> {
-        self.read().iter().map(MasterKey::id).collect()
+        self.keys.read().iter().map(MasterKey::id).collect()
     }
 
     /// Returns the key with this id.
     pub fn get(&self, id: KeyId) -> Option<MasterKey> {
-        self.read().iter().find(|key| key.id() == id).cloned()
+        self.keys.read().iter().find(|key| key.id() == id).cloned()
     }
 
     /// Decrypts a package with the key that sealed it: see [`MasterKey::open`].
@@ -105,14 +105,10 @@ impl KeyRing {
     /// # Panics
     /// Never: a ring is not empty.
     pub fn open(&self, purpose: Purpose<'_>, package: &[u8]) -> Result<Secret<Vec<u8>>, OpenError> {
-        let (keys, needed) = (self.read(), sealed_under(package));
+        let (keys, needed) = (self.keys.read(), sealed_under(package));
         let key = keys.iter().find(|key| Some(key.id()) == needed);
         let key = key.or(keys.first()).expect("a ring has at least one key");
         key.open(purpose, package)
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, Vec<MasterKey>> {
-        self.keys.read().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

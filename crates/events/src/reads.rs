@@ -1,12 +1,12 @@
 //! Events for reads. A read commits nothing, so its gateway appends the entry afterwards, and loses it in a crash.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::Feeds;
 use cairn_runtime::metrics::Counter;
-use cairn_runtime::{Metrics, Tasks, error_chain};
+use cairn_runtime::{Metrics, Mutex, Tasks, error_chain};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::{Change, FeedId, Payload, Stream};
 use cairn_types::namespace::root::BucketEntry;
@@ -50,7 +50,7 @@ impl ReadQueue {
             bucket: bucket.bucket,
             stream: Stream::Changes,
         };
-        let mut reads = self.lock();
+        let mut reads = self.reads.lock();
         if reads.len() < QUEUE_LEN_MAX {
             reads.push(((group, feed), Payload::Change(Box::new(read))));
             self.has_reads.notify_one();
@@ -66,7 +66,7 @@ impl ReadQueue {
                 () = tasks.stopped() => {}
             }
             let is_last = tasks.is_stopping();
-            let reads = std::mem::take(&mut *self.lock());
+            let reads = std::mem::take(&mut *self.reads.lock());
             let mut by_feed: HashMap<_, Vec<_>> = HashMap::new();
             for (feed, read) in reads {
                 by_feed.entry(feed).or_default().push(read);
@@ -93,9 +93,5 @@ impl ReadQueue {
                 return;
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<QueuedRead>> {
-        self.reads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

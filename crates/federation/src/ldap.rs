@@ -87,7 +87,7 @@ pub struct Ldap {
 struct UserCheck {
     /// Held while the directory is queried.
     turn: Mutex<()>,
-    result: std::sync::Mutex<CheckResult>,
+    result: cairn_runtime::Mutex<CheckResult>,
 }
 
 /// Result of the checks of a user so far. Times are monotonic.
@@ -248,9 +248,7 @@ impl Drop for Attempt<'_> {
 
 impl UserCheck {
     fn result(&self) -> std::sync::MutexGuard<'_, CheckResult> {
-        self.result
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.result.lock()
     }
 }
 

@@ -2,10 +2,9 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Mutex, SharedClock};
 
 /// Maximum number of counters. Keys share them by a secret hash, so a flood of new keys resets no limit.
 const COUNTERS_MAX: u64 = 1 << 16;
@@ -35,25 +34,19 @@ impl Throttle {
     /// Whether another event of `key` is within the limit.
     pub fn permits(&self, key: impl Hash) -> bool {
         let latest = self.clock.monotonic() + self.interval * self.burst;
-        let drained_at = self.counters().get(&self.index(key)).copied();
+        let drained_at = self.drained_at.lock().get(&self.index(key)).copied();
         drained_at.is_none_or(|time| time + self.interval <= latest)
     }
 
     /// Counts an event of `key`. Events beyond the limit delay the next permission.
     pub fn record(&self, key: impl Hash) {
-        let mut counters = self.counters();
+        let mut counters = self.drained_at.lock();
         let drained_at = counters.entry(self.index(key)).or_default();
         *drained_at = self.clock.monotonic().max(*drained_at) + self.interval;
     }
 
     fn index(&self, key: impl Hash) -> u64 {
         self.hasher.hash_one(key) % COUNTERS_MAX
-    }
-
-    fn counters(&self) -> MutexGuard<'_, HashMap<u64, Duration>> {
-        self.drained_at
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,8 +6,9 @@
 //! `listen` restores the dropped `Content-Length`.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use cairn_runtime::Mutex;
 use http::HeaderValue;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::io::InspectReader;
@@ -25,14 +26,11 @@ impl DroppedLengths {
     /// Removes and returns the dropped `Content-Length` of the next request, if any. Call this exactly once
     /// per request.
     pub(crate) fn next(&self) -> Option<HeaderValue> {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .pop_front()?
+        self.0.lock().pop_front()?
     }
 
     fn push(&self, length: Option<HeaderValue>) {
-        let mut lengths = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lengths = self.0.lock();
         lengths.push_back(length);
     }
 }
@@ -188,7 +186,7 @@ mod tests {
             received.push_str(std::str::from_utf8(&buffer[..len]).unwrap());
         }
         assert_eq!(received, text);
-        let lengths = lengths.0.lock().unwrap();
+        let lengths = lengths.0.lock();
         let text = |value: &HeaderValue| value.to_str().unwrap().to_owned();
         lengths
             .iter()

@@ -2,11 +2,11 @@
 
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use cairn_runtime::{Tasks, timer_now};
+use cairn_runtime::{Mutex, Tasks, timer_now};
 use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
 use http::{HeaderValue, Method, Request};
 use http_body::{Body, Frame, SizeHint};
@@ -87,16 +87,14 @@ impl ConnectionActivity {
     }
 
     fn responses(&self) -> Vec<Arc<ReadProgress>> {
-        let responses = self.responses.lock();
-        let mut responses = responses.expect("nothing panics under this lock");
+        let mut responses = self.responses.lock();
         responses.retain(|progress| progress.strong_count() > 0);
         responses.iter().filter_map(Weak::upgrade).collect()
     }
 
     fn watch(&self, body: ResponseBody) -> WatchedBody {
         let progress = Arc::new(ReadProgress::default());
-        let responses = self.responses.lock();
-        let mut responses = responses.expect("nothing panics under this lock");
+        let mut responses = self.responses.lock();
         responses.push(Arc::downgrade(&progress));
         WatchedBody { body, progress }
     }
@@ -125,11 +123,11 @@ struct ReadProgress(Mutex<Option<Instant>>);
 
 impl ReadProgress {
     fn set(&self, since: Option<Instant>) {
-        *self.0.lock().expect("nothing panics under this lock") = since;
+        *self.0.lock() = since;
     }
 
     fn is_overdue(&self) -> bool {
-        let since = *self.0.lock().expect("nothing panics under this lock");
+        let since = *self.0.lock();
         since.is_some_and(|since| timer_now().saturating_duration_since(since) > PROGRESS_TIMEOUT)
     }
 }

@@ -8,11 +8,11 @@ mod facts;
 pub(crate) mod note;
 mod target;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use cairn_feed::Handler;
 use cairn_request_log::{AccessLogConfig, AccessLogs, AuditLog, BucketLog, RecentFailures};
-use cairn_runtime::{SharedClock, Tasks};
+use cairn_runtime::{Mutex, SharedClock, Tasks};
 use http::{Method, Request, Response};
 use http_body::Body;
 
@@ -136,7 +136,7 @@ impl Recording {
     }
 
     fn facts(&self) -> MutexGuard<'_, RequestFacts> {
-        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.facts.lock()
     }
 }
 

@@ -4,7 +4,7 @@
 //! wrongly.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use cairn_lifecycle::Configuration;
 use cairn_policy::acl::Acl;
@@ -14,6 +14,7 @@ use cairn_policy::policy::{Attachment, Policy};
 use cairn_policy::public_access::PublicAccessBlock;
 use cairn_policy::{AccountNumber, CanonicalId};
 use cairn_request_log::BucketLog;
+use cairn_runtime::Mutex;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{BucketSettings, DocumentKind};
@@ -225,7 +226,7 @@ impl RulesCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, CachedRules> {
-        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cached.lock()
     }
 }
 

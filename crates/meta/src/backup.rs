@@ -13,12 +13,12 @@ mod segments;
 mod snapshots;
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks, millis};
+use cairn_runtime::{Metrics, Mutex, Tasks, millis};
 use cairn_types::id::GroupId;
 use futures::future::try_join_all;
 use openraft::LogIdOptionExt;
@@ -208,7 +208,7 @@ impl Backup {
     }
 
     fn progress(&self) -> MutexGuard<'_, BackupProgress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 
     /// Changes the progress, and derives the time up to which a restore is possible.

@@ -16,9 +16,10 @@ mod options;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use bytes::Bytes;
+use cairn_runtime::Mutex;
 use rocksdb::{
     BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, Env,
     MultiThreaded, WriteBatch, WriteOptions,
@@ -316,21 +317,18 @@ impl Database {
     fn create_family(&self, name: &str) -> Result<(), AccessError> {
         let tuning = self.tuning();
         self.rocks.create_cf(name, &tuning.family_options(name))?;
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         names.retain(|name| self.rocks.cf_handle(name).is_some());
         names.insert(name.to_owned());
         Ok(())
     }
 
     fn family_names(&self) -> BTreeSet<String> {
-        self.names
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.names.lock().clone()
     }
 
     fn tuning(&self) -> MutexGuard<'_, Tuning> {
-        self.tuning.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tuning.lock()
     }
 
     /// Removes the log entries of all groups without reading them. Must not be called while any group is

@@ -5,8 +5,10 @@
 //! round of heartbeats.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+
+use cairn_runtime::Mutex;
 
 use crate::leases::IdentityLeases;
 use crate::state::SharedEffects;
@@ -33,7 +35,7 @@ pub(crate) struct Frontier {
 impl Frontiers {
     /// Returns the frontier of a group for one more replica.
     pub(crate) fn of(&self, group: u16) -> Arc<Frontier> {
-        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = self.groups.lock();
         let frontier = groups.entry(group).or_default();
         frontier.replicas.fetch_add(1, Ordering::Relaxed);
         Arc::clone(frontier)

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, MutexGuard, OnceLock};
 
 use cairn_catalog::{APPLY_VERSION, adapt_to_version};
-use cairn_runtime::{CpuPool, SharedClock, error_chain};
+use cairn_runtime::{CpuPool, Mutex, RwLock, SharedClock, error_chain};
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use cairn_types::namespace::{Command, DataMutation, Mutation, MutationRequest, Refusal, Reply};
 use openraft::async_runtime::WatchReceiver;
@@ -172,7 +172,7 @@ impl Node {
         self.peers().caller(cluster.id, self.id());
         let groups = starter.start(self, cluster.data_groups).await?;
         let is_open = {
-            let starter = self.starter.lock().unwrap_or_else(PoisonError::into_inner);
+            let starter = self.starter.lock();
             if starter.is_some() {
                 self.set_groups(groups.clone());
             }
@@ -196,15 +196,13 @@ impl Node {
 
     /// Returns the starter of groups; `None` once the node is closing.
     pub(crate) fn starter(&self) -> Option<Arc<GroupStarter>> {
-        let starter = self.starter.lock();
-        starter.unwrap_or_else(PoisonError::into_inner).clone()
+        self.starter.lock().clone()
     }
 
     /// Removes all groups and prevents new ones. Returns the removed groups, which still have to be shut
     /// down.
     pub(crate) fn stop_groups(&self) -> Vec<Arc<Group>> {
-        let starter = self.starter.lock();
-        let mut starter = starter.unwrap_or_else(PoisonError::into_inner);
+        let mut starter = self.starter.lock();
         *starter = None;
         self.set_groups(Vec::new())
     }
@@ -224,7 +222,7 @@ impl Node {
 
     /// Returns the progress of the scrub, with the damage that the node runs with. Blocks if there is damage.
     pub(crate) fn scrub_status(&self) -> Option<ScrubStatus> {
-        let status = self.scrub.lock().unwrap_or_else(PoisonError::into_inner);
+        let status = self.scrub.lock();
         let mut status = status.clone()?;
         if self
             .root()
@@ -236,7 +234,7 @@ impl Node {
     }
 
     pub(crate) fn update_scrub(&self, change: impl FnOnce(&mut ScrubStatus)) {
-        let mut status = self.scrub.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut status = self.scrub.lock();
         change(status.get_or_insert_default());
     }
 
@@ -246,15 +244,12 @@ impl Node {
 
     /// Returns the running groups.
     pub(crate) fn groups(&self) -> Vec<Arc<Group>> {
-        self.groups
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.groups.read().clone()
     }
 
     /// Returns a group, if it runs on this node.
     pub(crate) fn group(&self, group: u16) -> Option<Arc<Group>> {
-        let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
+        let groups = self.groups.read();
         groups.get(usize::from(group)).cloned()
     }
 
@@ -277,7 +272,7 @@ impl Node {
 
     /// Replaces the running groups, which are indexed by group id. Returns the previous ones.
     fn set_groups(&self, groups: Vec<Arc<Group>>) -> Vec<Arc<Group>> {
-        let mut running = self.groups.write().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.groups.write();
         std::mem::replace(&mut running, groups)
     }
 
@@ -409,14 +404,12 @@ impl Node {
 
     /// Locks the table of processes. Every call to the node waits for this lock, so hold it briefly.
     pub(crate) fn processes(&self) -> MutexGuard<'_, ProcessTable> {
-        self.processes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.processes.lock()
     }
 
     /// Locks the state of the feature gate.
     pub(crate) fn gate(&self) -> MutexGuard<'_, Gate> {
-        self.gate.lock().unwrap_or_else(PoisonError::into_inner)
+        self.gate.lock()
     }
 
     /// Whether the clocks of a majority of the group's voters agree with this node's clock.

@@ -13,10 +13,9 @@
 //! become the leader first, so that it can bring the others up to date before handing over.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Mutex, SharedClock};
 use cairn_types::id::NodeId;
 use tonic::metadata::MetadataMap;
 
@@ -80,7 +79,7 @@ impl ClockSkew {
             offset_millis: offset,
             observed_at: self.clock.monotonic(),
         };
-        self.peers().insert(node, observation);
+        self.peers.lock().insert(node, observation);
     }
 
     /// Whether a majority of each set of voters agrees with this node's clock. This node, `me`, always
@@ -109,7 +108,7 @@ impl ClockSkew {
 
     /// Whether a peer's clock differs; `None` without a recent observation.
     fn differs(&self, node: u64) -> Option<bool> {
-        let peer = *self.peers().get(&node)?;
+        let peer = *self.peers.lock().get(&node)?;
         let age = self.clock.monotonic().saturating_sub(peer.observed_at);
         let limit = u64::try_from(MAX_SKEW.as_millis()).expect("a few thousand");
         (age <= OBSERVATION_TIMEOUT).then_some(peer.offset_millis.unsigned_abs() > limit)
@@ -117,10 +116,6 @@ impl ClockSkew {
 
     fn now(&self) -> u64 {
         self.clock.now().as_millis()
-    }
-
-    fn peers(&self) -> std::sync::MutexGuard<'_, HashMap<u64, PeerClock>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -22,7 +22,9 @@ mod watch;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
+
+use cairn_runtime::Mutex;
 
 use crate::config::MeasureMemory;
 use crate::database::{CompactionMode, Usage};
@@ -154,7 +156,7 @@ impl Space {
     /// Measures the free space. If almost none is left, releases half of the ballast and keeps the other half
     /// for the next start. Blocks, usually for microseconds.
     pub(crate) fn measure(&self) -> Room {
-        let mut ballast = self.ballast.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ballast = self.ballast.lock();
         let room = self.update_room();
         let half = self.ballast_len() / 2;
         if room.available >= room.floor / 2 || ballast.len() <= half {
@@ -201,7 +203,7 @@ impl Space {
 
     /// Resizes the ballast to its intended size, as far as the free space allows. Blocks.
     fn adjust_ballast(&self) {
-        let mut ballast = self.ballast.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ballast = self.ballast.lock();
         let room = self.update_room();
         let intended = self.ballast_len();
         let total = room.available.saturating_add(ballast.len());
@@ -250,7 +252,7 @@ impl Space {
     }
 
     fn state(&self) -> MutexGuard<'_, SpaceState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -20,10 +20,11 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use cairn_runtime::Mutex;
 use cairn_runtime::metrics::Counter;
 use rustix::fs::OFlags;
 use xxhash_rust::xxh3::xxh3_128;
@@ -126,7 +127,7 @@ impl Watermark {
     /// # Errors
     /// When the file cannot be written.
     pub(crate) fn lower(&self, group: u16, log_len: u64) -> io::Result<()> {
-        let mut slots = self.slots();
+        let mut slots = self.shared.slots.lock();
         let positions = {
             let mut state = self.state();
             let position = state.positions.entry(group).or_default();
@@ -175,7 +176,7 @@ impl Watermark {
     }
 
     fn write_if_dirty(&self) -> io::Result<()> {
-        let mut slots = self.slots();
+        let mut slots = self.shared.slots.lock();
         let positions = {
             let mut state = self.state();
             if !std::mem::take(&mut state.is_dirty) {
@@ -187,17 +188,7 @@ impl Watermark {
     }
 
     fn state(&self) -> MutexGuard<'_, WatermarkState> {
-        self.shared
-            .state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn slots(&self) -> MutexGuard<'_, Slots> {
-        self.shared
-            .slots
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.shared.state.lock()
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_runtime::Mutex;
 use futures::future::{BoxFuture, Fuse, FusedFuture};
 use futures::stream::BoxStream;
 use futures::{FutureExt, TryStreamExt};
@@ -214,7 +215,7 @@ impl HttpClient {
     }
 
     fn take_idle(&self) -> Option<Connection> {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         idle.retain_mut(IdleConnection::is_usable);
         idle.pop().map(|newest| newest.connection)
     }
@@ -222,14 +223,10 @@ impl HttpClient {
     fn put_idle(&self, connection: Connection) {
         let expiry = tokio::time::sleep(IDLE_TIMEOUT).boxed();
         let mut new = IdleConnection { connection, expiry };
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         if idle.len() < IDLE_CONNECTIONS_MAX && new.is_usable() {
             idle.push(new);
         }
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<IdleConnection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,11 +7,11 @@ mod transfer;
 mod version;
 mod walk;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use cairn_feed::{Handler, Step, Work};
-use cairn_runtime::timer_now;
+use cairn_runtime::{Mutex, timer_now};
 use cairn_types::id::{GroupId, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::replication::{CopyState, RecordedCopy};
@@ -136,7 +136,7 @@ impl Pass {
     }
 
     fn results(&self) -> MutexGuard<'_, PassResults> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner)
+        self.results.lock()
     }
 
     /// Returns `Unfinished` if no further transfer should start in this step.

@@ -13,12 +13,12 @@ mod rules;
 mod store;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::{Buckets, Feeds};
 use cairn_feed::Handler;
-use cairn_runtime::{Metrics, SharedClock, Tasks};
+use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_s3::dialect::Dialect;
 use cairn_types::id::BucketId;
 use tokio::sync::Semaphore;

@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use cairn_runtime::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::{RequestRecord, redact};
@@ -97,7 +98,7 @@ impl RecentFailures {
             principal: record.principal.clone(),
             client: record.client,
         };
-        let [of_clients, of_server] = &mut *self.lock();
+        let [of_clients, of_server] = &mut *self.0.lock();
         let list = if failure.status < 500 {
             of_clients
         } else {
@@ -109,13 +110,9 @@ impl RecentFailures {
 
     /// Returns the failures, newest first.
     pub fn list(&self) -> Vec<FailedRequest> {
-        let mut failures: Vec<_> = self.lock().iter().flatten().cloned().collect();
+        let mut failures: Vec<_> = self.0.lock().iter().flatten().cloned().collect();
         failures.sort_by_key(|failure| Reverse(failure.time_ms));
         failures
-    }
-
-    fn lock(&self) -> MutexGuard<'_, [VecDeque<FailedRequest>; 2]> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,11 +1,11 @@
 //! Queue between requests, which never wait, and the one task that writes their log.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cairn_runtime::metrics::Counter;
-use cairn_runtime::{Metrics, Tasks};
+use cairn_runtime::{Metrics, Mutex, Tasks};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// Memory for the items of one queue, including those that are being written.
@@ -59,7 +59,7 @@ impl<T> Queue<T> {
         let len = u32::try_from(len + size_of::<Queued<T>>()).unwrap_or(u32::MAX);
         match Arc::clone(&self.room).try_acquire_many_owned(len) {
             Ok(room) => {
-                self.items().push(Queued { item, _room: room });
+                self.items.lock().push(Queued { item, _room: room });
                 self.added.notify_one();
             }
             Err(_) => self.count_dropped(1, "the queue is full"),
@@ -70,7 +70,7 @@ impl<T> Queue<T> {
     pub(crate) async fn take(&self, tasks: &Tasks) -> Option<Vec<Queued<T>>> {
         loop {
             let is_last = tasks.is_stopping();
-            let items = std::mem::take(&mut *self.items());
+            let items = std::mem::take(&mut *self.items.lock());
             if !items.is_empty() {
                 return Some(items);
             }
@@ -108,10 +108,6 @@ impl<T> Queue<T> {
         if !self.is_losing.swap(true, Ordering::Relaxed) {
             tracing::warn!(log = self.name, cause, "dropping log records");
         }
-    }
-
-    fn items(&self) -> MutexGuard<'_, Vec<Queued<T>>> {
-        self.items.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,12 +2,12 @@
 //! certificates.
 
 use std::collections::HashMap;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use cairn_runtime::Metrics;
 use cairn_runtime::metrics::Counter;
+use cairn_runtime::{Metrics, RwLock};
 use tonic::Status;
 use tonic::transport::Server;
 use tower::layer::util::{Identity, Stack};
@@ -99,10 +99,7 @@ impl Counters {
 
     pub(crate) fn count(&self, path: &str) {
         let known = {
-            let by_path = self
-                .by_path
-                .read()
-                .unwrap_or_else(std::sync::PoisonError::into_inner);
+            let by_path = self.by_path.read();
             by_path.get(path).cloned()
         };
         known.unwrap_or_else(|| self.register(path)).inc();
@@ -110,10 +107,7 @@ impl Counters {
 
     fn register(&self, path: &str) -> Counter {
         let (service, method) = service_and_method(path).unwrap_or(("other", "other"));
-        let mut by_path = self
-            .by_path
-            .write()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut by_path = self.by_path.write();
         if by_path.len() >= MAX_PATHS {
             return self.metrics.counter(
                 "cairn_rpc_requests_total",

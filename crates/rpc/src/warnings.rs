@@ -1,10 +1,10 @@
 //! Warnings about peers that cannot be talked to. Peers retry all the time, so repetitions are left out.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::timer_now;
+use cairn_runtime::{Mutex, timer_now};
 use tokio::time::Instant;
 
 /// Time for which a warning is not repeated.
@@ -38,7 +38,7 @@ impl Warnings {
 
     fn is_due(&self, peer: &str, reason: &str) -> bool {
         let now = timer_now();
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         logged.retain(|_, at| now - *at < REPEAT_INTERVAL);
         let key = (peer.to_owned(), reason.to_owned());
         let is_due = logged.len() < WARNINGS_MAX && !logged.contains_key(&key);

@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::Instant;
 
-use crate::timer_now;
+use crate::{Mutex, timer_now};
 
 /// Nice value of `Priority::Nice`. It gives a thread about 3% of a processor that a normal thread also needs.
 const NICE: i32 = 15;
@@ -135,7 +135,7 @@ impl LowPriorityPool {
     }
 
     fn threads_in_use(&self) -> &Arc<Threads> {
-        match *self.starved_at() {
+        match *self.starved_at.lock() {
             Some(starved_at) if timer_now() < starved_at + STARVATION_MEMORY => &self.nice,
             Some(_) | None => &self.idle,
         }
@@ -143,16 +143,11 @@ impl LowPriorityPool {
 
     /// Gives the queued jobs, and those of the near future, a priority at which they make progress.
     fn record_starvation(&self) {
-        *self.starved_at() = Some(timer_now());
+        *self.starved_at.lock() = Some(timer_now());
         let queued = std::mem::take(&mut self.idle.lock().jobs);
         for job in queued {
             self.nice.add(job);
         }
-    }
-
-    fn starved_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        let starved_at = self.starved_at.lock();
-        starved_at.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Like `run`, for a job that processes `len` bytes and does not block. Runs a very short job at once, on
@@ -229,7 +224,7 @@ impl Threads {
     }
 
     fn lock(&self) -> MutexGuard<'_, JobQueue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 mod table;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter as FamilyCounter;
@@ -12,6 +12,7 @@ use prometheus_client::metrics::gauge::Gauge as FamilyGauge;
 use prometheus_client::metrics::histogram::{Histogram as FamilyHistogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
+use crate::Mutex;
 use crate::clock::SystemClock;
 use crate::process::ProcessUsage;
 
@@ -123,10 +124,7 @@ impl Metrics {
     /// Returns all metrics in Prometheus' text format, including CPU, memory and open files of the process.
     pub fn render(&self) -> String {
         let mut text = String::new();
-        let registry = self
-            .registry
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let registry = self.registry.lock();
         encode(&mut text, &registry).expect("writing to a string does not fail");
         let end = text.len() - "# EOF\n".len();
         text.truncate(end);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use cairn_types::time::Timestamp;
 use tracing::field::{Field, Visit};
@@ -10,6 +10,7 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
+use crate::Mutex;
 use crate::clock::SharedClock;
 
 /// Maximum number of warnings in memory.
@@ -77,7 +78,7 @@ impl WarningRing {
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Warning>> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.warnings.lock()
     }
 }
 

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
-use std::sync::{PoisonError, RwLock};
 
+use cairn_runtime::RwLock;
 use cairn_types::id::BlobId;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode,
@@ -137,7 +137,7 @@ impl Index {
             return Ok(());
         }
         let options = options()?;
-        let mut slot = self.db.write().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.db.write();
         let old = slot.take().ok_or(IndexError::Lost)?;
         let (dir, changes) = (old.path().to_owned(), old.latest_sequence_number());
         drop(old);
@@ -273,7 +273,7 @@ impl Index {
     /// # Errors
     /// The files cannot be synced.
     pub fn sync_log_files(&self) -> io::Result<()> {
-        let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
+        let db = self.db.read();
         let Some(db) = db.as_ref().filter(|_| self.is_durable) else {
             return Ok(());
         };
@@ -296,7 +296,7 @@ impl Index {
     }
 
     fn with_db<T>(&self, call: impl FnOnce(&DB) -> Result<T, IndexError>) -> Result<T, IndexError> {
-        let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
+        let db = self.db.read();
         call(db.as_ref().ok_or(IndexError::Lost)?)
     }
 

@@ -1,6 +1,8 @@
 //! Admission of new shards, which ends before the node stops.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
+
+use cairn_runtime::Mutex;
 
 /// Readiness of a node to store new shards. Reads and removals work in every mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -52,7 +54,7 @@ impl Intake {
     }
 
     fn lock(&self) -> MutexGuard<'_, IntakeState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -25,9 +25,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 
 use cairn_erasure::HASH_LEN;
+use cairn_runtime::Mutex;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
 use crate::epochs::EpochTable;
@@ -296,7 +297,7 @@ impl Ledger {
     /// shards. All other such attempts are in the index or have failed. Blocks.
     pub fn open_writes_before(&self, group: PlacementGroupId, epoch: Epoch) -> u32 {
         // A commit removes its attempts from the state before it writes their rows.
-        let _changes = self.lock_changes();
+        let _changes = self.changes.lock();
         let state = self.lock_state();
         let open = state.attempts.values().filter(|attempt| {
             let is_older = attempt.blob.placement_group() == group && attempt.epoch < epoch;
@@ -340,7 +341,7 @@ impl Ledger {
     /// # Errors
     /// The index cannot be written.
     pub fn abandon(&self, sequence: u64) -> Result<(), IndexError> {
-        let mut backlog = self.lock_changes();
+        let mut backlog = self.changes.lock();
         let mut change = Change::default();
         {
             let mut state = self.lock_state();
@@ -466,7 +467,7 @@ impl Ledger {
     /// # Errors
     /// The index cannot be written.
     pub fn seal_segment(&self, segment: u32, end: u64) -> Result<(), IndexError> {
-        let mut backlog = self.lock_changes();
+        let mut backlog = self.changes.lock();
         let mut change = Change::default();
         {
             let mut state = self.lock_state();
@@ -503,7 +504,7 @@ impl Ledger {
     /// The index cannot be read.
     pub fn retain_settled(&self, rows: &mut Vec<GarbageRow>) -> Result<(), IndexError> {
         // Waits until a change of the state has reached the index.
-        let _changes = self.lock_changes();
+        let _changes = self.changes.lock();
         if self.is_stalled() {
             // The state in memory is ahead of the index.
             let segments = self.index.segments()?;
@@ -597,7 +598,7 @@ impl Ledger {
     /// # Errors
     /// The index cannot be written. If the error `is_full`, the call can be repeated.
     pub fn resume(&self) -> Result<(), IndexError> {
-        let mut backlog = self.lock_changes();
+        let mut backlog = self.changes.lock();
         if !self.is_stalled() {
             return Ok(());
         }
@@ -630,19 +631,15 @@ impl Ledger {
 
     /// Takes the lock for a change, unless the ledger is stalled.
     fn begin_change(&self) -> Result<MutexGuard<'_, Backlog>, IndexError> {
-        let backlog = self.lock_changes();
+        let backlog = self.changes.lock();
         if self.is_stalled() {
             return Err(IndexError::Stalled);
         }
         Ok(backlog)
     }
 
-    fn lock_changes(&self) -> MutexGuard<'_, Backlog> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn lock_state(&self) -> MutexGuard<'_, LedgerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

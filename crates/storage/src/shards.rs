@@ -1,12 +1,12 @@
 //! Shards of one disk: writing, reading, removing and listing.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::frame::{FrameError, HASH_LEN, ShardRoot, verify_frames};
 use cairn_erasure::geometry::STRIPES_MAX;
-use cairn_runtime::{Metrics, SharedClock, millis};
+use cairn_runtime::{Metrics, Mutex, SharedClock, millis};
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
 use crate::disk::{Disk, Space};
@@ -457,7 +457,7 @@ impl Core {
     }
 
     pub(crate) fn last_space(&self) -> Space {
-        *self.space.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.space.lock()
     }
 
     /// Measures the capacity and free space of the disk.
@@ -467,7 +467,7 @@ impl Core {
                 self.mark_gone();
             }
         })?;
-        *self.space.lock().unwrap_or_else(PoisonError::into_inner) = space;
+        *self.space.lock() = space;
         Ok(space)
     }
 
@@ -501,10 +501,7 @@ impl Core {
 
     fn advance_epoch(&self, group: PlacementGroupId, epoch: Epoch) -> Result<(), WriteError> {
         self.check_in_service()?;
-        let _lock = self
-            .epochs_file
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.epochs_file.lock();
         let Some(table) = self.ledger.raised_epochs(group, epoch) else {
             return Ok(());
         };

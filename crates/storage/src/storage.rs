@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use cairn_client::TopologyCache;
-use cairn_runtime::{Metrics, SharedClock, Tasks};
+use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 
@@ -311,7 +311,7 @@ impl Storage {
 
 impl NodeDisks {
     fn lock_slots(&self) -> MutexGuard<'_, Vec<Arc<DiskSlot>>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock()
     }
 }
 

@@ -4,9 +4,10 @@
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
+use cairn_runtime::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 
 /// Maximum number of jobs that are queued or running; further callers wait.
@@ -98,8 +99,7 @@ impl DiskThreads {
     /// Rejects new jobs and waits for the accepted ones. Blocks.
     pub fn close(&self) {
         self.permits.close();
-        let threads =
-            std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
+        let threads = std::mem::take(&mut *self.threads.lock());
         self.jobs.close();
         for thread in threads {
             // Joining cannot fail, because the threads catch the panics of jobs.
@@ -149,7 +149,7 @@ impl JobQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

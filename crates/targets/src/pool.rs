@@ -4,10 +4,9 @@
 //! reply is never taken for the acknowledgement of another batch.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairn_runtime::{Secret, error_chain, timer_now};
+use cairn_runtime::{Mutex, Secret, error_chain, timer_now};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
@@ -104,10 +103,10 @@ impl Pool {
             .map(|failure| describe(&failure, pooled.secret.as_ref()));
         if error.is_none() {
             acknowledged = batch.len();
-            self.idle().push(pooled);
+            self.idle.lock().push(pooled);
         } else {
             // The other connections have the same server and the same secret.
-            self.idle().clear();
+            self.idle.lock().clear();
         }
         Delivery {
             acknowledged,
@@ -150,13 +149,9 @@ impl Pool {
     }
 
     fn take_idle(&self) -> Option<PooledConnection> {
-        let (mut idle, now) = (self.idle(), timer_now());
+        let (mut idle, now) = (self.idle.lock(), timer_now());
         idle.retain(|pooled| now < pooled.expiry && pooled.connection.is_open());
         idle.pop()
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<PooledConnection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,7 +5,6 @@
 //! Each of its changes to a placement group, in the topology or on a disk, names the epoch at which the
 //! change was found to be safe, and is refused at any later one.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cairn_census::Surveyor;
@@ -175,9 +174,4 @@ impl Term<'_> {
         self.topology.refresh().await?;
         Ok(changed?)
     }
-}
-
-/// Locks state of the coordinator. Poisoning is ignored, because a panic of the coordinator ends the process.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

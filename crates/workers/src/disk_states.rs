@@ -5,11 +5,12 @@ mod absences;
 mod reports;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::shards::DiskSummary;
 use cairn_client::topology::Layout;
+use cairn_runtime::Mutex;
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
@@ -18,7 +19,7 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
-use crate::coordinator::{StepError, Term, lock};
+use crate::coordinator::{StepError, Term};
 pub(crate) use absences::Absences;
 use reports::{NodeReport, NodeReports, Verdict, judge_listed};
 
@@ -65,7 +66,7 @@ impl DiskStates {
 
     /// Returns the health of a disk that serves reads; `None` for any other disk.
     pub(crate) fn health(&self, disk: DiskId) -> Option<DiskHealth> {
-        lock(&self.readable).get(&disk).map(|disk| disk.health)
+        self.readable.lock().get(&disk).map(|disk| disk.health)
     }
 
     pub(crate) fn is_readable(&self, disk: DiskId) -> bool {
@@ -74,23 +75,23 @@ impl DiskStates {
 
     /// Returns the disks that serve reads.
     pub(crate) fn readable(&self) -> Vec<DiskSummary> {
-        lock(&self.readable).values().cloned().collect()
+        self.readable.lock().values().cloned().collect()
     }
 
     /// Returns the ids of the disks that serve reads, ascending.
     pub(crate) fn readable_ids(&self) -> Vec<DiskId> {
-        lock(&self.readable).keys().copied().collect()
+        self.readable.lock().keys().copied().collect()
     }
 
     /// Returns whether a disk that serves reads has this health.
     pub(crate) fn has_any(&self, health: DiskHealth) -> bool {
-        let disks = lock(&self.readable);
+        let disks = self.readable.lock();
         disks.values().any(|disk| disk.health == health)
     }
 
     /// Returns the number of damaged cells of each disk that serves reads and has any.
     pub(crate) fn damaged_cells(&self) -> BTreeMap<DiskId, u64> {
-        let disks = lock(&self.readable);
+        let disks = self.readable.lock();
         let damaged = disks.values().filter(|disk| disk.damaged_cells > 0);
         damaged
             .map(|disk| (disk.disk, disk.damaged_cells))
@@ -125,7 +126,7 @@ impl DiskStates {
             (*disk, (summary.health, incarnation))
         });
         let outline = Some(outline.collect());
-        *lock(&self.readable) = summaries;
+        *self.readable.lock() = summaries;
         self.outline.send_if_modified(|known| {
             let is_new = *known != outline && (is_complete || known.is_some());
             if is_new {

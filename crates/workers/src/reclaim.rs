@@ -128,7 +128,6 @@ impl FreedListCursor {
 
 #[cfg(test)]
 mod tests {
-    use cairn_runtime::Backoff;
     use cairn_types::id::PlacementGroupId;
     use cairn_types::time::Timestamp;
 

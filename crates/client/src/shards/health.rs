@@ -1,10 +1,9 @@
 //! Last known state of disks, so that reads and writes avoid unavailable, slow and full ones.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Mutex, SharedClock};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 
@@ -161,7 +160,7 @@ impl KnownDisks {
 
     pub(super) fn is_writable(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let disks = self.disks.lock();
         disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && state.late_to_write_until <= now;
             let takes_shards = !state.is_full && !state.is_read_only && !state.is_stopping;
@@ -171,7 +170,7 @@ impl KnownDisks {
 
     pub(super) fn is_full(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let disks = self.disks.lock();
         let state = disks.get(&disk);
         state.is_some_and(|state| {
             state.is_full && !state.out_of_service && state.unavailable_until <= now
@@ -180,7 +179,7 @@ impl KnownDisks {
 
     pub(super) fn is_readable(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let disks = self.disks.lock();
         disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && state.late_to_read_until <= now;
             !state.out_of_service && !state.is_slow && is_prompt
@@ -189,28 +188,28 @@ impl KnownDisks {
 
     pub(super) fn is_suspect(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let disks = self.disks.lock();
         let state = disks.get(&disk);
         state.is_some_and(|state| state.is_slow || state.suspect_until > now)
     }
 
     pub(super) fn is_slow(&self, disk: DiskId) -> bool {
-        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let disks = self.disks.lock();
         disks.get(&disk).is_some_and(|state| state.is_slow)
     }
 
     pub(super) fn live_bytes(&self, disk: DiskId) -> u64 {
-        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let disks = self.disks.lock();
         disks.get(&disk).map_or(0, |state| state.live_bytes)
     }
 
     pub(super) fn available_bytes(&self, disk: DiskId) -> Option<u64> {
-        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let disks = self.disks.lock();
         disks.get(&disk)?.available_bytes
     }
 
     fn update(&self, disk: DiskId, change: impl FnOnce(&mut DiskState)) {
-        let mut disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut disks = self.disks.lock();
         change(disks.entry(disk).or_default());
     }
 }

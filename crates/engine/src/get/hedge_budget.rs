@@ -1,6 +1,6 @@
 //! Limit on hedged reads.
 
-use std::sync::{Mutex, PoisonError};
+use cairn_runtime::Mutex;
 
 /// Number of normal reads that it takes to earn one token. Each token allows one hedged read.
 const READS_PER_HEDGE: u32 = 10;
@@ -49,7 +49,7 @@ impl HedgeBudget {
     }
 
     fn with<T>(&self, change: impl FnOnce(&mut u32) -> T) -> T {
-        change(&mut self.tokens.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.tokens.lock())
     }
 }
 

@@ -4,11 +4,12 @@
 //! than a whole move, so each stripe is located in the current topology. Disks that have left the group since
 //! the download began are tried too: a removed blob is not moved, but stays there while it is pinned.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use cairn_client::ShardErrorKind;
 use cairn_client::topology::Layout;
+use cairn_runtime::Mutex;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 
 use crate::engine::SharedEngine;
@@ -94,7 +95,7 @@ impl Holders {
     }
 
     fn lock(&self) -> MutexGuard<'_, HolderList> {
-        self.list.lock().unwrap_or_else(PoisonError::into_inner)
+        self.list.lock()
     }
 }
 

@@ -1,8 +1,9 @@
 //! Recent latency of cell reads, which determines when a read is hedged.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use cairn_runtime::Mutex;
 
 /// Number of recent reads from which the percentile is computed.
 const WINDOW: usize = 256;
@@ -41,7 +42,7 @@ impl ReadLatency {
     }
 
     pub(crate) fn record(&self, took: Duration) {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         let at = recent.next;
         match recent.reads.get_mut(at) {
             Some(oldest) => *oldest = micros(took),

@@ -5,11 +5,11 @@
 //! hashes the queued stripes of the others too.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_md5::Md5;
-use cairn_runtime::CpuPool;
+use cairn_runtime::{CpuPool, Mutex};
 use tokio::sync::oneshot;
 
 /// Maximum number of bytes that are hashed directly on the async thread. For so few bytes, handing the work
@@ -68,7 +68,7 @@ impl Md5Digest {
         self.membership
             .get_or_insert_with(|| Arc::clone(&queue.members));
         let (id, (sender, result)) = (Arc::new(()), oneshot::channel());
-        lock(&queue.jobs).push_back(Job {
+        queue.jobs.lock().push_back(Job {
             id: Arc::clone(&id),
             md5: std::mem::take(&mut self.md5),
             pieces: pieces.into(),
@@ -110,13 +110,15 @@ impl Md5Digest {
 
 impl Drop for QueuedJob {
     fn drop(&mut self) {
-        lock(&self.jobs).retain(|job| !Arc::ptr_eq(&job.id, &self.id));
+        self.jobs
+            .lock()
+            .retain(|job| !Arc::ptr_eq(&job.id, &self.id));
     }
 }
 
 /// Takes the job `id` and the oldest others, one for each lane. Takes nothing if that job has been taken already.
 fn take_batch(jobs: &Mutex<VecDeque<Job>>, id: &Arc<()>) -> Vec<Job> {
-    let mut jobs = lock(jobs);
+    let mut jobs = jobs.lock();
     let position = jobs.iter().position(|job| Arc::ptr_eq(&job.id, id));
     let Some(own) = position.and_then(|position| jobs.remove(position)) else {
         return Vec::new();
@@ -140,10 +142,6 @@ fn hash(mut jobs: Vec<Job>) {
             let _ = job.result.send(job.md5);
         }
     }
-}
-
-fn lock(jobs: &Mutex<VecDeque<Job>>) -> MutexGuard<'_, VecDeque<Job>> {
-    jobs.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -189,8 +187,8 @@ mod tests {
         dropped.push(&queue, &cpu, stripe(3, 2)).await;
         drop(dropped);
         assert!(first.has_company());
-        assert_eq!(lock(&queue.jobs).len(), 2);
+        assert_eq!(queue.jobs.lock().len(), 2);
         first.flush(&cpu).await;
-        assert!(lock(&queue.jobs).is_empty());
+        assert!(queue.jobs.lock().is_empty());
     }
 }

@@ -4,13 +4,13 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cairn_crypto::DataKey;
 use cairn_crypto::body::{BodyKey, Decryptor, Encryptor, PackageId, PackageRun};
 use cairn_runtime::metrics::Counter;
-use cairn_runtime::timer_now;
+use cairn_runtime::{Mutex, timer_now};
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -129,7 +129,7 @@ impl Spool {
         let mut encryptor = Encryptor::new(&key, package);
         let (mut blocks, mut stored) = (Vec::new(), Vec::new());
         for bytes in bytes.iter().flat_map(|piece| piece.chunks(BLOCK_LEN)) {
-            let offset = lock(&file.space).allocate(may_grow)?;
+            let offset = file.space.lock().allocate(may_grow)?;
             blocks.push(Block {
                 file: Arc::clone(&file),
                 offset,
@@ -147,7 +147,7 @@ impl Spool {
     }
 
     fn open(&self) -> io::Result<Arc<SpoolFile>> {
-        let mut current = lock(&self.file);
+        let mut current = self.file.lock();
         if let Some(file) = current.upgrade() {
             return Ok(file);
         }
@@ -160,7 +160,7 @@ impl Spool {
     }
 
     fn warn(&self, error: &io::Error) {
-        let (mut warned_at, now) = (lock(&self.warned_at), timer_now());
+        let (mut warned_at, now) = (self.warned_at.lock(), timer_now());
         if warned_at.is_none_or(|at| now >= at + WARNING_INTERVAL) {
             *warned_at = Some(now);
             tracing::warn!(
@@ -189,12 +189,8 @@ impl FileSpace {
 
 impl Drop for Block {
     fn drop(&mut self) {
-        lock(&self.file.space).free_offsets.push(self.offset);
+        self.file.space.lock().free_offsets.push(self.offset);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -219,7 +215,7 @@ mod tests {
         assert!(spool.load(third, 3).await.is_err());
         let loaded = spool.load(second, 3).await.unwrap();
         assert_eq!(loaded.into_buffers(), [b"sec", b"ond"]);
-        assert_eq!(lock(&spool.file).strong_count(), 0);
+        assert_eq!(spool.file.lock().strong_count(), 0);
     }
 
     #[tokio::test]

@@ -1,14 +1,14 @@
 //! Calls that make storage nodes reduce the pieces of a plain array.
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::ShardClient;
 use cairn_client::shards::{EncryptedPiece, ReducedCells, ShardAddress};
 use cairn_compute::{Partial, Reduction};
 use cairn_erasure::CellSlice;
-use cairn_runtime::timer_now;
+use cairn_runtime::{Mutex, timer_now};
 use cairn_types::id::DiskId;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -94,7 +94,7 @@ impl PushDown {
                 partials.push(reply.partial);
                 skipped
             } else {
-                self.failed_disks().insert(address.disk);
+                self.failed_disks.lock().insert(address.disk);
                 pieces
             };
             if !unreduced.is_empty() {
@@ -120,7 +120,7 @@ impl PushDown {
     }
 
     fn is_usable(&self, disk: DiskId) -> bool {
-        self.run.shared.shards.is_readable(disk) && !self.failed_disks().contains(&disk)
+        self.run.shared.shards.is_readable(disk) && !self.failed_disks.lock().contains(&disk)
     }
 
     /// Makes all calls at once. Returns the replies that came in time, by shard; the other calls are cancelled.
@@ -194,11 +194,6 @@ impl PushDown {
             range: cell_range(&piece.slice),
             rest: piece.rest.iter().map(locate).collect(),
         })
-    }
-
-    fn failed_disks(&self) -> MutexGuard<'_, HashSet<DiskId>> {
-        let disks = self.failed_disks.lock();
-        disks.unwrap_or_else(PoisonError::into_inner)
     }
 }
 

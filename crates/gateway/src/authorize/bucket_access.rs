@@ -5,7 +5,7 @@ mod prefix;
 mod stored;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use cairn_engine::Engine;
 use cairn_identity::DEFAULT_ACCOUNT;
@@ -14,6 +14,7 @@ use cairn_policy::authorization::{
 };
 use cairn_policy::context::Context;
 use cairn_policy::{Action, CanonicalId};
+use cairn_runtime::Mutex;
 use cairn_s3::code::Code;
 use cairn_s3::input::{UploadInput, bypasses_governance};
 use cairn_s3::operations::Operation;
@@ -121,7 +122,7 @@ impl BucketAccess {
 
     /// Returns the bucket's entry in the cluster's directory of buckets.
     pub(crate) fn entry(&self) -> Arc<BucketEntry> {
-        Arc::clone(&self.lock().entry)
+        Arc::clone(&self.state.lock().entry)
     }
 
     /// Returns the values by which a request can name the expected owner of a bucket. The number of the
@@ -144,14 +145,14 @@ impl BucketAccess {
 
     /// Returns the bucket rules that this request currently uses for permission checks.
     pub(crate) fn rules(&self) -> Arc<BucketRules> {
-        Arc::clone(&self.lock().rules)
+        Arc::clone(&self.state.lock().rules)
     }
 
     /// Returns an engine with a settings guard, and the bucket's entry to pass to that engine's methods. The
     /// methods fail with `SettingsChanged` if the bucket's settings have changed since the rules in use were
     /// fetched. If the bucket has a change feed, the engine also names the request as the origin of its changes.
     pub(crate) fn guarded_engine(&self) -> (Engine, Arc<BucketEntry>) {
-        let state = self.lock();
+        let state = self.state.lock();
         let mut engine = self.engine.get().guarded(state.guard());
         if self.caller.may_change && state.rules.settings.has_change_feed() {
             engine = engine.with_origin(Arc::new(self.caller.origin()));
@@ -196,12 +197,12 @@ impl BucketAccess {
         F: Future<Output = Result<T, ApiError>>,
     {
         for _ in 0..=SETTINGS_RETRIES_MAX {
-            let guard = self.lock().guard();
+            let guard = self.state.lock().guard();
             let items = authorize_all().await?;
-            if self.lock().guard() == guard {
+            if self.state.lock().guard() == guard {
                 return Ok(items);
             }
-            self.lock().granted.clear();
+            self.state.lock().granted.clear();
             self.check_payer().await?;
         }
         let cause = "the bucket's settings keep changing";
@@ -227,7 +228,7 @@ impl BucketAccess {
         match decision {
             Decision::Allow(grant) => {
                 self.charge_once().await?;
-                self.lock().granted.push(check);
+                self.state.lock().granted.push(check);
                 Ok(grant)
             }
             Decision::Deny(reason) => Err(self.denied(&check, &reason)),
@@ -237,7 +238,7 @@ impl BucketAccess {
     /// Whether the request sets an ACL, or has a permission only through one under the rules now in use.
     pub(crate) fn needs_acl(&self) -> bool {
         let (granted, has_acls) = {
-            let state = self.lock();
+            let state = self.state.lock();
             (state.granted.clone(), state.rules.ownership.has_acls())
         };
         granted.iter().any(|check| {
@@ -251,7 +252,7 @@ impl BucketAccess {
     async fn charge_once(&self) -> Result<(), ApiError> {
         if !self.is_charged.load(Ordering::Relaxed) {
             let (bucket, quota) = {
-                let state = self.lock();
+                let state = self.state.lock();
                 (state.entry.bucket, state.rules.settings.quota)
             };
             self.authorizer.limits.charge_bucket(bucket, quota).await?;
@@ -389,7 +390,7 @@ impl BucketAccess {
             };
             rules.new_object_owner_and_acl(writer, &requested.acl)
         };
-        let is_fresh = self.lock().is_fresh;
+        let is_fresh = self.state.lock().is_fresh;
         let mut accepted = owner_and_acl();
         if accepted.is_err() && !is_fresh {
             self.refresh_and_reauthorize().await?;
@@ -428,7 +429,7 @@ impl BucketAccess {
     ///
     /// Source: AWS, "Using Requester Pays general purpose buckets".
     pub(crate) async fn check_payer(&self) -> Result<(), ApiError> {
-        if !self.has_payer() && !self.lock().is_fresh {
+        if !self.has_payer() && !self.state.lock().is_fresh {
             self.refresh_rules().await?;
         }
         if self.has_payer() {
@@ -468,7 +469,7 @@ impl BucketAccess {
     pub(crate) async fn refresh_rules(&self) -> Result<(), ApiError> {
         let name = self.entry().name.clone();
         let (entry, rules) = self.authorizer.fetch_rules(&name, &self.engine).await?;
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.entry = entry;
         state.rules = rules;
         state.is_fresh = true;
@@ -480,7 +481,7 @@ impl BucketAccess {
     /// # Errors
     /// Those of `refresh_rules`; `AccessDenied` if these rules no longer allow the request.
     pub(crate) async fn fresh_rules(&self) -> Result<Arc<BucketRules>, ApiError> {
-        if !self.lock().is_fresh {
+        if !self.state.lock().is_fresh {
             self.refresh_and_reauthorize().await?;
         }
         Ok(self.rules())
@@ -511,7 +512,7 @@ impl BucketAccess {
             return Err(Code::AccessDenied.into());
         }
         self.inherit_conditions().await?;
-        let granted = self.lock().granted.clone();
+        let granted = self.state.lock().granted.clone();
         for check in &granted {
             if let Decision::Deny(reason) = self.decide(check).0 {
                 tracing::debug!(action = %check.action, "request denied after a settings change");
@@ -539,7 +540,7 @@ impl BucketAccess {
         evaluate: impl FnOnce(&IamRequest<'_>, bool) -> T,
     ) -> T {
         let (entry, rules, is_fresh) = {
-            let state = self.lock();
+            let state = self.state.lock();
             let (entry, rules) = (Arc::clone(&state.entry), Arc::clone(&state.rules));
             (entry, rules, state.is_fresh)
         };
@@ -557,10 +558,6 @@ impl BucketAccess {
             &check.request(&requester, &entry.name, &rules, &conditions),
             is_fresh,
         )
-    }
-
-    fn lock(&self) -> MutexGuard<'_, AccessState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairn_runtime::millis;
+use cairn_runtime::{Mutex, millis};
 use tokio::sync::Notify;
 
 use super::{IdentityService, Signer};
@@ -40,7 +39,7 @@ pub(super) struct PendingUses {
 
 impl PendingUses {
     fn add(&self, holder_id: &str, uses: impl IntoIterator<Item = (String, LastUse)>) {
-        let mut pending = self.lock();
+        let mut pending = self.by_holder.lock();
         if pending.len() < PENDING_MAX {
             pending
                 .entry(holder_id.to_owned())
@@ -52,17 +51,11 @@ impl PendingUses {
     }
 
     fn take_batch(&self) -> Option<Vec<(String, LastUses)>> {
-        let mut pending = self.lock();
+        let mut pending = self.by_holder.lock();
         let batch: Vec<_> = std::iter::from_fn(|| pending.pop_first())
             .take(BATCH)
             .collect();
         (!batch.is_empty()).then_some(batch)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, LastUses>> {
-        self.by_holder
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,11 +1,11 @@
 //! Copies of the cluster keys that a process has used. The key material in them stays sealed.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use cairn_client::SealedKeys;
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Mutex, SharedClock};
 use cairn_types::encryption::ClusterKey;
 
 use crate::{DEFAULT_KEY, IDENTITY_KEY, KeyError, is_key_name};
@@ -96,6 +96,6 @@ impl KeyCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, CachedKey>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Mutex, SharedClock};
 
 use crate::KeyError;
 
@@ -51,10 +51,7 @@ impl<K: Eq + Hash, V: Clone> ReusedReplies<K, V> {
     }
 
     fn current(&self) -> MutexGuard<'_, Generation<K, V>> {
-        let mut generation = self
-            .generation
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut generation = self.generation.lock();
         let now = self.clock.monotonic();
         if now >= generation.started_at + REUSE_TIMEOUT || generation.replies.len() >= REPLIES_MAX {
             generation.started_at = now;

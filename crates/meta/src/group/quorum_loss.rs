@@ -9,8 +9,9 @@
 //! waits longer before the first pause.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use cairn_runtime::Mutex;
 
 /// Length of each sending phase and each pause, in election timeouts. A pause must be long enough for a
 /// follower to wait out the leader's lease, wait out its own election timeout, and collect votes.
@@ -28,7 +29,7 @@ pub(super) struct QuorumLoss {
 impl QuorumLoss {
     /// Records whether the leader is without a majority at the monotonic time `now`.
     pub(super) fn record(&self, is_lost: bool, now: Duration, election_max: Duration) {
-        let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.since.lock();
         *since = is_lost.then(|| since.unwrap_or(now));
         let lost_for = since.map_or(Duration::ZERO, |since| now.saturating_sub(since));
         let phase = lost_for.as_millis() / (election_max * PHASE_TIMEOUTS).as_millis();

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use cairn_runtime::Mutex;
 
 use super::sizes::LogSizes;
 use crate::consensus::{Entry, LogId, Vote};
@@ -68,20 +69,20 @@ impl Tail {
     }
 
     pub(crate) fn ends(&self) -> LogEnds {
-        self.state().ends
+        self.state.lock().ends
     }
 
     pub(crate) fn sizes(&self) -> LogSizes {
-        self.state().sizes.clone()
+        self.state.lock().sizes.clone()
     }
 
     pub(crate) fn vote(&self) -> Option<Vote> {
-        self.state().ends.vote
+        self.state.lock().ends.vote
     }
 
     /// Sets the vote. Call this only after the vote is durable.
     pub(crate) fn set_vote(&self, vote: Vote) {
-        self.state().ends.vote = Some(vote);
+        self.state.lock().ends.vote = Some(vote);
     }
 
     /// Calls `read` with the result of `slice`. Retries if the log was truncated in the meantime, because the
@@ -94,10 +95,10 @@ impl Tail {
         mut read: impl FnMut(Range<u64>, Vec<Entry>) -> T,
     ) -> T {
         loop {
-            let epoch = self.state().epoch;
+            let epoch = self.state.lock().epoch;
             let (range, recent) = self.slice(start, end);
             let result = read(range, recent);
-            if self.state().epoch == epoch {
+            if self.state.lock().epoch == epoch {
                 return result;
             }
         }
@@ -106,7 +107,7 @@ impl Tail {
     /// Clamps `start..end` to the bounds of the log. Returns the clamped range and those of its entries that
     /// are in memory, which are always its last ones.
     fn slice(&self, start: u64, end: u64) -> (Range<u64>, Vec<Entry>) {
-        let state = self.state();
+        let state = self.state.lock();
         let first = state.ends.purged.map_or(0, |purged| purged.index + 1);
         let start = start.max(first);
         let end = end.min(state.ends.log_len());
@@ -130,7 +131,7 @@ impl Tail {
     /// # Errors
     /// When the entries do not continue the log.
     pub(crate) fn append(&self, entries: Vec<Entry>) -> io::Result<u64> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         for entry in entries {
             let expected = state.ends.log_len();
             let index = entry.log_id.index;
@@ -155,7 +156,7 @@ impl Tail {
 
     /// Marks entries below `log_len` as durable, unless the log was truncated since `epoch`.
     pub(crate) fn set_durable(&self, log_len: u64, epoch: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if epoch == state.epoch {
             state.durable_len = state.durable_len.max(log_len);
             state.evict_durable();
@@ -164,7 +165,7 @@ impl Tail {
 
     /// Truncates the log to `log_len`, with `last` as the last entry. Returns whether anything was removed.
     pub(crate) fn truncate(&self, log_len: u64, last: Option<LogId>) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if log_len >= state.ends.log_len() {
             return false;
         }
@@ -185,7 +186,7 @@ impl Tail {
 
     /// Removes the entries up to `log_id`. Call this only after the purge is durable.
     pub(crate) fn purge(&self, log_id: LogId) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         while state
             .recent
             .front()
@@ -198,10 +199,6 @@ impl Tail {
         state.sizes.purge(log_id.index + 1);
         state.ends.last = state.ends.last.max(Some(log_id));
         state.durable_len = state.durable_len.max(log_id.index + 1);
-    }
-
-    fn state(&self) -> MutexGuard<'_, TailState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use cairn_rpc::proto::raft;
+use cairn_runtime::Mutex;
 use openraft::error::{NetworkError, RPCError};
 use tokio::sync::oneshot;
 
@@ -87,7 +88,7 @@ impl HeartbeatBatches {
     }
 
     fn waiting(&self) -> MutexGuard<'_, HashMap<PeerAddress, Vec<PendingHeartbeat>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 

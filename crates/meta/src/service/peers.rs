@@ -7,9 +7,7 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{
-    Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
-};
+use std::sync::{Arc, MutexGuard, OnceLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use cairn_rpc::channel::Channel;
@@ -17,6 +15,7 @@ use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::raft;
 use cairn_rpc::proto::raft::raft_client::RaftClient;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
+use cairn_runtime::{Mutex, RwLock};
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
@@ -259,19 +258,15 @@ fn unreachable(reason: &str) -> RpcError {
 
 impl SharedPeers {
     fn channels(&self) -> RwLockReadGuard<'_, Channels> {
-        self.channels.read().unwrap_or_else(PoisonError::into_inner)
+        self.channels.read()
     }
 
     fn channels_mut(&self) -> RwLockWriteGuard<'_, Channels> {
-        self.channels
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.channels.write()
     }
 
     fn transfers(&self) -> MutexGuard<'_, SnapshotTransfers> {
-        self.transfers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.transfers.lock()
     }
 
     /// Returns the channel to a node. Opens it if there is none yet, or if the existing one is broken.

@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_rpc::proto::meta::{TakeTokensRequest, TakeTokensResponse};
+use cairn_runtime::Mutex;
 use tonic::Status;
 
 /// Time in which an empty token bucket becomes full.
@@ -40,7 +40,7 @@ impl TokenBuckets {
             let nanos = (u128::from(tokens) * second).div_ceil(rate);
             Duration::from_nanos(u64::try_from(nanos).expect("at most 2^32 seconds"))
         };
-        let mut levels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut levels = self.0.lock();
         if now >= levels.pruned_at + REFILL_INTERVAL {
             levels.full_at.retain(|_, full_at| *full_at > now);
             levels.pruned_at = now;
@@ -83,7 +83,7 @@ mod tests {
             let taken = buckets.take(request, Duration::from_millis(at_ms)).unwrap();
             assert_eq!(taken, TakeTokensResponse { granted, wait_ms }, "{at_ms}");
         }
-        assert_eq!(buckets.0.lock().unwrap().full_at.len(), 1);
+        assert_eq!(buckets.0.lock().full_at.len(), 1);
         assert!(
             buckets
                 .take(TakeTokensRequest::default(), Duration::ZERO)

@@ -3,10 +3,9 @@
 //! A leader's lease lasts one election timeout, so the leader rejects requests while a majority of the voters
 //! takes longer than that to sync an entry.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Mutex, SharedClock};
 
 /// Shortest time between two warnings.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
@@ -49,11 +48,7 @@ impl Drop for AppendTimer<'_> {
         if elapsed < self.election_max {
             return;
         }
-        let mut warned_at = self
-            .appends
-            .warned_at
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut warned_at = self.appends.warned_at.lock();
         if warned_at.is_none_or(|at| ended.saturating_sub(at) >= WARNING_INTERVAL) {
             *warned_at = Some(ended);
             tracing::warn!(

@@ -1,9 +1,9 @@
 //! Free space of other metadata nodes. A node reports its free space in each response to a Raft message.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use cairn_runtime::Mutex;
 use tonic::metadata::MetadataMap;
 
 use super::Room;
@@ -22,14 +22,14 @@ impl PeerRooms {
     /// Records the report in a response of `node`. Older releases send none.
     pub(crate) fn observe(&self, node: u64, metadata: &MetadataMap, now: Duration) {
         if let Some(room) = Room::read(metadata) {
-            let mut reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut reports = self.0.lock();
             reports.insert(node, (room, now));
         }
     }
 
     /// Returns the free space of `node`, if it was reported recently.
     pub(super) fn get(&self, node: u64, now: Duration) -> Option<Room> {
-        let reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let reports = self.0.lock();
         let (room, reported_at) = reports.get(&node)?;
         (now.saturating_sub(*reported_at) <= REPORT_TIMEOUT).then_some(*room)
     }

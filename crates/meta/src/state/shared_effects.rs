@@ -7,11 +7,12 @@
 //! Nothing depends on the sharing: a replica that finds no effects executes the command itself.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_catalog::{Txn, Writes};
+use cairn_runtime::Mutex;
 
 use crate::consensus::LogId;
 
@@ -75,7 +76,7 @@ impl SharedEffects {
 
     /// Records the effects that a replica has computed, and drops the oldest ones.
     pub(super) fn publish(&self, effects: Effects) {
-        let kept = &mut *self.kept();
+        let kept = &mut *self.kept.lock();
         if let Some((first, is_confirmed)) = kept.by_index.get_mut(&effects.log_id.index) {
             *is_confirmed |= **first == effects;
             return;
@@ -98,12 +99,8 @@ impl SharedEffects {
     }
 
     fn confirmed(&self, index: u64) -> Option<Arc<Effects>> {
-        let kept = self.kept();
+        let kept = self.kept.lock();
         let (effects, is_confirmed) = kept.by_index.get(&index)?;
         is_confirmed.then(|| Arc::clone(effects))
-    }
-
-    fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

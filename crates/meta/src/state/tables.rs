@@ -1,11 +1,12 @@
 //! A group's tables in RocksDB, as the catalog reads and writes them.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use bytes::Bytes;
 use cairn_catalog::{Cursor, Store, StoreError, Writes};
 use cairn_runtime::metrics::Counter;
+use cairn_runtime::{Mutex, RwLock};
 use rocksdb::{
     BoundColumnFamily, DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode, WriteBatch,
 };
@@ -92,15 +93,12 @@ impl Tables {
     }
 
     pub(crate) fn applied(&self) -> Applied {
-        self.applied
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.applied.read().clone()
     }
 
     /// Returns the index of the last applied entry; 0 before the first.
     pub(crate) fn applied_index(&self) -> u64 {
-        let applied = self.applied.read().unwrap_or_else(PoisonError::into_inner);
+        let applied = self.applied.read();
         applied.log_id.map_or(0, |log_id| log_id.index)
     }
 
@@ -157,17 +155,11 @@ impl Tables {
 
     /// Stores the reason why a snapshot could not be read, until `take_snapshot_error` is called.
     pub(super) fn set_snapshot_error(&self, reason: String) {
-        *self
-            .snapshot_error
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some(reason);
+        *self.snapshot_error.lock() = Some(reason);
     }
 
     pub(crate) fn take_snapshot_error(&self) -> Option<String> {
-        self.snapshot_error
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()
+        self.snapshot_error.lock().take()
     }
 
     /// Creates empty tables for a new generation.
@@ -217,11 +209,11 @@ impl Tables {
     /// Blocks writes to the tables until the returned guard is dropped.
     #[cfg(test)]
     pub(crate) fn block_writes(&self) -> impl Sized + '_ {
-        self.applied.write().unwrap()
+        self.applied.write()
     }
 
     fn set_applied(&self, applied: Applied) {
-        *self.applied.write().unwrap_or_else(PoisonError::into_inner) = applied;
+        *self.applied.write() = applied;
     }
 
     /// Returns the column family currently in use. Retries because `activate` may drop a generation between

@@ -4,8 +4,7 @@
 //! In the Ceph dialect, the first request after the roll time closes the log, and buckets with the same target
 //! and prefix share the log object.
 
-use std::collections::HashMap;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -57,7 +56,7 @@ impl AccessLogs {
         if !self.dialect.closes_logs_by_requests() {
             return false;
         }
-        let (mut open, now) = (self.open_logs(), self.clock.monotonic());
+        let (mut open, now) = (self.open.lock(), self.clock.monotonic());
         let known = open.get(&log.consumer.bucket);
         let due = known
             .filter(|known| known.log.rules.modified == log.rules.modified)
@@ -169,7 +168,8 @@ impl AccessLogs {
             *bucket != first.work.consumer.id.bucket && can_share(&first.rules, &open.log.rules)
         };
         let others: Vec<_> = self
-            .open_logs()
+            .open
+            .lock()
             .extract_if(shares)
             .take(SHARERS_MAX)
             .collect();
@@ -237,10 +237,6 @@ impl AccessLogs {
             .feeds
             .save(work.group, &consumer.id, consumer.revision, progress)
             .await?)
-    }
-
-    fn open_logs(&self) -> MutexGuard<'_, HashMap<BucketId, OpenLog>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

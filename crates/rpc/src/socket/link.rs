@@ -1,10 +1,11 @@
 //! Route to one process, which moves to a new connection when the certificates of the old one are outdated.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use cairn_runtime::Mutex;
 use hyper_util::rt::TokioIo;
 use tonic::transport::{Channel, Endpoint, Uri};
 
@@ -63,7 +64,7 @@ impl Link {
 
     /// Returns the channel for a call that starts now.
     pub(crate) fn channel(&self) -> Channel {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let session = current.session.load();
         if let (Some(tls), Some(session)) = (&self.target.dialer.tls, &*session)
             && session.is_outdated(tls, &self.target.expected)

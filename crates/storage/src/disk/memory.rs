@@ -8,8 +8,9 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use cairn_runtime::Mutex;
 use rustix::fs::MemfdFlags;
 
 use super::posix::{punch_hole, read_at, write_parts};
@@ -49,18 +50,18 @@ impl MemoryDisk {
     }
 
     fn segment(&self, segment: u32) -> io::Result<Arc<MemorySegment>> {
-        let found = lock(&self.segments).get(&segment).cloned();
+        let found = self.segments.lock().get(&segment).cloned();
         found.ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }
 
 impl Disk for MemoryDisk {
     fn segments(&self) -> io::Result<Vec<u32>> {
-        Ok(lock(&self.segments).keys().copied().collect())
+        Ok(self.segments.lock().keys().copied().collect())
     }
 
     fn create_segment(&self, segment: u32) -> io::Result<Box<dyn SegmentFile>> {
-        let mut segments = lock(&self.segments);
+        let mut segments = self.segments.lock();
         if segments.contains_key(&segment) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
@@ -78,7 +79,7 @@ impl Disk for MemoryDisk {
     }
 
     fn remove_segment(&self, segment: u32) -> io::Result<()> {
-        let removed = lock(&self.segments).remove(&segment);
+        let removed = self.segments.lock().remove(&segment);
         removed
             .map(drop)
             .ok_or_else(|| io::ErrorKind::NotFound.into())
@@ -114,11 +115,13 @@ impl Disk for MemoryDisk {
     }
 
     fn read_file(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
-        Ok(lock(&self.small_files).get(name).cloned())
+        Ok(self.small_files.lock().get(name).cloned())
     }
 
     fn replace_file(&self, name: &str, content: &[u8]) -> io::Result<()> {
-        lock(&self.small_files).insert(name.to_owned(), content.to_vec());
+        self.small_files
+            .lock()
+            .insert(name.to_owned(), content.to_vec());
         Ok(())
     }
 
@@ -139,7 +142,7 @@ impl MemorySegment {
     /// Changes the file, and then updates the count of used memory, even if the change has failed.
     fn change(&self, change: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
         let changed = change(&self.file);
-        let mut counted = lock(&self.counted_bytes);
+        let mut counted = self.counted_bytes.lock();
         let allocated = self.file.metadata()?.blocks() * STAT_BLOCK_LEN;
         self.memory.record_segment_size(*counted, allocated);
         *counted = allocated;
@@ -167,13 +170,9 @@ impl SegmentFile for Arc<MemorySegment> {
 
 impl Drop for MemorySegment {
     fn drop(&mut self) {
-        let counted = *lock(&self.counted_bytes);
+        let counted = *self.counted_bytes.lock();
         self.memory.record_segment_size(counted, 0);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

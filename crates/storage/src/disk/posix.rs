@@ -17,9 +17,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
+use cairn_runtime::Mutex;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, StatVfsMountFlags};
 use rustix::io::Errno;
@@ -158,10 +159,7 @@ impl PosixDisk {
     }
 
     fn file(&self, segment: u32) -> io::Result<Arc<File>> {
-        let mut open = self
-            .open_files
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open_files.lock();
         open.uses += 1;
         let now = open.uses;
         if let Some((file, used)) = open.by_segment.get_mut(&segment) {
@@ -250,11 +248,7 @@ impl Disk for PosixDisk {
         fs::remove_file(self.path(segment))?;
         // Close the cached file only after the deletion. In the opposite order, a concurrent reader could
         // reopen the file in between and keep its space in use.
-        self.open_files
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .by_segment
-            .remove(&segment);
+        self.open_files.lock().by_segment.remove(&segment);
         sync_dir(&self.segments_dir)
     }
 
@@ -284,11 +278,7 @@ impl Disk for PosixDisk {
 
     fn evict(&self, segment: u32) {
         // An open file would also keep the content of a deleted segment readable.
-        self.open_files
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .by_segment
-            .remove(&segment);
+        self.open_files.lock().by_segment.remove(&segment);
         if let Ok(file) = File::open(self.path(segment)) {
             // The advice is optional for a file system.
             let _ = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed);
@@ -533,7 +523,7 @@ mod tests {
     fn segment_writer_has_its_own_file_descriptor() {
         let (_dir, disk) = disk();
         let file = disk.create_segment(1).unwrap();
-        let kept = || disk.open_files.lock().unwrap().by_segment.len();
+        let kept = || disk.open_files.lock().by_segment.len();
         file.write(0, &[b"ab"]).unwrap();
         file.sync().unwrap();
         assert_eq!(kept(), 0);
@@ -560,7 +550,7 @@ mod tests {
         for segment in 0..300 {
             assert_eq!(disk.read(segment, 0, 4).unwrap(), segment.to_le_bytes());
         }
-        assert!(disk.open_files.lock().unwrap().by_segment.len() <= OPEN_FILES_MAX);
+        assert!(disk.open_files.lock().by_segment.len() <= OPEN_FILES_MAX);
     }
 
     #[test]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, BufMut};
-use cairn_runtime::Metrics;
 use cairn_runtime::metrics::{Gauge, gauge_value};
+use cairn_runtime::{Metrics, Mutex};
 use cairn_types::id::{BlobId, DiskId};
 
 use super::Core;
@@ -125,7 +125,7 @@ impl DamagedCells {
     }
 
     fn cells(&self) -> MutexGuard<'_, BTreeSet<CellId>> {
-        self.cells.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cells.lock()
     }
 }
 
@@ -155,7 +155,7 @@ pub(super) fn forget_superseded(core: &Core) -> Vec<(BlobId, u8)> {
 /// Writes the list if it has changed. After a failure, the next call tries again. Blocks.
 pub(super) fn save(core: &Core) {
     let damaged = &core.damaged;
-    let _file = damaged.file.lock().unwrap_or_else(PoisonError::into_inner);
+    let _file = damaged.file.lock();
     if core.check_not_read_only().is_err() || !damaged.is_changed.swap(false, Ordering::SeqCst) {
         return;
     }

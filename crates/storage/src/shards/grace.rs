@@ -1,8 +1,8 @@
 //! Read grace: the time for which removed shards stay readable. It gives way when the disk needs the space.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
-use cairn_runtime::millis;
+use cairn_runtime::{Mutex, millis};
 
 use super::Core;
 
@@ -40,7 +40,7 @@ impl WriteSamples {
     }
 
     fn lock(&self) -> MutexGuard<'_, Samples> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cairn_runtime::Mutex;
 use cairn_types::cluster::DiskHealth;
 
 use super::{Core, OutOfService, Shards, WriteError, damage};
@@ -191,8 +192,7 @@ impl Core {
         tracing::warn!(disk = %self.label.disk, segment, offset, %error, "failed to read from a disk");
         let now = self.monotonic();
         let bad_areas = {
-            let areas = self.faults.bad_areas.lock();
-            let mut areas = areas.unwrap_or_else(PoisonError::into_inner);
+            let mut areas = self.faults.bad_areas.lock();
             areas.retain(|_, failed_at| now < failed_at.saturating_add(BAD_AREA_WINDOW_MS));
             areas.insert((segment, offset / AREA_LEN), now);
             areas.len()
@@ -248,8 +248,7 @@ impl Core {
         let rows = rows.map_err(|error| self.handle_index_error(&error))?;
         let files = self.disk.segments();
         let files = files.map_err(|error| self.handle_io_error("list segments", &error))?;
-        let missing = self.faults.missing_segments.lock();
-        let mut missing = missing.unwrap_or_else(PoisonError::into_inner);
+        let mut missing = self.faults.missing_segments.lock();
         let earlier = std::mem::take(&mut *missing);
         let mut vanished = BTreeSet::new();
         for (segment, row) in rows {

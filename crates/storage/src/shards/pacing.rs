@@ -4,9 +4,11 @@
 //! waits here: each operation returns a pause, which its rebuild takes before it continues. So a node that
 //! serves another node's rebuild replies at once, and a slow reply always means a slow disk.
 
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use cairn_runtime::Mutex;
 
 use super::Shards;
 
@@ -72,7 +74,7 @@ impl Shards {
 
 impl Pacing {
     fn lock(&self) -> MutexGuard<'_, RepairTime> {
-        self.repair.lock().unwrap_or_else(PoisonError::into_inner)
+        self.repair.lock()
     }
 }
 

@@ -5,10 +5,11 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use cairn_client::shards::{DiskLatency, Latency};
+use cairn_runtime::Mutex;
 use cairn_runtime::metrics::gauge_value;
 
 use super::{Core, Shards};
@@ -37,7 +38,7 @@ struct ProbeHistory {
 
 impl Probes {
     fn lock(&self) -> MutexGuard<'_, ProbeHistory> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,7 +2,8 @@
 //! repair, which reads everything once, does not evict what is read often.
 
 use std::collections::HashSet;
-use std::sync::{Mutex, PoisonError};
+
+use cairn_runtime::Mutex;
 
 use crate::index::rows::CellLocation;
 
@@ -22,7 +23,7 @@ impl RecentReads {
         if len < BYPASS_LEN_MIN {
             return false;
         }
-        let [current, previous] = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let [current, previous] = &mut *self.0.lock();
         if current.len() >= GENERATION_LEN {
             std::mem::swap(current, previous);
             current.clear();

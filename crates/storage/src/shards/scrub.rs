@@ -6,10 +6,11 @@
 mod schedule;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use cairn_client::shards::ScrubProgress;
+use cairn_runtime::Mutex;
 use cairn_types::id::BlobId;
 use cairn_types::time::Timestamp;
 
@@ -86,7 +87,7 @@ impl Scrub {
     }
 
     fn lock(&self) -> MutexGuard<'_, ScrubState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

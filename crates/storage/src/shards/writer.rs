@@ -4,12 +4,13 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::frame::HASH_LEN;
+use cairn_runtime::Mutex;
 use cairn_types::id::{BlobId, Epoch};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -210,11 +211,7 @@ impl SegmentWriter {
     /// Ends the writer after it has executed all queued commands. Blocks.
     pub(crate) fn close(&self) {
         self.send(Command::Close);
-        let thread = self
-            .thread
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let thread = self.thread.lock().take();
         if let Some(thread) = thread {
             // Ignore the result: a panic of the thread was already logged when it happened.
             let _ = thread.join();

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
+use std::sync::{Arc, Weak};
 
+use cairn_runtime::RwLock;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 use tokio::sync::oneshot;
@@ -57,17 +58,17 @@ impl DiskSlot {
 
     /// Returns the identity of the disk once its label is read.
     pub(crate) fn info(&self) -> Option<DiskInfo> {
-        self.read().info.clone()
+        self.content.read().info.clone()
     }
 
     /// Returns the id of the disk once its label is read.
     pub(crate) fn id(&self) -> Option<DiskId> {
-        self.read().info.as_ref().map(|info| info.id)
+        self.content.read().info.as_ref().map(|info| info.id)
     }
 
     /// Returns the disk if it is in service.
     pub(crate) fn shards(&self) -> Result<Arc<Shards>, OutOfService> {
-        match &self.read().state {
+        match &self.content.read().state {
             SlotState::Opening(step) => Err(OutOfService((*step).to_owned())),
             SlotState::Open(shards) => Ok(Arc::clone(shards)),
             SlotState::Closed(_, reason) => Err(OutOfService(reason.clone())),
@@ -77,7 +78,7 @@ impl DiskSlot {
 
     /// Returns the health of the disk with its reason, regardless of the other disks.
     pub(crate) fn health(&self) -> (DiskHealth, String) {
-        match &self.read().state {
+        match &self.content.read().state {
             SlotState::Opening(_) | SlotState::Vacant => (DiskHealth::In, String::new()),
             SlotState::Open(shards) => shards.health(),
             SlotState::Closed(health, reason) => (*health, reason.clone()),
@@ -85,28 +86,28 @@ impl DiskSlot {
     }
 
     pub(super) fn is_opening(&self) -> bool {
-        matches!(self.read().state, SlotState::Opening(_))
+        matches!(self.content.read().state, SlotState::Opening(_))
     }
 
     pub(super) fn is_vacant(&self) -> bool {
-        matches!(self.read().state, SlotState::Vacant)
+        matches!(self.content.read().state, SlotState::Vacant)
     }
 
     /// Returns whether a disk in this slot has files open.
     pub(super) fn has_open_files(&self) -> bool {
-        let content = self.read();
+        let content = self.content.read();
         matches!(content.state, SlotState::Open(_)) || content.released.strong_count() > 0
     }
 
     /// Records the identity of the disk that is opened next.
     pub(super) fn assign(&self, info: DiskInfo) {
-        self.write().info = Some(info);
+        self.content.write().info = Some(info);
     }
 
     /// Replaces the state of a disk that is still opening. If the disk was closed meanwhile, the state is
     /// kept and `next` is returned as the error.
     pub(super) fn advance(&self, next: SlotState) -> Result<(), SlotState> {
-        let mut content = self.write();
+        let mut content = self.content.write();
         if !matches!(content.state, SlotState::Opening(_)) {
             return Err(next);
         }
@@ -117,12 +118,12 @@ impl DiskSlot {
     /// Replaces the state. If a disk was open, starts to close it, and returns a receiver that reports when it
     /// is closed.
     pub(super) fn release(&self, next: SlotState) -> Option<oneshot::Receiver<()>> {
-        Self::replace(&mut self.write(), next)
+        Self::replace(&mut self.content.write(), next)
     }
 
     /// Closes a disk that has gone out of service, so that its file system can be unmounted.
     pub(super) fn release_if_failed(&self) {
-        let mut content = self.write();
+        let mut content = self.content.write();
         if let SlotState::Open(shards) = &content.state
             && shards.out_of_service().is_some()
         {
@@ -140,14 +141,6 @@ impl DiskSlot {
         };
         content.released = Arc::downgrade(&shards);
         start_closing(shards)
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, SlotContent> {
-        self.content.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, SlotContent> {
-        self.content.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

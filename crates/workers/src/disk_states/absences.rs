@@ -1,14 +1,12 @@
 //! Measures for how long disks have been gone.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
+use cairn_runtime::Mutex;
 use cairn_types::cluster::{DiskCondition, DiskHealth};
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
-
-use crate::coordinator::lock;
 
 /// Disks that the topology lists as gone.
 ///
@@ -38,7 +36,7 @@ impl Absences {
 
     /// Records the conditions of the current topology.
     pub(crate) fn record(&self, conditions: &[DiskCondition], now: Duration) {
-        let mut known = lock(&self.gone);
+        let mut known = self.gone.lock();
         let gone = conditions.iter();
         let gone = gone.filter(|condition| condition.health == DiskHealth::Gone);
         let gone = gone.map(|DiskCondition { disk, since, .. }| {
@@ -55,7 +53,7 @@ impl Absences {
 
     /// Returns the disks whose grace has not ended, each with the time that is left.
     pub(crate) fn remaining(&self, now: Duration) -> Vec<(DiskId, Duration)> {
-        let gone = lock(&self.gone);
+        let gone = self.gone.lock();
         let remaining = gone.iter().map(|(disk, absence)| {
             let elapsed = now.saturating_sub(absence.first_seen);
             (*disk, self.grace.saturating_sub(elapsed))
@@ -65,7 +63,8 @@ impl Absences {
 
     /// Returns whether a disk with this condition has been gone for the whole grace.
     pub(crate) fn has_expired(&self, condition: &DiskCondition, now: Duration) -> bool {
-        lock(&self.gone)
+        self.gone
+            .lock()
             .get(&condition.disk)
             .is_some_and(|absence| {
                 condition.health == DiskHealth::Gone

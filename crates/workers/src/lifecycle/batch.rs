@@ -11,7 +11,7 @@ use cairn_types::namespace::data::{KeyDecision, KeyHistory};
 
 use super::BATCH_LEN;
 use super::backlog::{Backlog, DueRange, Position};
-use super::group::{GroupWorker, StepError, lock};
+use super::group::{GroupWorker, StepError};
 use super::lanes::{BucketKey, Lane};
 
 /// Work that remains after the first page of a range.
@@ -72,7 +72,7 @@ pub(super) async fn process_page(
     }
     if let Some(error) = failure {
         worker.forget_rules();
-        lock(&worker.failed).push(page.range);
+        worker.failed.lock().push(page.range);
         worker.recover(error).await;
     }
     outcome

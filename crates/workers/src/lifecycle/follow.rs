@@ -12,7 +12,7 @@ use cairn_types::namespace::data::GroupStatus;
 use cairn_types::time::Timestamp;
 
 use super::backlog::{Backlog, DueRange};
-use super::group::{GroupWorker, StepError, lock};
+use super::group::{GroupWorker, StepError};
 use super::{BATCH_LEN, batch};
 
 pub(super) const DELAY_GAUGE: &str = "cairn_lifecycle_delay_seconds";
@@ -103,7 +103,7 @@ impl<'a> Follower<'a> {
     /// Polls once, then works until the next poll is due or nothing is left.
     async fn poll_and_work(&mut self) -> Result<(), StepError> {
         self.poll().await?;
-        self.backlog.append(&mut lock(&self.worker.failed));
+        self.backlog.append(&mut self.worker.failed.lock());
         let clock = self.worker.process.meta.clock();
         let end = clock.monotonic() + BUSY_POLL_INTERVAL;
         while self.has_work() && clock.monotonic() < end {

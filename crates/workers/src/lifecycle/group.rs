@@ -1,13 +1,13 @@
 //! Access to one data group: its time, the rules of its buckets, and decisions.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_client::topology::Layout;
 use cairn_client::{Feeds, MutateError, QueryError, Schedule};
 use cairn_lifecycle::{Conditions, Configuration, Destination, Evaluation};
-use cairn_runtime::millis;
+use cairn_runtime::{Mutex, millis};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{KeyAction, KeyDecision};
@@ -100,7 +100,7 @@ impl<'a> GroupWorker<'a> {
 
     /// Returns the cached rules of a bucket, or reads them.
     pub(super) async fn rules(&self, bucket: BucketId) -> Result<Arc<BucketRules>, QueryError> {
-        if let Some(rules) = lock(&self.rules).get(&bucket) {
+        if let Some(rules) = self.rules.lock().get(&bucket) {
             return Ok(Arc::clone(rules));
         }
         let settings = self.schedule.settings(self.group, bucket).await?;
@@ -120,7 +120,7 @@ impl<'a> GroupWorker<'a> {
             is_replicated: settings.documents.contains_key(&DocumentKind::Replication),
             configuration: configuration.ok().flatten().unwrap_or_default(),
         });
-        let mut cache = lock(&self.rules);
+        let mut cache = self.rules.lock();
         if cache.len() >= CACHED_BUCKETS_MAX {
             cache.clear();
         }
@@ -153,7 +153,7 @@ impl<'a> GroupWorker<'a> {
 
     /// Removes all rules from the cache.
     pub(super) fn forget_rules(&self) {
-        lock(&self.rules).clear();
+        self.rules.lock().clear();
     }
 
     /// Starts the evaluation of a key. `layout` must be refreshed after the key's history was read: a new
@@ -244,10 +244,6 @@ impl StepError {
             _ => None,
         }
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 const fn action_label(action: &KeyAction) -> &'static str {

@@ -5,11 +5,10 @@
 //! schedule that contains it.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_lifecycle::{Transfer, TransferKind};
-use cairn_runtime::Backoff;
+use cairn_runtime::{Backoff, Mutex};
 use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
 use cairn_types::storage_class::StorageClass;
@@ -17,7 +16,7 @@ use futures::{StreamExt, stream};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use super::backlog::{Backlog, DueRange};
-use super::group::{GroupWorker, lock};
+use super::group::GroupWorker;
 use super::{batch, job};
 
 /// Maximum number of jobs per lane in a group, and of transfers per lane in the process.
@@ -85,12 +84,12 @@ pub(super) async fn run(worker: &GroupWorker<'_>, lane: Lane) {
 /// Returns the keys of a lane in its next page. If there is no page, waits for one and returns no keys.
 async fn next_jobs(worker: &GroupWorker<'_>, lane: Lane) -> Vec<BucketKey> {
     let queue = worker.lanes.queue(lane);
-    let Some(range) = lock(&queue.backlog).pop() else {
+    let Some(range) = queue.backlog.lock().pop() else {
         queue.added.notified().await;
         return Vec::new();
     };
     let mut outcome = batch::process_page(worker, range, Some(lane)).await;
-    lock(&queue.backlog).append(&mut outcome.rest);
+    queue.backlog.lock().append(&mut outcome.rest);
     outcome.jobs
 }
 
@@ -124,37 +123,37 @@ impl Lanes {
     /// Adds a range that contains keys of a lane.
     pub(super) fn add(&self, lane: Lane, range: DueRange) {
         let queue = self.queue(lane);
-        lock(&queue.backlog).push(range);
+        queue.backlog.lock().push(range);
         queue.added.notify_one();
     }
 
     /// Adds a range that contains keys with a job, so that they can expire even if the job stalls.
     pub(super) fn add_started(&self, range: DueRange) {
-        lock(&self.started).push(range);
+        self.started.lock().push(range);
     }
 
     /// Empties the lanes, and returns one range with all keys that may be unfinished.
     pub(super) fn take_unfinished(&self) -> Option<DueRange> {
-        let mut all = std::mem::take(&mut *lock(&self.started));
+        let mut all = std::mem::take(&mut *self.started.lock());
         for queue in self.queues.values() {
-            all.append(&mut lock(&queue.backlog));
+            all.append(&mut queue.backlog.lock());
         }
         all.into_span()
     }
 
     /// Claims a key; `None` if it has a running job.
     pub(super) fn claim(&self, key: BucketKey) -> Option<Claim<'_>> {
-        let is_new = lock(&self.claimed).insert(key.clone());
+        let is_new = self.claimed.lock().insert(key.clone());
         is_new.then(|| Claim { lanes: self, key })
     }
 
     pub(super) fn is_claimed(&self, key: &BucketKey) -> bool {
-        lock(&self.claimed).contains(key)
+        self.claimed.lock().contains(key)
     }
 
     /// Records a failed transfer of a key, and returns the time until its next attempt.
     pub(super) fn record_failure(&self, key: &BucketKey) -> Duration {
-        let mut failures = lock(&self.failures);
+        let mut failures = self.failures.lock();
         if failures.len() >= FAILING_KEYS_MAX {
             failures.clear();
         }
@@ -165,7 +164,7 @@ impl Lanes {
     }
 
     pub(super) fn forget_failures(&self, key: &BucketKey) {
-        lock(&self.failures).remove(key);
+        self.failures.lock().remove(key);
     }
 
     fn queue(&self, lane: Lane) -> &LaneQueue {
@@ -175,7 +174,7 @@ impl Lanes {
 
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
-        lock(&self.lanes.claimed).remove(&self.key);
+        self.lanes.claimed.lock().remove(&self.key);
     }
 }
 
@@ -190,7 +189,7 @@ impl TransferSlots {
     /// Waits for a free slot, and after failures also for the backoff. Cancel safe.
     pub(super) async fn acquire(&self) -> SemaphorePermit<'_> {
         let permit = self.permits.acquire().await.expect("never closed");
-        let pause = lock(&self.backoff).last_delay();
+        let pause = self.backoff.lock().last_delay();
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
@@ -198,11 +197,11 @@ impl TransferSlots {
     }
 
     pub(super) fn record_success(&self) {
-        lock(&self.backoff).reset();
+        self.backoff.lock().reset();
     }
 
     pub(super) fn record_failure(&self) {
-        lock(&self.backoff).next_delay();
+        self.backoff.lock().next_delay();
     }
 }
 

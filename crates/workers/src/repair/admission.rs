@@ -1,13 +1,13 @@
 //! Limits the rebuilds that run on each disk, and admits the most urgent ones first.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use cairn_runtime::Mutex;
 use cairn_types::id::{BlobId, DiskId};
 use tokio::sync::{Notify, oneshot};
 
 use super::Urgency;
-use crate::coordinator::lock;
 
 /// Number of small shards that are rebuilt on one disk at the same time. They share their syncs.
 const SLOTS_PER_DISK: u64 = 32;
@@ -52,11 +52,11 @@ pub(super) struct ShardClaim<'a> {
 impl Admission {
     /// Waits until a shard of `len_bytes` may be written to a disk. Cancel safe.
     pub(super) async fn admit(&self, disk: DiskId, urgency: Urgency, len_bytes: u64) -> Slots {
-        let disk = Arc::clone(lock(&self.disks).entry(disk).or_default());
+        let disk = Arc::clone(self.disks.lock().entry(disk).or_default());
         let count = (1 + len_bytes / BYTES_PER_SLOT).min(SLOTS_PER_SHARD_MAX);
         let (sender, admitted) = oneshot::channel();
         {
-            let mut slots = lock(&disk);
+            let mut slots = disk.lock();
             slots.arrivals += 1;
             let place = (urgency, slots.arrivals);
             slots.waiting.insert(place, (count, sender));
@@ -72,7 +72,7 @@ impl Admission {
         let shard = (blob, shard);
         loop {
             let has_ended = self.has_ended.notified();
-            if lock(&self.running).insert(shard) {
+            if self.running.lock().insert(shard) {
                 let admission = self;
                 return ShardClaim { admission, shard };
             }
@@ -84,7 +84,7 @@ impl Admission {
 impl Drop for Slots {
     fn drop(&mut self) {
         if self.count > 0 {
-            lock(&self.disk).used -= self.count;
+            self.disk.lock().used -= self.count;
             admit_waiting(&self.disk);
         }
     }
@@ -92,13 +92,13 @@ impl Drop for Slots {
 
 impl Drop for ShardClaim<'_> {
     fn drop(&mut self) {
-        lock(&self.admission.running).remove(&self.shard);
+        self.admission.running.lock().remove(&self.shard);
         self.admission.has_ended.notify_waiters();
     }
 }
 
 fn admit_waiting(disk: &Arc<Mutex<DiskSlots>>) {
-    let mut guard = lock(disk);
+    let mut guard = disk.lock();
     let DiskSlots { used, waiting, .. } = &mut *guard;
     while let Some(first) = waiting.first_entry()
         && *used + first.get().0 <= SLOTS_PER_DISK

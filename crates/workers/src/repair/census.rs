@@ -1,20 +1,21 @@
 //! Periodic comparison of all metadata with all disks. It publishes the census that status and metrics show,
 //! and finds the placement groups that need work.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, Tally};
 use cairn_client::{Buckets, QueryError};
+use cairn_runtime::Mutex;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::PlacementGroupId;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::Backlog;
 use super::restore::is_restorable;
-use crate::coordinator::{Term, lock};
+use crate::coordinator::Term;
 use crate::moves::stale;
 
 /// Interval at which the need for a census is checked.
@@ -49,7 +50,7 @@ enum Occasion {
 impl CensusState {
     /// Returns the last census. It may be that of an earlier coordinator.
     pub(crate) fn last(&self) -> Option<Arc<Census>> {
-        lock(&self.last).clone()
+        self.last.lock().clone()
     }
 
     /// Makes the next census start soon.
@@ -85,7 +86,7 @@ impl Occasion {
 pub(super) async fn run(term: &Term<'_>) {
     // The sizes in the last census let moves begin before the first census of this coordinator has ended.
     if let Ok(Some(record)) = term.records.get(CENSUS_RECORD).await {
-        *lock(&term.census.last) = Census::from_record(&record).map(Arc::new);
+        *term.census.last.lock() = Census::from_record(&record).map(Arc::new);
     }
     let mut changes = term.disks.changes();
     let mut written_at = None;
@@ -145,7 +146,7 @@ async fn publish(
     written_at: Option<Duration>,
 ) -> Option<Duration> {
     let census = Arc::new(census);
-    let last = lock(&term.census.last).replace(Arc::clone(&census));
+    let last = term.census.last.lock().replace(Arc::clone(&census));
     let is_recent = written_at.is_some_and(|at| term.since(at) < REWRITE_INTERVAL);
     if is_recent && last.is_some_and(|last| last.has_same_counts(&census)) {
         return written_at;
@@ -166,7 +167,7 @@ async fn count(term: &Term<'_>) -> Result<Census, QueryError> {
     }
     let scans = stream::iter(scans).buffer_unordered(CONCURRENCY);
     scans.try_collect::<()>().await?;
-    let tally = tally.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let tally = tally.into_inner();
     tally.finish(&Buckets::new(term.meta.clone())).await
 }
 
@@ -180,7 +181,7 @@ async fn count_group(
     let mut scan = scan.following(term.topology.clone());
     let mut backlog = Backlog::default();
     while let Some(page) = scan.next().await? {
-        lock(tally).add(&page);
+        tally.lock().add(&page);
         for blob in &page.blobs {
             for shard in &blob.shards {
                 if is_restorable(term, blob, shard) {

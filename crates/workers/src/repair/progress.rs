@@ -1,14 +1,13 @@
 //! Publishes the progress of repair and moves in a work record.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_census::RepairReport;
 use cairn_census::reports::{Obstacle, REPAIR_RECORD};
-use cairn_runtime::millis;
+use cairn_runtime::{Mutex, millis};
 
-use crate::coordinator::{Term, lock};
+use crate::coordinator::Term;
 
 /// Interval of reports. A report is written only if it differs from the last one.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,13 +33,13 @@ struct RateWindow(VecDeque<(u64, Duration)>);
 
 impl Progress {
     pub(super) fn record_shard(&self, len_bytes: u64) {
-        let (shards, bytes) = &mut *lock(&self.written);
+        let (shards, bytes) = &mut *self.written.lock();
         *shards += 1;
         *bytes += len_bytes;
     }
 
     pub(crate) fn set_obstacles(&self, obstacles: Vec<Obstacle>) {
-        *lock(&self.obstacles) = obstacles;
+        *self.obstacles.lock() = obstacles;
     }
 }
 
@@ -90,7 +89,7 @@ pub(super) async fn run(term: &Term<'_>) {
 }
 
 fn update(term: &Term<'_>, report: &mut RepairReport, window: &mut RateWindow, elapsed: Duration) {
-    let (shards, bytes) = std::mem::take(&mut *lock(&term.progress.written));
+    let (shards, bytes) = std::mem::take(&mut *term.progress.written.lock());
     let backlog = term.queue.backlog();
     let open_moves = term.topology.current().topology().maintenance.moves.len() as u64;
     let was_busy = report.pending_shards > 0 || report.open_moves > 0;
@@ -109,7 +108,7 @@ fn update(term: &Term<'_>, report: &mut RepairReport, window: &mut RateWindow, e
     (report.pending_shards, report.pending_bytes) = (backlog.shards, backlog.bytes);
     report.open_moves = open_moves;
     let mut obstacles = term.queue.obstacles();
-    obstacles.extend(lock(&term.progress.obstacles).iter().cloned());
+    obstacles.extend(term.progress.obstacles.lock().iter().cloned());
     report.stuck = summarize(obstacles);
     report.grace_ends_ms = grace_ends(term, &report.grace_ends_ms);
 }

@@ -1,12 +1,12 @@
 //! Placement groups that need work, and the order in which they get a pass.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
-use cairn_runtime::Backoff;
+use cairn_runtime::{Backoff, Mutex};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use futures::StreamExt;
@@ -14,7 +14,7 @@ use futures::stream::FuturesUnordered;
 
 use super::pass::{self, Assignment, PassResult, Sequel};
 use super::{Backlog, Urgency};
-use crate::coordinator::{Term, lock};
+use crate::coordinator::Term;
 
 /// Interval at which the queue is checked for passes that are due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -53,7 +53,7 @@ struct GroupWork {
 impl Queue {
     /// Records the restorable shards that the census has found in a group.
     pub(super) fn record_backlog(&self, group: PlacementGroupId, backlog: Backlog, now: Duration) {
-        let mut groups = lock(&self.0);
+        let mut groups = self.0.lock();
         if backlog.shards > 0 || groups.contains_key(&group) {
             let work = groups.entry(group).or_default();
             work.backlog = backlog;
@@ -65,7 +65,7 @@ impl Queue {
 
     /// Records that a disk has shards of a group, although it is neither member nor source.
     pub(crate) fn record_stale_copy(&self, group: PlacementGroupId, disk: DiskId, now: Duration) {
-        let mut groups = lock(&self.0);
+        let mut groups = self.0.lock();
         let work = groups.entry(group).or_default();
         if !work.stale_copies.contains(&disk) {
             work.stale_copies.push(disk);
@@ -75,27 +75,27 @@ impl Queue {
 
     /// Records that a stale copy needs no more work.
     pub(crate) fn forget_stale_copy(&self, group: PlacementGroupId, disk: DiskId) {
-        if let Some(work) = lock(&self.0).get_mut(&group) {
+        if let Some(work) = self.0.lock().get_mut(&group) {
             work.stale_copies.retain(|other| *other != disk);
         }
     }
 
     /// Records that a shard of the group was written.
     pub(super) fn record_shard(&self, group: PlacementGroupId, len_bytes: u64) {
-        if let Some(GroupWork { backlog, .. }) = lock(&self.0).get_mut(&group) {
+        if let Some(GroupWork { backlog, .. }) = self.0.lock().get_mut(&group) {
             backlog.shards = backlog.shards.saturating_sub(1);
             backlog.bytes = backlog.bytes.saturating_sub(len_bytes);
         }
     }
 
     pub(crate) fn has_work(&self, group: PlacementGroupId) -> bool {
-        lock(&self.0).contains_key(&group)
+        self.0.lock().contains_key(&group)
     }
 
     /// Returns the backlog of all groups together.
     pub(super) fn backlog(&self) -> Backlog {
         let mut sum = Backlog::default();
-        let groups = lock(&self.0);
+        let groups = self.0.lock();
         for work in groups.values().filter(|work| work.backlog.shards > 0) {
             sum.merge(work.backlog);
         }
@@ -109,7 +109,7 @@ impl Queue {
 
     /// Returns the obstacle of each group that has one.
     pub(super) fn obstacles(&self) -> Vec<Obstacle> {
-        let groups = lock(&self.0);
+        let groups = self.0.lock();
         let obstacles = groups.values().filter_map(|work| work.obstacle.clone());
         obstacles.collect()
     }
@@ -117,7 +117,7 @@ impl Queue {
     /// Adds the groups with open moves, and makes groups that have changed due. If `have_disks_changed`, all
     /// groups become due.
     fn follow(&self, layout: &Layout, have_disks_changed: bool, now: Duration) {
-        let mut groups = lock(&self.0);
+        let mut groups = self.0.lock();
         for open in &layout.topology().maintenance.moves {
             groups.entry(open.group).or_default();
         }
@@ -139,7 +139,7 @@ impl Queue {
 
     /// Marks the passes that may start now as running, and returns them.
     fn start_due(&self, term: &Term<'_>, layout: &Layout) -> Vec<Assignment> {
-        let (mut groups, now) = (lock(&self.0), term.now());
+        let (mut groups, now) = (self.0.lock(), term.now());
         let mut running: Vec<Urgency> = groups.values().filter_map(|work| work.running).collect();
         let mut due = Vec::new();
         for (id, work) in groups.iter_mut() {
@@ -175,7 +175,7 @@ impl Queue {
     }
 
     fn finish(&self, group: PlacementGroupId, result: PassResult, now: Duration) {
-        let mut groups = lock(&self.0);
+        let mut groups = self.0.lock();
         let work = groups.entry(group).or_default();
         work.running = None;
         work.backlog = result.backlog.unwrap_or(work.backlog);

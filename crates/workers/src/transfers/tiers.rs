@@ -2,18 +2,16 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_engine::stored_bodies;
 use cairn_remote::{Bucket, Volumes};
-use cairn_runtime::{Backoff, Metrics};
+use cairn_runtime::{Backoff, Metrics, Mutex};
 use cairn_types::archive::RemoteCopy;
 use cairn_types::object::ObjectVersion;
 use sha2::{Digest, Sha256};
-
-use crate::coordinator::lock;
 
 pub(super) struct Tiers {
     buckets: BTreeMap<String, Bucket>,
@@ -78,24 +76,25 @@ impl Tiers {
     }
 
     pub(super) fn activate(self: &Arc<Self>, id: u128) -> ActiveCopy {
-        lock(&self.active).insert(id);
+        self.active.lock().insert(id);
         let tiers = Arc::clone(self);
         ActiveCopy { tiers, id }
     }
 
     pub(super) fn is_active(&self, id: u128) -> bool {
-        lock(&self.active).contains(&id)
+        self.active.lock().contains(&id)
     }
 
     pub(super) fn is_paused(&self, tier: &str, now: Duration) -> bool {
-        lock(&self.pauses)
+        self.pauses
+            .lock()
             .get(tier)
             .is_some_and(|pause| now < pause.until)
     }
 
     /// Pauses new uploads to a tier. Failures during the pause do not extend it.
     pub(super) fn pause(&self, tier: &str, now: Duration) {
-        let mut pauses = lock(&self.pauses);
+        let mut pauses = self.pauses.lock();
         let pause = pauses.entry(tier.to_owned()).or_default();
         if now >= pause.until {
             pause.until = now + pause.backoff.next_delay();
@@ -103,7 +102,7 @@ impl Tiers {
     }
 
     pub(super) fn resume(&self, tier: &str) {
-        lock(&self.pauses).remove(tier);
+        self.pauses.lock().remove(tier);
     }
 
     pub(super) fn count_bytes(&self, tier: &str, operation: Operation, len: u64) {
@@ -126,7 +125,7 @@ impl Tiers {
 
 impl Drop for ActiveCopy {
     fn drop(&mut self) {
-        lock(&self.tiers.active).remove(&self.id);
+        self.tiers.active.lock().remove(&self.id);
     }
 }
 

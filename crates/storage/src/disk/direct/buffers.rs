@@ -4,8 +4,9 @@
 //! the same write took 1.7 times as long on a virtual disk.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use cairn_runtime::Mutex;
 use memmap2::{Advice, MmapMut};
 
 const HUGE_PAGE_LEN: usize = 2 * 1024 * 1024;
@@ -34,18 +35,14 @@ impl Buffers {
         if !(LONG_LEN_MIN..=HUGE_PAGE_LEN).contains(&len) {
             return work(&mut MmapMut::map_anon(len)?);
         }
-        let idle = self.idle().pop();
+        let idle = self.0.lock().pop();
         let mut page = idle.map_or_else(HugePage::new, Ok)?;
         let result = work(page.bytes().split_at_mut(len).0);
-        let mut idle = self.idle();
+        let mut idle = self.0.lock();
         if idle.len() < IDLE_PAGES_MAX {
             idle.push(page);
         }
         result
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<HugePage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
