@@ -31,7 +31,9 @@ impl From<IdentityError> for QueryError {
             // SDKs retry this code, unlike `ConcurrentModification`.
             IdentityError::Contended => ErrorCode::Throttling,
             IdentityError::Metadata(MutateError::Refused(refusal)) => code_of_refusal(refusal),
-            IdentityError::Key(_) => ErrorCode::ServiceUnavailable,
+            IdentityError::Key(_) | IdentityError::SealingKeyMissing => {
+                ErrorCode::ServiceUnavailable
+            }
             IdentityError::Metadata(MutateError::Unknown { .. }) => {
                 let message =
                     "The request may or may not have taken effect. Check before you repeat it.";

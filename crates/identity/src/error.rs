@@ -51,6 +51,10 @@ pub enum IdentityError {
     /// The record with this id, or one of its policies, is missing or cannot be decoded.
     #[error("the identity record {0} is missing or unreadable")]
     Unreadable(String),
+    /// A transaction needs a sealing key that is not loaded. `IdentityService::change` never returns this error:
+    /// it loads the key and prepares the change again.
+    #[error("the key that seals secrets is not loaded")]
+    SealingKeyMissing,
     /// A secret or a token cannot be sealed or opened.
     #[error(transparent)]
     Key(KeyError),

@@ -34,8 +34,9 @@ pub struct Transaction<'a> {
     accounts: Vec<AccountMutation>,
     /// Whether the change depends on a head record or on the stored accounts.
     pub(crate) is_serial: bool,
-    /// Kind of user whose secret could not be sealed. The change must be prepared again with that sealing key.
-    pub(crate) unsealed: Option<UserKind>,
+    /// Kind of user for which `SealingKeyMissing` was returned. The error itself cannot carry the kind to
+    /// `IdentityService::change`, because callers convert it to their own type.
+    pub(crate) missing_key: Option<UserKind>,
 }
 
 impl<'a> Transaction<'a> {
@@ -54,7 +55,7 @@ impl<'a> Transaction<'a> {
             writes: BTreeMap::new(),
             accounts: Vec::new(),
             is_serial: false,
-            unsealed: None,
+            missing_key: None,
         }
     }
 
@@ -133,24 +134,23 @@ impl<'a> Transaction<'a> {
     /// Adds an active access key to a user, and stores the user.
     ///
     /// # Errors
-    /// `KeyTaken`, and those of `put`.
+    /// `KeyTaken`, `SealingKeyMissing`, and those of `put`.
     pub fn add_key(&mut self, mut user: User, pair: &KeyPair) -> Result<AccessKey, IdentityError> {
         let id = pair.id.to_string();
         if id == self.config.root_key || self.directory.key(&id).is_some() {
             return Err(IdentityError::KeyTaken(id));
         }
-        let mut key = AccessKey {
+        let owner = self.directory.record_key(&user)?.owner;
+        let Some(sealed) = self.sealing_keys.seal(&user, &owner, pair) else {
+            self.missing_key = Some(user.kind());
+            return Err(IdentityError::SealingKeyMissing);
+        };
+        let key = AccessKey {
             id,
             created_ms: self.now.as_millis(),
             is_active: true,
-            sealed: Vec::new(),
+            sealed,
         };
-        let owner = self.directory.record_key(&user)?.owner;
-        let Some(sealed) = self.sealing_keys.seal(&user, &owner, pair) else {
-            self.unsealed = Some(user.kind());
-            return Ok(key);
-        };
-        key.sealed = sealed;
         if user.kind() == UserKind::Iam {
             // Access key ids are unique across accounts.
             self.rewrite_head(DEFAULT_ACCOUNT)?;

@@ -50,17 +50,17 @@ impl IdentityService {
             let directory = self.latest().await?;
             let mut transaction =
                 Transaction::new(&directory, self.config(), &sealing_keys, self.now());
-            let result = prepare(&mut transaction)?;
-            let (unsealed, is_serial) = (transaction.unsealed, transaction.is_serial);
-            let prepared = transaction.finish();
-            if let Some(kind) = unsealed {
+            let result = prepare(&mut transaction);
+            if let Some(kind) = transaction.missing_key {
+                drop(result);
                 sealing_keys
                     .fetch(self.cluster_keys(), kind)
                     .await
                     .map_err(IdentityError::from)?;
                 continue;
             }
-            let Some(prepared) = prepared else {
+            let (result, is_serial) = (result?, transaction.is_serial);
+            let Some(prepared) = transaction.finish() else {
                 return Ok(result);
             };
             if is_serial && place.is_none() {
