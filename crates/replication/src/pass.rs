@@ -1,4 +1,12 @@
-//! One step of a consumer: a batch of the feed, then a page of the walk.
+//! Replication of one data group to one destination, in steps that each save their progress.
+//!
+//! The feed's consumer runs the steps. A [`Pass`] holds the state of one step, which has two phases:
+//!
+//! 1. It copies the changes in the next batch of the change feed.
+//! 2. If a *walk* is running, it copies the next page of it. A walk lists all versions of the bucket, to find
+//!    those that the feed does not have.
+//!
+//! Both phases reach the source bucket and the destination through a [`Link`].
 
 mod changes;
 mod foreign;
@@ -24,19 +32,21 @@ use crate::rules::RuleSet;
 use crate::state::{SavedState, Walk};
 use crate::{PARALLEL_KEYS, Replication};
 
-/// Time after which the feed and the walk each start no further transfer, so that progress is saved.
-const SLICE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time after which a phase of a step starts no further transfer, so that the step ends and saves its progress.
+const PHASE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Time after which doubtful errors count as a refusal, if the destination has responded all along.
+/// Time for which a version is retried after errors that may come from an outage or from the version itself
+/// (`CopyError::Doubtful`). After that, the version is marked as failed. An outage of the destination restarts
+/// the time.
 const DOUBT_TIMEOUT: Duration = Duration::from_mins(30);
 
-/// Maximum number of versions whose doubtful errors are timed.
+/// Maximum number of versions for which the time of the first `CopyError::Doubtful` is saved.
 const DOUBTS_MAX: usize = 100;
 
 /// Number of copies whose states are stored by one command.
 const RECORD_BATCH_LEN: usize = 250;
 
-/// Work of one step.
+/// State of one step.
 struct Pass {
     link: Link,
     group: GroupId,
@@ -102,7 +112,7 @@ impl Replication {
             link: Link::open(&self.services, &work.consumer, &work.periods).await?,
             group: work.group,
             walk: state.walk.clone(),
-            deadline: timer_now() + SLICE_TIMEOUT,
+            deadline: timer_now() + PHASE_TIMEOUT,
             results: Mutex::new(PassResults {
                 state: state.clone(),
                 ..PassResults::default()
@@ -127,7 +137,7 @@ impl Pass {
         self.store_copies().await?;
         step.cursor = cursor;
         if let Some(walk) = &self.walk {
-            self.deadline = timer_now() + SLICE_TIMEOUT;
+            self.deadline = timer_now() + PHASE_TIMEOUT;
             let rest = self.walk_page(walk).await?;
             self.store_copies().await?;
             self.results().state.walk = rest;
@@ -140,7 +150,7 @@ impl Pass {
     }
 
     /// Returns `Unfinished` if no further transfer should start in this step.
-    fn check_slice(&self) -> Result<(), CopyError> {
+    fn check_may_start(&self) -> Result<(), CopyError> {
         if timer_now() >= self.deadline || self.results().errors.len() >= PARALLEL_KEYS {
             return Err(CopyError::Unfinished);
         }
@@ -157,8 +167,8 @@ impl Pass {
         }
     }
 
-    /// Decides about the result of sending a change. Returns the reason if the change is given up, and an error if
-    /// it has to be retried.
+    /// Records the result of sending a change. Returns `None` after a success, the reason if the change has failed
+    /// for good, and an error if it has to be retried.
     async fn settle(
         &self,
         key: &ObjectKey,
@@ -188,6 +198,7 @@ impl Pass {
         Ok(Some(reason))
     }
 
+    /// Records a `CopyError::Doubtful` of a version, and returns whether its first one is `DOUBT_TIMEOUT` old.
     fn is_doubted_too_long(&self, version: VersionId) -> bool {
         let now = self.link.source.now().as_millis();
         let doubts = &mut self.results().state.doubts;

@@ -144,7 +144,7 @@ pub(crate) fn object_key(bucket: BucketId, key: &ObjectKey) -> RowKey<ObjectKeyR
     RowKey::new(object_prefix(KEYS, bucket, key.as_str()))
 }
 
-/// Prefix of the keys of all object keys of a bucket.
+/// Returns the prefix shared by a bucket's `ObjectKeyRow`s.
 pub(crate) fn object_keys(bucket: BucketId) -> Vec<u8> {
     bucket_prefix(KEYS, bucket)
 }

@@ -23,7 +23,8 @@ pub(crate) enum BodyFormat {
     Plain,
     /// Clear text that is encrypted, as the body with this part number.
     Encrypt(BodyKey, u16),
-    /// Packages that are stored as they are. Their length must be known, and possible for packages.
+    /// Bytes that are already encrypted, and are stored unchanged. Their length must be known in advance, and
+    /// must be one that encryption can produce: see `decrypted_len`.
     Packages,
 }
 

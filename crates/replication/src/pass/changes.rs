@@ -50,7 +50,7 @@ impl Pass {
     }
 
     async fn apply(&self, change: &Change, is_first_of_key: bool) -> Result<(), CopyError> {
-        self.check_slice()?;
+        self.check_may_start()?;
         let (link, key) = (&self.link, &change.key);
         // A foreign destination cannot insert the older versions later.
         if let Some(walk) = &self.walk

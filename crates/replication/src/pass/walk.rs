@@ -66,7 +66,7 @@ impl Pass {
 
     /// Returns the key if it is not finished.
     async fn visit(&self, walk: &Walk, key: &ObjectKey) -> Option<ObjectKey> {
-        let result = match self.check_slice() {
+        let result = match self.check_may_start() {
             Ok(()) => self.walk_key(walk, key).boxed().await,
             over => over,
         };

@@ -72,7 +72,7 @@ impl Pass {
                             .to_owned(),
                     );
                     if !missing.is_empty() {
-                        outcome = outcome.and(self.check_slice());
+                        outcome = outcome.and(self.check_may_start());
                     }
                 }
                 Some((_, Err(error))) => outcome = Err(error),
