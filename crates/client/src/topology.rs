@@ -231,27 +231,6 @@ impl TopologyCache {
         }
     }
 
-    /// Returns a topology that contains this placement group, refreshing the cache first if necessary.
-    ///
-    /// # Errors
-    /// When the root group does not reply; `Malformed` if even the newest topology lacks the group.
-    pub async fn with_placement_group(
-        &self,
-        id: PlacementGroupId,
-    ) -> Result<Arc<Layout>, QueryError> {
-        let current = self.current();
-        if current.placement_group(id).is_some() {
-            return Ok(current);
-        }
-        let newest = self.refresh().await?;
-        match newest.placement_group(id) {
-            Some(_) => Ok(newest),
-            None => Err(QueryError::malformed(&format!(
-                "{id:?} is not in the topology"
-            ))),
-        }
-    }
-
     fn with(meta: Option<MetaClient>, topology: Topology) -> Self {
         Self {
             shared: Arc::new(SharedTopology {
@@ -319,8 +298,8 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn layout_finds_nodes_disks_pools_and_groups_by_id() {
+    #[test]
+    fn layout_finds_nodes_disks_pools_and_groups_by_id() {
         let layout = Layout::new(topology());
         let node = layout.node_of(DiskId::new(12)).unwrap();
         assert_eq!(node.id, NodeId::new(2));
@@ -330,20 +309,7 @@ mod tests {
         let group = layout.placement_group(PlacementGroupId::new(7)).unwrap();
         assert_eq!(group.members, [DiskId::new(12), DiskId::new(11)]);
         assert!(layout.node_of(DiskId::new(14)).is_none());
-
-        let cache = TopologyCache::fixed(topology());
-        assert!(
-            cache
-                .with_placement_group(PlacementGroupId::new(7))
-                .await
-                .is_ok()
-        );
-        assert!(
-            cache
-                .with_placement_group(PlacementGroupId::new(8))
-                .await
-                .is_err()
-        );
+        assert!(layout.placement_group(PlacementGroupId::new(8)).is_none());
     }
 
     fn topology() -> Topology {

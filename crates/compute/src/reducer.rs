@@ -91,11 +91,6 @@ impl Reducer {
         self.push_fragment(end - tail.len() as u64, tail)
     }
 
-    /// Returns the number of selected elements that were reduced so far, here or in merged partial results.
-    pub fn elements(&self) -> u64 {
-        self.elements
-    }
-
     /// Returns the result so far, for [`Self::merge`]. Only useful if [`Reduction::partial_len`] is `Some`.
     pub fn into_partial(self) -> Partial {
         let size = self.reduction.spec().data_type.size();

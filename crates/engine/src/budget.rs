@@ -103,12 +103,12 @@ impl Budget {
         self.try_take(bytes)
     }
 
-    /// Creates a second budget whose size is the fraction `part / of` of this one. Reserving from both limits
+    /// Creates a second budget whose size is that of this one divided by `divisor`. Reserving from both limits
     /// how much of this budget one kind of use can take. The second budget is not reported in any gauge.
-    fn cap(&self, part: u64, of: u64) -> Self {
+    fn cap(&self, divisor: u64) -> Self {
         let units = u64::try_from(self.total_units).unwrap_or(u64::MAX);
         let unit = u64::try_from(UNIT).expect("it is small");
-        Self::new(units / of * part * unit, Gauge::default())
+        Self::new(units / divisor * unit, Gauge::default())
     }
 
     fn reservation(&self, permit: OwnedSemaphorePermit) -> Reservation {

@@ -93,11 +93,6 @@ impl Geometry {
         self.profile
     }
 
-    /// Cell length in bytes of every stripe but the last.
-    pub const fn cell_len_max(&self) -> u32 {
-        self.cell_len_max
-    }
-
     /// Length of the blob in bytes.
     pub const fn blob_len(&self) -> u64 {
         self.blob_len

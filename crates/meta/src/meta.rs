@@ -16,7 +16,6 @@ use cairn_types::namespace::{
     Mutation, MutationRequest, Query, Refusal, RootMutation, RootQuery, RootView, View,
 };
 use futures::future::join_all;
-use tokio::runtime::Handle;
 
 use crate::backup::{Backup, BackupConfig};
 use crate::config::MetaConfig;
@@ -54,7 +53,6 @@ pub struct Meta {
     dir: PathBuf,
     data_groups: u16,
     pub(crate) node: Arc<Node>,
-    raft: Handle,
     tasks: Tasks,
     /// Locked while the node closes.
     running: tokio::sync::Mutex<Option<Opened>>,
@@ -117,7 +115,6 @@ impl Meta {
             dir,
             data_groups,
             node: Arc::clone(&opened.node),
-            raft: opened.runtime.handle(),
             tasks,
             running: tokio::sync::Mutex::new(Some(opened)),
         })
@@ -327,9 +324,6 @@ impl Meta {
 
     /// Returns the gRPC services, to be added to a server. Until the node has joined a cluster, they only
     /// respond to `identify` and `invite`. After that, they check their callers.
-    ///
-    /// Load on the metadata service can delay Raft. To prevent that, give the Raft service a listener and a
-    /// server of its own, on the runtime that `raft_handle` returns.
     pub fn services(&self) -> (MetadataServer, ReplicationServer) {
         service::servers(&self.node)
     }
@@ -346,12 +340,6 @@ impl Meta {
     /// serve it, or no newer apply version becomes active.
     pub fn reports_service(&self) -> ReportServer {
         ReportServer::new(ReportService::new(Arc::clone(&self.node)))
-    }
-
-    /// Returns the runtime that only Raft uses, for the server of the Raft service. Closing the node ends all
-    /// tasks on the runtime.
-    pub fn raft_handle(&self) -> Handle {
-        self.raft.clone()
     }
 
     /// Returns the node's id.

@@ -23,7 +23,7 @@ pub struct Field {
 pub enum DecodeError {
     /// The input is not a protobuf message, or a field has the wrong wire type.
     #[error("not a valid protobuf message of the expected type")]
-    Wire(#[source] prost::DecodeError),
+    Wire(#[from] prost::DecodeError),
     /// A required message is missing, or no field of a oneof is set.
     #[error("{at} is not set")]
     Missing {
@@ -217,12 +217,6 @@ impl Field {
 impl fmt::Display for Field {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.message, self.name)
-    }
-}
-
-impl From<prost::DecodeError> for DecodeError {
-    fn from(error: prost::DecodeError) -> Self {
-        Self::Wire(error)
     }
 }
 

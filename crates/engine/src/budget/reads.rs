@@ -45,8 +45,8 @@ impl ReadBudget {
     /// Creates a read budget that takes stripes and cells from `common`, and single frames from `frames`.
     pub(super) fn new(common: &Budget, frames: Budget) -> Self {
         Self {
-            cap: common.cap(1, 2),
-            loans: common.cap(1, 5),
+            cap: common.cap(2),
+            loans: common.cap(5),
             common: common.clone(),
             frames,
         }
