@@ -9,6 +9,7 @@ use cairn_erasure::placement::{Candidate, PlacementError, plan};
 use cairn_types::cluster::{DiskHealth, Pool, Profile};
 use cairn_types::id::{DiskId, PoolId};
 use cairn_types::namespace::RootMutation;
+use futures::future::BoxFuture;
 
 /// Placement groups per disk. More groups spread the content of a lost disk over more disks, but enlarge the
 /// topology.
@@ -61,52 +62,54 @@ impl From<PlacementError> for PlanningError {
 ///
 /// # Errors
 /// See `PlanningError`.
-pub async fn ensure_pool(
-    meta: &MetaClient,
-    topology: &TopologyCache,
+pub fn ensure_pool<'a>(
+    meta: &'a MetaClient,
+    topology: &'a TopologyCache,
     profile: Profile,
     cell_len: u32,
-    present: &[DiskId],
-) -> Result<PoolId, PlanningError> {
-    for _ in 0..pools::ATTEMPTS {
-        let layout = topology.refresh().await?;
-        let Some(pool) = find_pool(&layout, profile, cell_len, None) else {
-            let create = RootMutation::CreatePool {
-                id: pools::next_pool_id(&layout),
-                name: pool_name(profile, cell_len),
-                profile,
-                cell_len,
-                is_fallback: false,
-                disk_class: None,
+    present: &'a [DiskId],
+) -> BoxFuture<'a, Result<PoolId, PlanningError>> {
+    Box::pin(async move {
+        for _ in 0..pools::ATTEMPTS {
+            let layout = topology.refresh().await?;
+            let Some(pool) = find_pool(&layout, profile, cell_len, None) else {
+                let create = RootMutation::CreatePool {
+                    id: pools::next_pool_id(&layout),
+                    name: pool_name(profile, cell_len),
+                    profile,
+                    cell_len,
+                    is_fallback: false,
+                    disk_class: None,
+                };
+                pools::change_topology(meta, create).await?;
+                continue;
             };
-            pools::change_topology(meta, create).await?;
-            continue;
-        };
-        let groups = || {
-            let all = layout.topology().placement_groups.iter();
-            all.filter(|group| group.pool == pool.id)
-        };
-        let usable = of_class(&layout, present, "");
-        let is_present = |disk: &DiskId| usable.contains(disk);
-        let is_usable = groups().any(|group| group.members.iter().all(is_present));
-        if !is_usable && (usable.len() >= profile.width() || groups().next().is_none()) {
-            let candidates = candidates(&layout, &usable);
-            let members = match plan(profile, &candidates, usual_count(pool, &candidates)) {
-                Err(error) if usable.len() < present.len() => {
-                    return Err(PlanningError::DefaultClass(error));
-                }
-                planned => planned?,
+            let groups = || {
+                let all = layout.topology().placement_groups.iter();
+                all.filter(|group| group.pool == pool.id)
             };
-            create_groups(meta, &layout, pool, members).await?;
-            continue;
+            let usable = of_class(&layout, present, "");
+            let is_present = |disk: &DiskId| usable.contains(disk);
+            let is_usable = groups().any(|group| group.members.iter().all(is_present));
+            if !is_usable && (usable.len() >= profile.width() || groups().next().is_none()) {
+                let candidates = candidates(&layout, &usable);
+                let members = match plan(profile, &candidates, usual_count(pool, &candidates)) {
+                    Err(error) if usable.len() < present.len() => {
+                        return Err(PlanningError::DefaultClass(error));
+                    }
+                    planned => planned?,
+                };
+                create_groups(meta, &layout, pool, members).await?;
+                continue;
+            }
+            if layout.topology().write_pool == pool.id {
+                return Ok(pool.id);
+            }
+            let select = RootMutation::SetWritePool { pool: pool.id };
+            pools::change_topology(meta, select).await?;
         }
-        if layout.topology().write_pool == pool.id {
-            return Ok(pool.id);
-        }
-        let select = RootMutation::SetWritePool { pool: pool.id };
-        pools::change_topology(meta, select).await?;
-    }
-    Err(TopologyConflicts.into())
+        Err(TopologyConflicts.into())
+    })
 }
 
 /// Creates further placement groups in a pool, spread over all `present` disks of its class. Disks that are in
@@ -118,20 +121,22 @@ pub async fn ensure_pool(
 /// # Errors
 /// See `PlanningError`. A concurrent change of the topology by another process is not an error, but then
 /// nothing is created.
-pub async fn extend_pool(
-    meta: &MetaClient,
-    layout: &Layout,
+pub fn extend_pool<'a>(
+    meta: &'a MetaClient,
+    layout: &'a Layout,
     pool: PoolId,
-    present: &[DiskId],
-) -> Result<bool, PlanningError> {
-    let Some(pool) = layout.pool(pool) else {
-        return Ok(false);
-    };
-    let Some(members) = extension(layout, pool, present)? else {
-        return Ok(false);
-    };
-    create_groups(meta, layout, pool, members).await?;
-    Ok(true)
+    present: &'a [DiskId],
+) -> BoxFuture<'a, Result<bool, PlanningError>> {
+    Box::pin(async move {
+        let Some(pool) = layout.pool(pool) else {
+            return Ok(false);
+        };
+        let Some(members) = extension(layout, pool, present)? else {
+            return Ok(false);
+        };
+        create_groups(meta, layout, pool, members).await?;
+        Ok(true)
+    })
 }
 
 /// Returns the members of new groups that bring unused disks into the pool. Plans the usual number of groups,

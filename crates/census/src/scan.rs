@@ -8,6 +8,7 @@ use cairn_client::topology::Layout;
 use cairn_client::{QueryError, TopologyCache};
 use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use cairn_types::namespace::data::BlobEntry;
+use futures::future::BoxFuture;
 use futures::future::try_join_all;
 
 use crate::listing::Window;
@@ -95,41 +96,44 @@ impl GroupScan {
     /// # Errors
     /// When a metadata group does not reply. The scan must then be dropped; a new one can start at its
     /// position. An unreachable disk is no error.
-    pub async fn next(&mut self) -> Result<Option<Page>, QueryError> {
-        let layout = Arc::clone(&self.layout);
-        let (Some(from), Some(group)) = (self.position, layout.placement_group(self.group)) else {
-            self.position = None;
-            return Ok(None);
-        };
-        let mut references = match self.references.take() {
-            Some(references) => references,
-            None => self.read_first_pages(from).await?,
-        };
-        let read_through = self.read_on(&mut references).await?;
-        self.surveyor
-            .cover(&mut self.windows, &layout, from, WINDOW_LEN)
-            .await;
-        let failed = self.windows.iter().filter(|window| !window.is_reachable());
-        self.unreachable.extend(failed.map(|window| window.disk));
-        let ends = self.windows.iter().map(|window| window.end);
-        let last = ends.fold(read_through, BlobId::min);
+    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Page>, QueryError>> {
+        Box::pin(async move {
+            let layout = Arc::clone(&self.layout);
+            let (Some(from), Some(group)) = (self.position, layout.placement_group(self.group))
+            else {
+                self.position = None;
+                return Ok(None);
+            };
+            let mut references = match self.references.take() {
+                Some(references) => references,
+                None => self.read_first_pages(from).await?,
+            };
+            let read_through = self.read_on(&mut references).await?;
+            self.surveyor
+                .cover(&mut self.windows, &layout, from, WINDOW_LEN)
+                .await;
+            let failed = self.windows.iter().filter(|window| !window.is_reachable());
+            self.unreachable.extend(failed.map(|window| window.disk));
+            let ends = self.windows.iter().map(|window| window.end);
+            let last = ends.fold(read_through, BlobId::min);
 
-        let mut blobs = Vec::new();
-        for pending in &mut references {
-            let entries = &mut pending.entries;
-            let len = entries.partition_point(|entry| entry.extent.blob <= last);
-            let entries = entries.drain(..len);
-            blobs.extend(entries.map(|entry| survey_of(entry, &layout, group, &self.windows)));
-        }
-        self.references = Some(references);
-        let unreferenced = self.take_unreferenced(&blobs, last);
-        let blobs = self.confirm(blobs).await?;
-        self.position =
-            (last < BlobId::last_in(self.group)).then(|| BlobId::from_bits(last.get() + 1));
-        Ok(Some(Page {
-            blobs,
-            unreferenced,
-        }))
+            let mut blobs = Vec::new();
+            for pending in &mut references {
+                let entries = &mut pending.entries;
+                let len = entries.partition_point(|entry| entry.extent.blob <= last);
+                let entries = entries.drain(..len);
+                blobs.extend(entries.map(|entry| survey_of(entry, &layout, group, &self.windows)));
+            }
+            self.references = Some(references);
+            let unreferenced = self.take_unreferenced(&blobs, last);
+            let blobs = self.confirm(blobs).await?;
+            self.position =
+                (last < BlobId::last_in(self.group)).then(|| BlobId::from_bits(last.get() + 1));
+            Ok(Some(Page {
+                blobs,
+                unreferenced,
+            }))
+        })
     }
 
     /// Reads one page of each data group from `from` on. A small placement group needs no further query.

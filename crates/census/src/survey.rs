@@ -8,6 +8,7 @@ use cairn_client::{Blobs, QueryError, ShardClient};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use cairn_types::namespace::data::BlobEntry;
+use futures::future::BoxFuture;
 use futures::future::{join_all, try_join_all};
 
 use crate::listing::{Lister, Window};
@@ -50,32 +51,34 @@ impl Surveyor {
     ///
     /// # Errors
     /// When a data group does not reply. An unreachable disk is no error.
-    pub async fn survey(
-        &self,
-        layout: &Layout,
+    pub fn survey<'a>(
+        &'a self,
+        layout: &'a Layout,
         mut entries: Vec<BlobEntry>,
-    ) -> Result<Vec<BlobSurvey>, QueryError> {
-        entries.sort_by_key(|entry| entry.extent.blob);
-        let mut surveys = Vec::with_capacity(entries.len());
-        let mut windows = Vec::new();
-        let mut listed_group = None;
-        for entry in entries {
-            let blob = entry.extent.blob;
-            let Some(group) = layout.placement_group(blob.placement_group()) else {
-                continue;
-            };
-            if listed_group.replace(group.id) != Some(group.id) {
-                windows.clear();
+    ) -> BoxFuture<'a, Result<Vec<BlobSurvey>, QueryError>> {
+        Box::pin(async move {
+            entries.sort_by_key(|entry| entry.extent.blob);
+            let mut surveys = Vec::with_capacity(entries.len());
+            let mut windows = Vec::new();
+            let mut listed_group = None;
+            for entry in entries {
+                let blob = entry.extent.blob;
+                let Some(group) = layout.placement_group(blob.placement_group()) else {
+                    continue;
+                };
+                if listed_group.replace(group.id) != Some(group.id) {
+                    windows.clear();
+                }
+                self.cover(&mut windows, layout, blob, LOOKUP_WINDOW_LEN)
+                    .await;
+                surveys.push(survey_of(entry, layout, group, &windows));
             }
-            self.cover(&mut windows, layout, blob, LOOKUP_WINDOW_LEN)
-                .await;
-            surveys.push(survey_of(entry, layout, group, &windows));
-        }
-        // Shards are removed only after their blob has lost its reference. So the references are read after
-        // the disks: a blob that still has one was not being deleted.
-        let deleted = self.deleted(&surveys).await?;
-        surveys.retain(|survey| !deleted.contains(&survey.entry.extent.blob));
-        Ok(surveys)
+            // Shards are removed only after their blob has lost its reference. So the references are read after
+            // the disks: a blob that still has one was not being deleted.
+            let deleted = self.deleted(&surveys).await?;
+            surveys.retain(|survey| !deleted.contains(&survey.entry.extent.blob));
+            Ok(surveys)
+        })
     }
 
     /// Lists the holders of `from`'s placement group whose window is missing or ends before `from`.

@@ -10,6 +10,7 @@ use cairn_types::account::{
 use cairn_types::id::{Epoch, GroupId};
 use cairn_types::namespace::identity::{AccountChanges, IdentityTransaction, IdentityVersion};
 use cairn_types::namespace::{AccountMutation, RootMutation, RootQuery, RootReply, RootView};
+use futures::future::BoxFuture;
 
 use crate::meta::{MetaClient, MutateError, QueryError};
 
@@ -110,9 +111,11 @@ impl Accounts {
     ///
     /// # Errors
     /// When no node replies, or the accounts keep changing.
-    pub async fn fetch(&self) -> Result<Identities, QueryError> {
-        let fetched = fetch_newer(&self.meta, NO_EPOCH).await?;
-        fetched.ok_or_else(QueryError::unexpected_view)
+    pub fn fetch(&self) -> BoxFuture<'_, Result<Identities, QueryError>> {
+        Box::pin(async move {
+            let fetched = fetch_newer(&self.meta, NO_EPOCH).await?;
+            fetched.ok_or_else(QueryError::unexpected_view)
+        })
     }
 
     /// Changes an account or access key.
@@ -144,8 +147,10 @@ impl Accounts {
     /// group has a new leader.
     ///
     /// While processes of a release without this barrier run, gateways may still lag by two seconds.
-    pub async fn barrier(&self) {
-        self.meta.identity_barrier().await;
+    pub fn barrier(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.meta.identity_barrier().await;
+        })
     }
 }
 

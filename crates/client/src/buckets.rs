@@ -48,6 +48,7 @@ use cairn_types::namespace::{
     DataQuery, DataView, Refusal, RootMutation, RootQuery, RootReply, RootView, SettingsGuard,
 };
 use cairn_types::settings::InitialSettings;
+use futures::future::BoxFuture;
 
 use self::transition::DeletionResult;
 use crate::meta::{Indexed, MetaClient, MutateError, QueryError};
@@ -165,26 +166,31 @@ impl Buckets {
     ///
     /// # Errors
     /// `NoSuchBucket`, or no node replies.
-    pub async fn fetch(&self, name: &BucketName) -> Result<Indexed<Arc<BucketEntry>>, QueryError> {
-        self.forget(name);
-        for _ in 0..ATTEMPTS {
-            let entry = self.directory_entry(name).await?;
-            match entry.value.state {
-                BucketState::Active => return entry.try_map(|entry| Ok(self.store(entry))),
-                // A bucket is invisible until it is active.
-                BucketState::Creating => return Err(Refusal::NoSuchBucket.into()),
-                BucketState::Deleting | BucketState::Draining { .. } => {
-                    let finished = self.finish_delete(&entry.value).await;
-                    finished.map_err(|error| QueryError::Unavailable {
-                        group: GroupId::ROOT,
-                        reason: format!("finish the deletion of the bucket: {error}"),
-                    })?;
+    pub fn fetch<'a>(
+        &'a self,
+        name: &'a BucketName,
+    ) -> BoxFuture<'a, Result<Indexed<Arc<BucketEntry>>, QueryError>> {
+        Box::pin(async move {
+            self.forget(name);
+            for _ in 0..ATTEMPTS {
+                let entry = self.directory_entry(name).await?;
+                match entry.value.state {
+                    BucketState::Active => return entry.try_map(|entry| Ok(self.store(entry))),
+                    // A bucket is invisible until it is active.
+                    BucketState::Creating => return Err(Refusal::NoSuchBucket.into()),
+                    BucketState::Deleting | BucketState::Draining { .. } => {
+                        let finished = self.finish_delete(&entry.value).await;
+                        finished.map_err(|error| QueryError::Unavailable {
+                            group: GroupId::ROOT,
+                            reason: format!("finish the deletion of the bucket: {error}"),
+                        })?;
+                    }
                 }
             }
-        }
-        Err(QueryError::Unavailable {
-            group: GroupId::ROOT,
-            reason: "other clients keep creating and deleting the bucket".to_owned(),
+            Err(QueryError::Unavailable {
+                group: GroupId::ROOT,
+                reason: "other clients keep creating and deleting the bucket".to_owned(),
+            })
         })
     }
 
@@ -292,40 +298,42 @@ impl Buckets {
     /// # Errors
     /// `BucketExists` if the name is taken, even by the same owner; use `fetch` to find the owner. `Unknown`
     /// if the creation stopped between its steps: repeating the call continues it.
-    pub async fn create_with(
-        &self,
-        name: &BucketName,
-        owner: &str,
-        initial: &InitialSettings,
-    ) -> Result<Arc<BucketEntry>, MutateError> {
-        for _ in 0..ATTEMPTS {
-            let reserve = RootMutation::ReserveBucket {
-                name: name.clone(),
-                owner: owner.to_owned(),
-                initial: initial.clone(),
-            };
-            match self.meta.mutate_root(reserve).await {
-                Ok(RootReply::Bucket(entry)) => {
-                    let created = self.finish_create(&entry).await;
-                    let created = created.map_err(|error| error.after_effect(GroupId::ROOT))?;
-                    // `created` is `None` if another client finished the creation and the bucket's state has
-                    // changed since. `entry` is then outdated, so try again.
-                    if let Some(active) = created {
-                        return Ok(self.store(active));
+    pub fn create_with<'a>(
+        &'a self,
+        name: &'a BucketName,
+        owner: &'a str,
+        initial: &'a InitialSettings,
+    ) -> BoxFuture<'a, Result<Arc<BucketEntry>, MutateError>> {
+        Box::pin(async move {
+            for _ in 0..ATTEMPTS {
+                let reserve = RootMutation::ReserveBucket {
+                    name: name.clone(),
+                    owner: owner.to_owned(),
+                    initial: initial.clone(),
+                };
+                match self.meta.mutate_root(reserve).await {
+                    Ok(RootReply::Bucket(entry)) => {
+                        let created = self.finish_create(&entry).await;
+                        let created = created.map_err(|error| error.after_effect(GroupId::ROOT))?;
+                        // `created` is `None` if another client finished the creation and the bucket's state has
+                        // changed since. `entry` is then outdated, so try again.
+                        if let Some(active) = created {
+                            return Ok(self.store(active));
+                        }
                     }
+                    Ok(_) => {
+                        return Err(MutateError::unexpected_reply(GroupId::ROOT));
+                    }
+                    // Another creation or deletion of this name is in progress, and this call has had no effect
+                    // yet. Finish that operation, and try again.
+                    Err(MutateError::Refused(Refusal::BucketInTransition { bucket })) => {
+                        self.finish_transition(bucket).await?;
+                    }
+                    Err(error) => return Err(error),
                 }
-                Ok(_) => {
-                    return Err(MutateError::unexpected_reply(GroupId::ROOT));
-                }
-                // Another creation or deletion of this name is in progress, and this call has had no effect
-                // yet. Finish that operation, and try again.
-                Err(MutateError::Refused(Refusal::BucketInTransition { bucket })) => {
-                    self.finish_transition(bucket).await?;
-                }
-                Err(error) => return Err(error),
             }
-        }
-        Err(too_many_attempts(name))
+            Err(too_many_attempts(name))
+        })
     }
 
     /// Deletes an empty bucket. Also succeeds if another client finishes the deletion that this call began.
@@ -333,44 +341,48 @@ impl Buckets {
     /// # Errors
     /// `BucketNotEmpty`, `NoSuchBucket`. `Unknown` if the deletion stopped between its steps: repeating the
     /// call continues it.
-    pub async fn delete(&self, name: &BucketName) -> Result<(), MutateError> {
-        self.forget(name);
-        let mut begun: Option<BucketId> = None;
-        for _ in 0..ATTEMPTS {
-            let entry = match self.directory_entry(name).await {
-                Ok(entry) => Some(entry.value),
-                Err(QueryError::Refused(Refusal::NoSuchBucket)) => None,
-                Err(error) if begun.is_some() => {
-                    return Err(MutateError::from(error).after_effect(GroupId::ROOT));
+    pub fn delete<'a>(&'a self, name: &'a BucketName) -> BoxFuture<'a, Result<(), MutateError>> {
+        Box::pin(async move {
+            self.forget(name);
+            let mut begun: Option<BucketId> = None;
+            for _ in 0..ATTEMPTS {
+                let entry = match self.directory_entry(name).await {
+                    Ok(entry) => Some(entry.value),
+                    Err(QueryError::Refused(Refusal::NoSuchBucket)) => None,
+                    Err(error) if begun.is_some() => {
+                        return Err(MutateError::from(error).after_effect(GroupId::ROOT));
+                    }
+                    Err(error) => return Err(error.into()),
+                };
+                let entry = match (entry, begun) {
+                    (Some(entry), begun) if begun.is_none_or(|begun| begun == entry.bucket) => {
+                        entry
+                    }
+                    // The bucket is deleted, and its name is free or belongs to another bucket.
+                    (_, Some(_)) => return Ok(()),
+                    (_, None) => return Err(Refusal::NoSuchBucket.into()),
+                };
+                let deleting = match entry.state {
+                    BucketState::Creating => {
+                        self.finish_create(&entry).await?;
+                        continue;
+                    }
+                    BucketState::Active => match self.begin_delete(&entry).await? {
+                        Some(deleting) => deleting,
+                        None => continue,
+                    },
+                    BucketState::Deleting | BucketState::Draining { .. } => entry,
+                };
+                begun = Some(deleting.bucket);
+                match self.finish_delete(&deleting).await {
+                    Ok(DeletionResult::Deleted) => return Ok(()),
+                    Ok(DeletionResult::NotEmpty) => return Err(Refusal::BucketNotEmpty.into()),
+                    Ok(DeletionResult::Outdated) => {}
+                    Err(error) => return Err(error.after_effect(GroupId::ROOT)),
                 }
-                Err(error) => return Err(error.into()),
-            };
-            let entry = match (entry, begun) {
-                (Some(entry), begun) if begun.is_none_or(|begun| begun == entry.bucket) => entry,
-                // The bucket is deleted, and its name is free or belongs to another bucket.
-                (_, Some(_)) => return Ok(()),
-                (_, None) => return Err(Refusal::NoSuchBucket.into()),
-            };
-            let deleting = match entry.state {
-                BucketState::Creating => {
-                    self.finish_create(&entry).await?;
-                    continue;
-                }
-                BucketState::Active => match self.begin_delete(&entry).await? {
-                    Some(deleting) => deleting,
-                    None => continue,
-                },
-                BucketState::Deleting | BucketState::Draining { .. } => entry,
-            };
-            begun = Some(deleting.bucket);
-            match self.finish_delete(&deleting).await {
-                Ok(DeletionResult::Deleted) => return Ok(()),
-                Ok(DeletionResult::NotEmpty) => return Err(Refusal::BucketNotEmpty.into()),
-                Ok(DeletionResult::Outdated) => {}
-                Err(error) => return Err(error.after_effect(GroupId::ROOT)),
             }
-        }
-        Err(too_many_attempts(name))
+            Err(too_many_attempts(name))
+        })
     }
 
     /// Removes a bucket from the cache.

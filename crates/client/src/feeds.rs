@@ -8,6 +8,7 @@ use cairn_types::namespace::feed::{
     Progress,
 };
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refusal};
+use futures::future::BoxFuture;
 
 use crate::buckets::Buckets;
 use crate::meta::{MetaClient, MutateError, QueryError};
@@ -167,9 +168,11 @@ impl Feeds {
 
     /// Waits until a number exceeds its known value, for `max` at most; the client's deadline does not apply.
     /// The return is only a hint to query again: it also follows a failure, after a pause. Cancel safe.
-    pub async fn wait(&self, group: GroupId, awaited: Awaited, max: Duration) {
-        let watching = Box::pin(self.meta.watch_feeds(group, awaited));
-        let _ = tokio::time::timeout(max, watching).await;
+    pub fn wait(&self, group: GroupId, awaited: Awaited, max: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let watching = Box::pin(self.meta.watch_feeds(group, awaited));
+            let _ = tokio::time::timeout(max, watching).await;
+        })
     }
 
     async fn query(&self, group: GroupId, query: FeedQuery) -> Result<FeedView, QueryError> {

@@ -15,6 +15,7 @@ use arc_swap::ArcSwap;
 use cairn_runtime::{Mutex, Tasks, random};
 use cairn_types::account::CanonicalId;
 use cairn_types::namespace::identity::{IdentityVersion, LEASE_TIMEOUT, RecordChange};
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -172,8 +173,8 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
     ///
     /// # Errors
     /// When the root group does not reply.
-    pub async fn latest(&self) -> Result<Arc<S>, QueryError> {
-        self.latest_after_pause(Duration::ZERO).await
+    pub fn latest(&self) -> BoxFuture<'_, Result<Arc<S>, QueryError>> {
+        Box::pin(async move { self.latest_after_pause(Duration::ZERO).await })
     }
 
     /// Like `latest`, for callers that are not authenticated: they cause at most five updates per second, and
@@ -181,8 +182,8 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
     ///
     /// # Errors
     /// When the root group does not reply.
-    pub async fn refresh(&self) -> Result<Arc<S>, QueryError> {
-        self.latest_after_pause(self.plan_refresh()).await
+    pub fn refresh(&self) -> BoxFuture<'_, Result<Arc<S>, QueryError>> {
+        Box::pin(async move { self.latest_after_pause(self.plan_refresh()).await })
     }
 
     /// Returns the time until the next update that `refresh` may start.

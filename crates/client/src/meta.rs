@@ -29,6 +29,7 @@ use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::{
     Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, View,
 };
+use futures::future::BoxFuture;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Response, Status};
 
@@ -303,52 +304,54 @@ impl MetaClient {
     /// # Errors
     /// `Refused` and `Unavailable` certainly had no effect. After `Unknown`, the mutation may already be
     /// applied, or may still be applied later.
-    pub async fn mutate(
+    pub fn mutate(
         &self,
         group: GroupId,
         mutation: Mutation,
-    ) -> Result<Indexed<Reply>, MutateError> {
-        let mut request = MutationRequest {
-            request: RequestId::new(random::u128()),
-            id_created_at: self.shared.clock.now(),
-            guard: self.guard.filter(|_| group != GroupId::ROOT),
-            origin: self.origin.as_deref().cloned().map(Box::new),
-            mutation,
-        };
-        let message = |request: &MutationRequest, is_unapplied| MutateRequest {
-            is_unapplied,
-            group: group.get().into(),
-            request: Some(request.into()),
-        };
-        let mut has_new_id = false;
-        let mut may_be_applied = false;
-        let mut attempts = Attempts::new(&self.shared, group, self.deadline);
-        while let Some(attempt) = attempts.next().await {
-            match attempt.mutate(message(&request, !may_be_applied)).await {
-                Ok(response) => {
-                    attempts.record_reply();
-                    match mutation_result(response, may_be_applied, group) {
-                        Err(MutateError::Refused(
-                            Refusal::RequestTooOld { clock } | Refusal::RequestTooNew { clock },
-                        )) if !has_new_id => {
-                            has_new_id = true;
-                            request.request = RequestId::new(random::u128());
-                            request.id_created_at = clock;
+    ) -> BoxFuture<'_, Result<Indexed<Reply>, MutateError>> {
+        Box::pin(async move {
+            let mut request = MutationRequest {
+                request: RequestId::new(random::u128()),
+                id_created_at: self.shared.clock.now(),
+                guard: self.guard.filter(|_| group != GroupId::ROOT),
+                origin: self.origin.as_deref().cloned().map(Box::new),
+                mutation,
+            };
+            let message = |request: &MutationRequest, is_unapplied| MutateRequest {
+                is_unapplied,
+                group: group.get().into(),
+                request: Some(request.into()),
+            };
+            let mut has_new_id = false;
+            let mut may_be_applied = false;
+            let mut attempts = Attempts::new(&self.shared, group, self.deadline);
+            while let Some(attempt) = attempts.next().await {
+                match attempt.mutate(message(&request, !may_be_applied)).await {
+                    Ok(response) => {
+                        attempts.record_reply();
+                        match mutation_result(response, may_be_applied, group) {
+                            Err(MutateError::Refused(
+                                Refusal::RequestTooOld { clock } | Refusal::RequestTooNew { clock },
+                            )) if !has_new_id => {
+                                has_new_id = true;
+                                request.request = RequestId::new(random::u128());
+                                request.id_created_at = clock;
+                            }
+                            result => return result,
                         }
-                        result => return result,
+                    }
+                    Err(status) => {
+                        may_be_applied |= !is_certainly_refused(&status);
+                        attempts.record_failure(status);
                     }
                 }
-                Err(status) => {
-                    may_be_applied |= !is_certainly_refused(&status);
-                    attempts.record_failure(status);
-                }
             }
-        }
-        let reason = attempts.reason();
-        Err(if may_be_applied {
-            MutateError::Unknown { group, reason }
-        } else {
-            MutateError::Unavailable { group, reason }
+            let reason = attempts.reason();
+            Err(if may_be_applied {
+                MutateError::Unknown { group, reason }
+            } else {
+                MutateError::Unavailable { group, reason }
+            })
         })
     }
 
@@ -356,27 +359,33 @@ impl MetaClient {
     ///
     /// # Errors
     /// `Refused` is a definite result, for example that the requested item does not exist.
-    pub async fn query(&self, group: GroupId, query: &Query) -> Result<Indexed<View>, QueryError> {
-        let message = || QueryRequest {
-            group: group.get().into(),
-            query: Some(query.into()),
-            guard: self
-                .guard
-                .filter(|_| group != GroupId::ROOT)
-                .as_ref()
-                .map(Into::into),
-        };
-        let mut attempts = Attempts::new(&self.shared, group, self.deadline);
-        while let Some(attempt) = attempts.next().await {
-            match attempt.query(message()).await {
-                Ok(response) => {
-                    attempts.record_reply();
-                    return query_result(response);
+    pub fn query<'a>(
+        &'a self,
+        group: GroupId,
+        query: &'a Query,
+    ) -> BoxFuture<'a, Result<Indexed<View>, QueryError>> {
+        Box::pin(async move {
+            let message = || QueryRequest {
+                group: group.get().into(),
+                query: Some(query.into()),
+                guard: self
+                    .guard
+                    .filter(|_| group != GroupId::ROOT)
+                    .as_ref()
+                    .map(Into::into),
+            };
+            let mut attempts = Attempts::new(&self.shared, group, self.deadline);
+            while let Some(attempt) = attempts.next().await {
+                match attempt.query(message()).await {
+                    Ok(response) => {
+                        attempts.record_reply();
+                        return query_result(response);
+                    }
+                    Err(status) => attempts.record_failure(status),
                 }
-                Err(status) => attempts.record_failure(status),
             }
-        }
-        Err(attempts.query_error())
+            Err(attempts.query_error())
+        })
     }
 }
 

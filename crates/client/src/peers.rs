@@ -17,6 +17,7 @@ use cairn_rpc::status::is_wrong_role;
 use cairn_runtime::Mutex;
 use cairn_types::cluster::StorageNode;
 use cairn_types::id::NodeId;
+use futures::future::BoxFuture;
 
 /// Maximum number of connections to one node. With more disks than that, disks share connections.
 pub(crate) const CONNECTIONS_MAX: usize = 64;
@@ -65,13 +66,15 @@ impl Peers {
     }
 
     /// Whether `node` itself responds at its address, if only to refuse the caller's role. Has no timeout.
-    pub async fn responds(&self, node: &StorageNode) -> bool {
-        let Some(channel) = self.channel(node, 0) else {
-            return false;
-        };
-        let mut client = StorageClient::with_interceptor(channel, self.caller(node.id));
-        let reply = client.describe(DescribeRequest {}).await;
-        reply.err().is_none_or(|status| is_wrong_role(&status))
+    pub fn responds<'a>(&'a self, node: &'a StorageNode) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some(channel) = self.channel(node, 0) else {
+                return false;
+            };
+            let mut client = StorageClient::with_interceptor(channel, self.caller(node.id));
+            let reply = client.describe(DescribeRequest {}).await;
+            reply.err().is_none_or(|status| is_wrong_role(&status))
+        })
     }
 
     /// Returns the interceptor that identifies the caller to `node`.

@@ -17,6 +17,7 @@ use cairn_types::namespace::{
     DataMutation, DataQuery, DataView, Refusal, RootMutation, RootQuery, RootView,
 };
 use cairn_types::settings::Quota;
+use futures::future::BoxFuture;
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 
@@ -46,12 +47,17 @@ impl Quotas {
     ///
     /// # Errors
     /// When the root group does not reply.
-    pub async fn fetch_all(&self, known: Epoch) -> Result<Option<OwnerQuotas>, QueryError> {
-        let query = RootQuery::OwnerQuotas { known };
-        match self.buckets.meta().query_root(query).await?.value {
-            RootView::OwnerQuotas(all) => Ok(all),
-            _ => Err(QueryError::unexpected_view()),
-        }
+    pub fn fetch_all(
+        &self,
+        known: Epoch,
+    ) -> BoxFuture<'_, Result<Option<OwnerQuotas>, QueryError>> {
+        Box::pin(async move {
+            let query = RootQuery::OwnerQuotas { known };
+            match self.buckets.meta().query_root(query).await?.value {
+                RootView::OwnerQuotas(all) => Ok(all),
+                _ => Err(QueryError::unexpected_view()),
+            }
+        })
     }
 
     /// Applies `edit` to the quota of an owner. Returns the quota, and whether it has changed. From then on,

@@ -11,6 +11,7 @@ pub use cairn_rpc::proto::meta::ProcessReport;
 use cairn_rpc::proto::meta::reports_client::ReportsClient;
 use cairn_rpc::proto::meta::{self, ListProcessesRequest, UpgradeWithoutRequest};
 use cairn_types::id::NodeId;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
 use tonic::service::interceptor::InterceptedService;
@@ -68,41 +69,48 @@ impl Reports {
 
     /// Sends the report of this process. Returns the highest apply version that a node reports as active;
     /// `None` if no node responds. Takes 1.5 seconds at most.
-    pub async fn send(&self, report: &ProcessReport) -> Option<u32> {
-        let responses = self.call_all(|mut stub| {
-            let report = report.clone();
-            async move { stub.report(report).await }
-        });
-        let responses: Vec<_> = responses.collect().await;
-        let responses = responses.into_iter().flatten();
-        responses.map(|response| response.apply_version).max()
+    pub fn send<'a>(&'a self, report: &'a ProcessReport) -> BoxFuture<'a, Option<u32>> {
+        Box::pin(async move {
+            let responses = self.call_all(|mut stub| {
+                let report = report.clone();
+                async move { stub.report(report).await }
+            });
+            let responses: Vec<_> = responses.collect().await;
+            let responses = responses.into_iter().flatten();
+            responses.map(|response| response.apply_version).max()
+        })
     }
 
     /// Returns the list of the root group's leader, or else the longest list of another node; `None` if no
     /// node responds. Takes 1.5 seconds at most.
-    pub async fn list(&self) -> Option<ProcessList> {
-        let mut responses = self
-            .call_all(|mut stub| async move { stub.list_processes(ListProcessesRequest {}).await });
-        let mut lists = Vec::new();
-        while let Some(response) = responses.next().await {
-            match response {
-                Some(list) if list.is_leader => return Some(list.into()),
-                response => lists.extend(response),
+    pub fn list(&self) -> BoxFuture<'_, Option<ProcessList>> {
+        Box::pin(async move {
+            let mut responses = self.call_all(|mut stub| async move {
+                stub.list_processes(ListProcessesRequest {}).await
+            });
+            let mut lists = Vec::new();
+            while let Some(response) = responses.next().await {
+                match response {
+                    Some(list) if list.is_leader => return Some(list.into()),
+                    response => lists.extend(response),
+                }
             }
-        }
-        let longest = lists.into_iter().max_by_key(|list| list.processes.len());
-        longest.map(Into::into)
+            let longest = lists.into_iter().max_by_key(|list| list.processes.len());
+            longest.map(Into::into)
+        })
     }
 
     /// Lets newer apply versions become active although a storage node does not report. Returns the number of
     /// metadata nodes that have accepted this. Takes 1.5 seconds at most.
-    pub async fn upgrade_without(&self, storage: NodeId) -> usize {
-        let node = storage.get();
-        let responses = self.call_all(move |mut stub| async move {
-            stub.upgrade_without(UpgradeWithoutRequest { node }).await
-        });
-        let responses: Vec<_> = responses.collect().await;
-        responses.into_iter().flatten().count()
+    pub fn upgrade_without(&self, storage: NodeId) -> BoxFuture<'_, usize> {
+        Box::pin(async move {
+            let node = storage.get();
+            let responses = self.call_all(move |mut stub| async move {
+                stub.upgrade_without(UpgradeWithoutRequest { node }).await
+            });
+            let responses: Vec<_> = responses.collect().await;
+            responses.into_iter().flatten().count()
+        })
     }
 
     /// Calls all metadata nodes. The stream has one item per node: its response, or `None` after a failure.

@@ -26,6 +26,7 @@ use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_runtime::{Mutex, SharedClock, Tasks};
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::{BlobId, DiskId, Epoch, NodeId, PlacementGroupId};
+use futures::future::BoxFuture;
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
 
@@ -229,38 +230,46 @@ impl ShardClient {
     ///
     /// # Errors
     /// When the disk did not confirm all blobs. Some may be removed then.
-    pub async fn remove_blobs(&self, disk: DiskId, blobs: &[BlobId]) -> Result<(), ShardError> {
-        for page in blobs.chunks(BLOBS_PER_REQUEST) {
-            let request = small_request(RemoveBlobsRequest {
-                disk: id_bytes(disk),
-                blobs: page.iter().map(blob_bytes).collect(),
-            });
-            let reply = self.stub_of(disk)?.remove_blobs(request).await;
-            self.record_reply(disk, reply)?;
-        }
-        Ok(())
+    pub fn remove_blobs<'a>(
+        &'a self,
+        disk: DiskId,
+        blobs: &'a [BlobId],
+    ) -> BoxFuture<'a, Result<(), ShardError>> {
+        Box::pin(async move {
+            for page in blobs.chunks(BLOBS_PER_REQUEST) {
+                let request = small_request(RemoveBlobsRequest {
+                    disk: id_bytes(disk),
+                    blobs: page.iter().map(blob_bytes).collect(),
+                });
+                let reply = self.stub_of(disk)?.remove_blobs(request).await;
+                self.record_reply(disk, reply)?;
+            }
+            Ok(())
+        })
     }
 
     /// Pins blobs on a disk: for `lease`, the disk does not reuse their space, even if they are removed.
     ///
     /// # Errors
     /// When the disk did not confirm all blobs.
-    pub async fn pin_blobs(
-        &self,
+    pub fn pin_blobs<'a>(
+        &'a self,
         disk: DiskId,
-        blobs: &[BlobId],
+        blobs: &'a [BlobId],
         lease: Duration,
-    ) -> Result<(), ShardError> {
-        for page in blobs.chunks(BLOBS_PER_REQUEST) {
-            let request = small_request(PinBlobsRequest {
-                disk: id_bytes(disk),
-                blobs: page.iter().map(blob_bytes).collect(),
-                lease_ms: u32::try_from(lease.as_millis()).unwrap_or(u32::MAX),
-            });
-            let reply = self.stub_of(disk)?.pin_blobs(request).await;
-            self.record_reply(disk, reply)?;
-        }
-        Ok(())
+    ) -> BoxFuture<'a, Result<(), ShardError>> {
+        Box::pin(async move {
+            for page in blobs.chunks(BLOBS_PER_REQUEST) {
+                let request = small_request(PinBlobsRequest {
+                    disk: id_bytes(disk),
+                    blobs: page.iter().map(blob_bytes).collect(),
+                    lease_ms: u32::try_from(lease.as_millis()).unwrap_or(u32::MAX),
+                });
+                let reply = self.stub_of(disk)?.pin_blobs(request).await;
+                self.record_reply(disk, reply)?;
+            }
+            Ok(())
+        })
     }
 
     /// Lists the shards on a disk in the order of blob ids, beginning after blob `after`. If
@@ -268,26 +277,28 @@ impl ShardClient {
     ///
     /// # Errors
     /// When the disk did not reply.
-    pub async fn list_blobs(
+    pub fn list_blobs(
         &self,
         disk: DiskId,
         after: Option<BlobId>,
         placement_group: Option<PlacementGroupId>,
-    ) -> Result<ShardList, ShardError> {
-        let request = Request::new(ListBlobsRequest {
-            disk: id_bytes(disk),
-            after: after.as_ref().map(blob_bytes).unwrap_or_default(),
-            placement_group: placement_group.map_or(0, PlacementGroupId::get),
-            by_placement_group: placement_group.is_some(),
-        });
-        let mut stub = self.stub_of(disk)?;
-        let reply = tokio::time::timeout(SMALL_REQUEST_TIMEOUT, stub.list_blobs(request))
-            .await
-            .map_err(|_| ShardError::late(disk))?;
-        Ok(ShardList {
-            messages: self.record_reply(disk, reply)?,
-            client: self.clone(),
-            disk,
+    ) -> BoxFuture<'_, Result<ShardList, ShardError>> {
+        Box::pin(async move {
+            let request = Request::new(ListBlobsRequest {
+                disk: id_bytes(disk),
+                after: after.as_ref().map(blob_bytes).unwrap_or_default(),
+                placement_group: placement_group.map_or(0, PlacementGroupId::get),
+                by_placement_group: placement_group.is_some(),
+            });
+            let mut stub = self.stub_of(disk)?;
+            let reply = tokio::time::timeout(SMALL_REQUEST_TIMEOUT, stub.list_blobs(request))
+                .await
+                .map_err(|_| ShardError::late(disk))?;
+            Ok(ShardList {
+                messages: self.record_reply(disk, reply)?,
+                client: self.clone(),
+                disk,
+            })
         })
     }
 
@@ -296,19 +307,21 @@ impl ShardClient {
     ///
     /// # Errors
     /// When the disk did not confirm the epoch.
-    pub async fn advance_epoch(
+    pub fn advance_epoch(
         &self,
         disk: DiskId,
         placement_group: PlacementGroupId,
         epoch: Epoch,
-    ) -> Result<u32, ShardError> {
-        let request = small_request(AdvanceEpochRequest {
-            disk: id_bytes(disk),
-            placement_group: placement_group.get(),
-            epoch: epoch.get(),
-        });
-        let reply = self.stub_of(disk)?.advance_epoch(request).await;
-        Ok(self.record_reply(disk, reply)?.open_writes)
+    ) -> BoxFuture<'_, Result<u32, ShardError>> {
+        Box::pin(async move {
+            let request = small_request(AdvanceEpochRequest {
+                disk: id_bytes(disk),
+                placement_group: placement_group.get(),
+                epoch: epoch.get(),
+            });
+            let reply = self.stub_of(disk)?.advance_epoch(request).await;
+            Ok(self.record_reply(disk, reply)?.open_writes)
+        })
     }
 
     /// Returns the disks of a node, except those whose label it cannot read.
@@ -323,33 +336,35 @@ impl ShardClient {
     ///
     /// # Errors
     /// When the node did not reply, or reported an invalid disk id.
-    pub async fn query_description(
-        &self,
-        node: &StorageNode,
-    ) -> Result<NodeDescription, ShardError> {
-        let no_disk = DiskId::new(0);
-        let mut stub = self
-            .route(node, 0)
-            .map(storage_stub)
-            .ok_or_else(|| ShardError::unavailable(no_disk, "the node has no valid address"))?;
-        let mut request = Request::new(DescribeRequest {});
-        request.set_timeout(DESCRIBE_TIMEOUT);
-        let reply = stub.describe(request).await;
-        let reply = reply.map_err(|status| ShardError::from_status(no_disk, &status))?;
-        let reply = reply.into_inner();
-        let all_in_service = reply.disks.iter().all(|disk| disk.in_service);
-        let unlabelled = reply.disks.iter().filter(|disk| disk.disk.is_empty());
-        let unlabelled = unlabelled
-            .map(|disk| (disk.path.clone(), disk.reason.clone()))
-            .collect();
-        let disks = reply.disks.into_iter();
-        let labelled = disks.filter(|disk| !disk.disk.is_empty());
-        Ok(NodeDescription {
-            disks: labelled.map(disk_summary).collect::<Result<_, _>>()?,
-            unlabelled,
-            all_in_service,
-            is_stopping: reply.is_stopping,
-            read_grace: reply.read_grace_ms.map(Duration::from_millis),
+    pub fn query_description<'a>(
+        &'a self,
+        node: &'a StorageNode,
+    ) -> BoxFuture<'a, Result<NodeDescription, ShardError>> {
+        Box::pin(async move {
+            let no_disk = DiskId::new(0);
+            let mut stub = self
+                .route(node, 0)
+                .map(storage_stub)
+                .ok_or_else(|| ShardError::unavailable(no_disk, "the node has no valid address"))?;
+            let mut request = Request::new(DescribeRequest {});
+            request.set_timeout(DESCRIBE_TIMEOUT);
+            let reply = stub.describe(request).await;
+            let reply = reply.map_err(|status| ShardError::from_status(no_disk, &status))?;
+            let reply = reply.into_inner();
+            let all_in_service = reply.disks.iter().all(|disk| disk.in_service);
+            let unlabelled = reply.disks.iter().filter(|disk| disk.disk.is_empty());
+            let unlabelled = unlabelled
+                .map(|disk| (disk.path.clone(), disk.reason.clone()))
+                .collect();
+            let disks = reply.disks.into_iter();
+            let labelled = disks.filter(|disk| !disk.disk.is_empty());
+            Ok(NodeDescription {
+                disks: labelled.map(disk_summary).collect::<Result<_, _>>()?,
+                unlabelled,
+                all_in_service,
+                is_stopping: reply.is_stopping,
+                read_grace: reply.read_grace_ms.map(Duration::from_millis),
+            })
         })
     }
 

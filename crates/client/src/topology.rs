@@ -16,6 +16,7 @@ use cairn_types::cluster::{
 };
 use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::{RootQuery, RootView};
+use futures::future::BoxFuture;
 
 use crate::meta::{MetaClient, QueryError};
 use spread::Spread;
@@ -198,24 +199,26 @@ impl TopologyCache {
     ///
     /// # Errors
     /// When the root group does not reply.
-    pub async fn refresh(&self) -> Result<Arc<Layout>, QueryError> {
-        let Some(meta) = &self.shared.meta else {
-            return Ok(self.current());
-        };
-        let started_before = self.shared.started.load(Ordering::SeqCst);
-        let mut last = self.shared.last_refresh.lock().await;
-        if let Some(refresh) = &*last
-            && refresh.number > started_before
-        {
-            return refresh.result.clone();
-        }
-        let number = self.shared.started.fetch_add(1, Ordering::SeqCst) + 1;
-        let result = self.update(meta).await;
-        *last = Some(Refresh {
-            number,
-            result: result.clone(),
-        });
-        result
+    pub fn refresh(&self) -> BoxFuture<'_, Result<Arc<Layout>, QueryError>> {
+        Box::pin(async move {
+            let Some(meta) = &self.shared.meta else {
+                return Ok(self.current());
+            };
+            let started_before = self.shared.started.load(Ordering::SeqCst);
+            let mut last = self.shared.last_refresh.lock().await;
+            if let Some(refresh) = &*last
+                && refresh.number > started_before
+            {
+                return refresh.result.clone();
+            }
+            let number = self.shared.started.fetch_add(1, Ordering::SeqCst) + 1;
+            let result = self.update(meta).await;
+            *last = Some(Refresh {
+                number,
+                result: result.clone(),
+            });
+            result
+        })
     }
 
     async fn update(&self, meta: &MetaClient) -> Result<Arc<Layout>, QueryError> {

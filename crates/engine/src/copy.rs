@@ -9,6 +9,7 @@ use cairn_crypto::DataKey;
 use cairn_types::checksum::{ChecksumKind, ObjectChecksum};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Extent, ObjectVersion};
+use futures::future::BoxFuture;
 
 use crate::engine::Engine;
 use crate::error::ReadError;
@@ -73,19 +74,24 @@ impl Engine {
     ///
     /// # Errors
     /// See `get`.
-    pub async fn copy_source(&self, from: &CopyFrom) -> Result<CopySource, ReadError> {
-        let len = from.version.len;
-        let range = from.range.clone().unwrap_or(0..len);
-        let is_whole = range == (0..len);
-        let form = ReadForm::clear(&from.version, from.key.as_ref())?;
-        // Boxed to keep the caller's future small, because that future also has to hold the state of the
-        // write.
-        let reader = Box::pin(self.get_for_copy(&from.bucket, &from.version, range, form));
-        let checksum = from.version.checksum.clone();
-        Ok(CopySource {
-            reader: reader.await?,
-            checksum: checksum
-                .filter(|checksum| is_whole && checksum.kind == ChecksumKind::FullObject),
+    pub fn copy_source<'a>(
+        &'a self,
+        from: &'a CopyFrom,
+    ) -> BoxFuture<'a, Result<CopySource, ReadError>> {
+        Box::pin(async move {
+            let len = from.version.len;
+            let range = from.range.clone().unwrap_or(0..len);
+            let is_whole = range == (0..len);
+            let form = ReadForm::clear(&from.version, from.key.as_ref())?;
+            // Boxed to keep the caller's future small, because that future also has to hold the state of the
+            // write.
+            let reader = Box::pin(self.get_for_copy(&from.bucket, &from.version, range, form));
+            let checksum = from.version.checksum.clone();
+            Ok(CopySource {
+                reader: reader.await?,
+                checksum: checksum
+                    .filter(|checksum| is_whole && checksum.kind == ChecksumKind::FullObject),
+            })
         })
     }
 

@@ -20,6 +20,7 @@ use cairn_crypto::DataKey;
 use cairn_erasure::FRAME_LEN;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Extent, ObjectVersion};
+use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
 use crate::budget::{GrantedRead, Reservation};
@@ -100,16 +101,18 @@ impl Engine {
     /// # Errors
     /// `Superseded` if the version was replaced or removed before its parts were looked up: the caller should
     /// look up the key again. Replacing the version later does not end the read.
-    pub async fn get(
-        &self,
-        bucket: &Arc<BucketEntry>,
-        version: &ObjectVersion,
+    pub fn get<'a>(
+        &'a self,
+        bucket: &'a Arc<BucketEntry>,
+        version: &'a ObjectVersion,
         range: Range<u64>,
-        key: Option<&DataKey>,
-    ) -> Result<Download, ReadError> {
-        let form = ReadForm::clear(version, key)?;
-        let rows = PartRows::ByEntry(self.uploads(), bucket);
-        self.download(rows, version, range, form).await
+        key: Option<&'a DataKey>,
+    ) -> BoxFuture<'a, Result<Download, ReadError>> {
+        Box::pin(async move {
+            let form = ReadForm::clear(version, key)?;
+            let rows = PartRows::ByEntry(self.uploads(), bucket);
+            self.download(rows, version, range, form).await
+        })
     }
 
     /// Starts a download of either form of a version's bytes.

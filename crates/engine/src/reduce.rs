@@ -29,6 +29,7 @@ use cairn_runtime::{LowPriorityPool, Metrics};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
+use futures::future::BoxFuture;
 
 use crate::budget::Reservation;
 use crate::engine::{Engine, SharedEngine};
@@ -160,34 +161,36 @@ impl Engine {
     ///
     /// # Errors
     /// See `ReduceError`.
-    pub async fn reduce(
-        &self,
-        bucket: &Arc<BucketEntry>,
-        version: &ObjectVersion,
+    pub fn reduce<'a>(
+        &'a self,
+        bucket: &'a Arc<BucketEntry>,
+        version: &'a ObjectVersion,
         request: ReduceRequest,
-    ) -> Result<Reduced, ReduceError> {
-        let access = match (&version.headers.encryption, &request.key) {
-            (None, _) => NodeAccess::Plain,
-            (Some(sealed), Some(key)) if sealed.mode != EncryptionMode::Customer => {
-                NodeAccess::Key(key.clone())
-            }
-            (Some(_), _) => NodeAccess::Withheld,
-        };
-        let run = Run {
-            shared: Arc::clone(&self.shared),
-            cost: Arc::default(),
-            access,
-        };
-        // Boxed because this future is large.
-        let computed = Box::pin(self.compute(&run, bucket, version, request)).await;
-        let metrics = &run.reductions().metrics;
-        metrics.record_cost(&run.cost);
-        let (output, mut memory) = computed?;
-        metrics.record_result(&run.cost, &output);
-        Ok(Reduced {
-            memory: memory.split(payload_len(&output)),
-            cost: run.cost.total(),
-            output,
+    ) -> BoxFuture<'a, Result<Reduced, ReduceError>> {
+        Box::pin(async move {
+            let access = match (&version.headers.encryption, &request.key) {
+                (None, _) => NodeAccess::Plain,
+                (Some(sealed), Some(key)) if sealed.mode != EncryptionMode::Customer => {
+                    NodeAccess::Key(key.clone())
+                }
+                (Some(_), _) => NodeAccess::Withheld,
+            };
+            let run = Run {
+                shared: Arc::clone(&self.shared),
+                cost: Arc::default(),
+                access,
+            };
+            // Boxed because this future is large.
+            let computed = Box::pin(self.compute(&run, bucket, version, request)).await;
+            let metrics = &run.reductions().metrics;
+            metrics.record_cost(&run.cost);
+            let (output, mut memory) = computed?;
+            metrics.record_result(&run.cost, &output);
+            Ok(Reduced {
+                memory: memory.split(payload_len(&output)),
+                cost: run.cost.total(),
+                output,
+            })
         })
     }
 

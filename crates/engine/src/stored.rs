@@ -7,6 +7,7 @@ use cairn_client::{MutateError, RestoreAttempt, Schedule};
 use cairn_types::encryption::encrypted_len;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::object::{Content, ObjectVersion};
+use futures::future::BoxFuture;
 
 use crate::engine::Engine;
 use crate::error::{ReadError, StageError, malformed};
@@ -61,17 +62,19 @@ impl Engine {
     ///
     /// # Errors
     /// See `get`.
-    pub async fn get_stored(
-        &self,
+    pub fn get_stored<'a>(
+        &'a self,
         group: GroupId,
         bucket: BucketId,
-        version: &ObjectVersion,
+        version: &'a ObjectVersion,
         range: Range<u64>,
-    ) -> Result<Download, ReadError> {
-        let is_encrypted = version.headers.encryption.is_some();
-        let rows = PartRows::ById(&self.shared.meta, group, bucket);
-        self.download(rows, version, range, ReadForm::Stored { is_encrypted })
-            .await
+    ) -> BoxFuture<'a, Result<Download, ReadError>> {
+        Box::pin(async move {
+            let is_encrypted = version.headers.encryption.is_some();
+            let rows = PartRows::ById(&self.shared.meta, group, bucket);
+            self.download(rows, version, range, ReadForm::Stored { is_encrypted })
+                .await
+        })
     }
 
     /// Stores one of the [`stored_bodies`] of an archived version again, and commits it for this attempt of the

@@ -187,8 +187,8 @@ impl Notifier {
 ///
 /// # Errors
 /// The reason why the target has not acknowledged the event.
-pub async fn send_test_event(target: &Target, now: Timestamp) -> Result<(), String> {
-    send_test(target, &test_message("", &Origin::default(), now)).await
+pub fn send_test_event(target: &Target, now: Timestamp) -> BoxFuture<'_, Result<(), String>> {
+    Box::pin(async move { send_test(target, &test_message("", &Origin::default(), now)).await })
 }
 
 async fn send_test(target: &Target, message: &Message) -> Result<(), String> {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_runtime::{Secret, SharedClock};
+use futures::future::BoxFuture;
 use quick_cache::sync::Cache;
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
@@ -123,22 +124,24 @@ impl Ldap {
     ///
     /// # Errors
     /// When the login is wrong, `client` has failed too often, or the directory is not available.
-    pub async fn login(
-        &self,
-        name: &str,
-        password: Secret<&str>,
+    pub fn login<'a>(
+        &'a self,
+        name: &'a str,
+        password: Secret<&'a str>,
         client: IpAddr,
-    ) -> Result<LdapUser, LoginError> {
-        let delay = sleep(FAILURE_INTERVAL);
-        let Some(user) = self
-            .attempt(name, password.expose(), network(client))
-            .await?
-        else {
-            delay.await;
-            return Err(LoginError::Rejected);
-        };
-        *self.check_of(&user.id).result() = self.fresh_result(true);
-        Ok(user)
+    ) -> BoxFuture<'a, Result<LdapUser, LoginError>> {
+        Box::pin(async move {
+            let delay = sleep(FAILURE_INTERVAL);
+            let Some(user) = self
+                .attempt(name, password.expose(), network(client))
+                .await?
+            else {
+                delay.await;
+                return Err(LoginError::Rejected);
+            };
+            *self.check_of(&user.id).result() = self.fresh_result(true);
+            Ok(user)
+        })
     }
 
     /// Checks that the user of a session may still log in. Queries the directory once per `recheck_interval`.
@@ -146,32 +149,38 @@ impl Ldap {
     ///
     /// # Errors
     /// `Rejected` when the entry is gone or no longer matches the filter; `Unavailable` when that is not known.
-    pub async fn confirm(&self, name: &str, id: &str) -> Result<(), LoginError> {
-        let check = self.check_of(id);
-        let (last, now) = (*check.result(), self.clock.monotonic());
-        if now < last.next_check {
-            return last.at(now);
-        }
-        let _turn = match check.turn.try_lock() {
-            Ok(turn) => turn,
-            // During an outage, only one request of a user waits for the timeout.
-            Err(_) if last.has_failed => return last.at(now),
-            Err(_) => check.turn.lock().await,
-        };
-        let is_due = now >= check.result().next_check;
-        if is_due {
-            let lookup = async {
-                let _permit = acquire(&self.checks).await?;
-                self.directory.find(name, None).await
-            };
-            let found = Box::pin(lookup).await;
-            let (mut result, now) = (check.result(), self.clock.monotonic());
-            match found {
-                Ok(user) => *result = self.fresh_result(user.is_some_and(|user| user.id == id)),
-                Err(_) => result.postpone(now, self.directory.config.recheck_interval),
+    pub fn confirm<'a>(
+        &'a self,
+        name: &'a str,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<(), LoginError>> {
+        Box::pin(async move {
+            let check = self.check_of(id);
+            let (last, now) = (*check.result(), self.clock.monotonic());
+            if now < last.next_check {
+                return last.at(now);
             }
-        }
-        check.result().at(now)
+            let _turn = match check.turn.try_lock() {
+                Ok(turn) => turn,
+                // During an outage, only one request of a user waits for the timeout.
+                Err(_) if last.has_failed => return last.at(now),
+                Err(_) => check.turn.lock().await,
+            };
+            let is_due = now >= check.result().next_check;
+            if is_due {
+                let lookup = async {
+                    let _permit = acquire(&self.checks).await?;
+                    self.directory.find(name, None).await
+                };
+                let found = Box::pin(lookup).await;
+                let (mut result, now) = (check.result(), self.clock.monotonic());
+                match found {
+                    Ok(user) => *result = self.fresh_result(user.is_some_and(|user| user.id == id)),
+                    Err(_) => result.postpone(now, self.directory.config.recheck_interval),
+                }
+            }
+            check.result().at(now)
+        })
     }
 
     async fn attempt(

@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use cairn_remote::AddressGuard;
 use cairn_runtime::{SharedClock, Tasks};
+use futures::future::BoxFuture;
 use quick_cache::sync::Cache;
 
 use crate::{ConfigError, FederationConfig, OidcConfig};
@@ -94,24 +95,26 @@ impl Oidc {
     ///
     /// # Errors
     /// When the token is not valid now, or the keys are not available.
-    pub async fn verify(
-        &self,
-        token: &WebToken<'_>,
-        provider: Provider<'_>,
-    ) -> Result<WebIdentity, TokenError> {
-        if !issuer::is_same(token.issuer(), provider.issuer) {
-            return Err(TokenError::Issuer);
-        }
-        let cache = match self.configured.get(token.provider_name()) {
-            Some((config, cache)) if issuer::is_same(&config.issuer, provider.issuer) => {
-                Arc::clone(cache)
+    pub fn verify<'a>(
+        &'a self,
+        token: &'a WebToken<'a>,
+        provider: Provider<'a>,
+    ) -> BoxFuture<'a, Result<WebIdentity, TokenError>> {
+        Box::pin(async move {
+            if !issuer::is_same(token.issuer(), provider.issuer) {
+                return Err(TokenError::Issuer);
             }
-            _ => self.registered_keys(provider.issuer),
-        };
-        let keys = cache.keys_for(token.header()).await?;
-        let key = keys.find(token.header()).ok_or(TokenError::UnknownKey)?;
-        let claims = token.verify(key, self.clock.now().as_secs())?;
-        WebIdentity::new(claims, provider.audiences)
+            let cache = match self.configured.get(token.provider_name()) {
+                Some((config, cache)) if issuer::is_same(&config.issuer, provider.issuer) => {
+                    Arc::clone(cache)
+                }
+                _ => self.registered_keys(provider.issuer),
+            };
+            let keys = cache.keys_for(token.header()).await?;
+            let key = keys.find(token.header()).ok_or(TokenError::UnknownKey)?;
+            let claims = token.verify(key, self.clock.now().as_secs())?;
+            WebIdentity::new(claims, provider.audiences)
+        })
     }
 
     pub(crate) fn configured_names(&self) -> impl Iterator<Item = &String> {

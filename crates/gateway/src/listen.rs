@@ -10,6 +10,7 @@ use std::time::Duration;
 use cairn_runtime::Tasks;
 use cairn_runtime::metrics::Gauge;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use http::header::{CONNECTION, CONTENT_LENGTH, EXPECT, TRANSFER_ENCODING};
 use http::{HeaderValue, Request, Response};
@@ -156,54 +157,63 @@ impl Listener {
 ///
 /// To serve several addresses, call this function once per listener, with the same gateway and clones of the
 /// same `limit`. Each listener occupies one slot of the limit while it waits for a connection.
-pub async fn serve(
+pub fn serve(
     listener: Listener,
     gateway: Arc<Gateway>,
     limit: ConnectionSlots,
     tasks: Tasks,
-) {
-    let drained = async {
-        tasks.stopped().await;
-        gateway.begin_drain();
-        tokio::time::sleep(gateway.remaining_drain_delay()).await;
-    };
-    let Listener {
-        socket,
-        tls,
-        proxies,
-        kind,
-    } = listener;
-    accept_all(socket, &limit, drained, |accepted, shutdown| {
-        let server = ConnectionServer {
-            gateway: Arc::clone(&gateway),
-            tls: tls.clone(),
-            proxies: proxies.clone(),
-            kind,
-            tasks: tasks.clone(),
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let drained = async {
+            tasks.stopped().await;
+            gateway.begin_drain();
+            tokio::time::sleep(gateway.remaining_drain_delay()).await;
         };
-        tasks.spawn_until_done("connection", server.serve(accepted, shutdown));
+        let Listener {
+            socket,
+            tls,
+            proxies,
+            kind,
+        } = listener;
+        accept_all(socket, &limit, drained, |accepted, shutdown| {
+            let server = ConnectionServer {
+                gateway: Arc::clone(&gateway),
+                tls: tls.clone(),
+                proxies: proxies.clone(),
+                kind,
+                tasks: tasks.clone(),
+            };
+            tasks.spawn_until_done("connection", server.serve(accepted, shutdown));
+        })
+        .await;
     })
-    .await;
 }
 
 /// Accepts connections and responds to all requests with 503. For a process that has not joined its cluster
 /// yet. Never returns; dropping the future closes the connections. Cancel safe.
-pub async fn reject_all(listener: &Listener, limit: &ConnectionSlots) -> Infallible {
-    let (_shutdown_sender, shutdown) = watch::channel(());
-    let mut connections = FuturesUnordered::new();
-    loop {
-        let accepted = tokio::select! {
-            accepted = accept(&listener.socket, limit) => accepted,
-            Some(()) = connections.next() => continue,
-        };
-        match accepted {
-            Ok(accepted) => connections.push(reject_requests(accepted, listener, shutdown.clone())),
-            Err(error) => {
-                tracing::warn!(%error, "failed to accept a connection");
-                tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
+pub fn reject_all<'a>(
+    listener: &'a Listener,
+    limit: &'a ConnectionSlots,
+) -> BoxFuture<'a, Infallible> {
+    Box::pin(async move {
+        let (_shutdown_sender, shutdown) = watch::channel(());
+        let mut connections = FuturesUnordered::new();
+        loop {
+            let accepted = tokio::select! {
+                accepted = accept(&listener.socket, limit) => accepted,
+                Some(()) = connections.next() => continue,
+            };
+            match accepted {
+                Ok(accepted) => {
+                    connections.push(reject_requests(accepted, listener, shutdown.clone()))
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "failed to accept a connection");
+                    tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
+                }
             }
         }
-    }
+    })
 }
 
 async fn reject_requests(accepted: Accepted, listener: &Listener, mut shutdown: ShutdownSignal) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -78,13 +79,15 @@ impl Tls {
     ///
     /// # Errors
     /// The handshake or the connection fails.
-    pub async fn accept_http_1(
+    pub fn accept_http_1(
         &self,
         stream: TcpStream,
-    ) -> std::io::Result<(TlsStream<TcpStream>, &'static str)> {
-        let stream = self.accept(stream, Protocols::Http1).await?;
-        let version = version(&stream);
-        Ok((stream, version))
+    ) -> BoxFuture<'_, std::io::Result<(TlsStream<TcpStream>, &'static str)>> {
+        Box::pin(async move {
+            let stream = self.accept(stream, Protocols::Http1).await?;
+            let version = version(&stream);
+            Ok((stream, version))
+        })
     }
 
     /// Performs the TLS handshake with a client.

@@ -16,6 +16,7 @@ pub mod sts;
 use bytes::Bytes;
 use cairn_identity::IdentityService;
 use cairn_s3::dialect::Dialect;
+use futures::future::BoxFuture;
 use http::Response;
 
 pub use action::ApiAction;
@@ -48,12 +49,17 @@ impl IdentityApi {
     /// # Errors
     /// The error for the client. After `ServiceFailure`, the outcome of a change is unknown; after any other
     /// code, the call had no effect.
-    pub async fn handle(&self, call: &Call<'_>) -> Result<Response<Bytes>, QueryError> {
-        let reply = match call.action.0 {
-            Route::Iam(action) => action.run(self, call).await?,
-            Route::Sns(action) => Box::pin(action.run(self, call)).await?,
-            Route::Sts(action) => action.run(self, call).await?,
-        };
-        Ok(reply.into_response(call.action.service(), call.action.name(), call.request_id))
+    pub fn handle<'a>(
+        &'a self,
+        call: &'a Call<'a>,
+    ) -> BoxFuture<'a, Result<Response<Bytes>, QueryError>> {
+        Box::pin(async move {
+            let reply = match call.action.0 {
+                Route::Iam(action) => action.run(self, call).await?,
+                Route::Sns(action) => Box::pin(action.run(self, call)).await?,
+                Route::Sts(action) => action.run(self, call).await?,
+            };
+            Ok(reply.into_response(call.action.service(), call.action.name(), call.request_id))
+        })
     }
 }

@@ -6,6 +6,7 @@ use cairn_client::{MetaClient, SealedKeys};
 use cairn_crypto::{DataKey, WrappingKey};
 use cairn_runtime::Metrics;
 use cairn_types::encryption::{Encryption, EncryptionMode};
+use futures::future::BoxFuture;
 
 use crate::envelope::{Envelope, KeyOrigin};
 use crate::provider::{IssuedKey, KeyProvider, KeyRequest};
@@ -86,14 +87,16 @@ impl Keys {
     ///
     /// # Errors
     /// See [`KeyError`].
-    pub async fn generate(
-        &self,
+    pub fn generate<'a>(
+        &'a self,
         mode: EncryptionMode,
-        customer: Option<&WrappingKey>,
-    ) -> Result<(DataKey, Encryption), KeyError> {
-        let key = DataKey::generate();
-        let encryption = self.seal(&key, mode, customer).await?;
-        Ok((key, encryption))
+        customer: Option<&'a WrappingKey>,
+    ) -> BoxFuture<'a, Result<(DataKey, Encryption), KeyError>> {
+        Box::pin(async move {
+            let key = DataKey::generate();
+            let encryption = self.seal(&key, mode, customer).await?;
+            Ok((key, encryption))
+        })
     }
 
     /// Seals a data key. An empty id of a KMS key is replaced by that of the default key; other ids are kept
@@ -101,55 +104,59 @@ impl Keys {
     ///
     /// # Errors
     /// See [`KeyError`].
-    pub async fn seal(
-        &self,
-        key: &DataKey,
+    pub fn seal<'a>(
+        &'a self,
+        key: &'a DataKey,
         mut mode: EncryptionMode,
-        customer: Option<&WrappingKey>,
-    ) -> Result<Encryption, KeyError> {
-        self.cluster.require_format().await?;
-        if let EncryptionMode::Kms(kms) = &mut mode
-            && kms.key_id.is_empty()
-        {
-            kms.key_id = self.default_kms_key.to_string();
-        }
-        let name = match &mode {
-            EncryptionMode::ClusterDefault | EncryptionMode::S3 => DEFAULT_KEY,
-            EncryptionMode::Kms(kms) => {
-                key_name(&kms.key_id).ok_or_else(|| KeyError::NotFound(kms.key_id.clone()))?
+        customer: Option<&'a WrappingKey>,
+    ) -> BoxFuture<'a, Result<Encryption, KeyError>> {
+        Box::pin(async move {
+            self.cluster.require_format().await?;
+            if let EncryptionMode::Kms(kms) = &mut mode
+                && kms.key_id.is_empty()
+            {
+                kms.key_id = self.default_kms_key.to_string();
             }
-            EncryptionMode::Customer => "",
-        };
-        let (origin, issued) = if mode == EncryptionMode::Customer {
-            let key = customer.ok_or(KeyError::NoCustomerKey)?.clone();
-            let reference = Vec::new();
-            (KeyOrigin::Customer, IssuedKey { key, reference })
-        } else {
-            self.issue(request(name, &mode)).await?
-        };
-        let sealed_key = Envelope::seal(origin, name, &issued, key, context(&mode));
-        Ok(Encryption { mode, sealed_key })
+            let name = match &mode {
+                EncryptionMode::ClusterDefault | EncryptionMode::S3 => DEFAULT_KEY,
+                EncryptionMode::Kms(kms) => {
+                    key_name(&kms.key_id).ok_or_else(|| KeyError::NotFound(kms.key_id.clone()))?
+                }
+                EncryptionMode::Customer => "",
+            };
+            let (origin, issued) = if mode == EncryptionMode::Customer {
+                let key = customer.ok_or(KeyError::NoCustomerKey)?.clone();
+                let reference = Vec::new();
+                (KeyOrigin::Customer, IssuedKey { key, reference })
+            } else {
+                self.issue(request(name, &mode)).await?
+            };
+            let sealed_key = Envelope::seal(origin, name, &issued, key, context(&mode));
+            Ok(Encryption { mode, sealed_key })
+        })
     }
 
     /// Returns the data key of a version or upload. `customer` is used for SSE-C only. Cancel safe.
     ///
     /// # Errors
     /// See [`KeyError`].
-    pub async fn open(
-        &self,
-        encryption: &Encryption,
-        customer: Option<&WrappingKey>,
-    ) -> Result<DataKey, KeyError> {
-        let envelope = Envelope::parse(&encryption.sealed_key).ok_or(KeyError::Damaged)?;
-        let context = context(&encryption.mode);
-        if encryption.mode == EncryptionMode::Customer {
-            let key = envelope.open(customer.ok_or(KeyError::NoCustomerKey)?, context);
-            return key.ok_or(KeyError::WrongCustomerKey);
-        }
-        let request = request(envelope.name, &encryption.mode);
-        let provider = self.provider(envelope.origin)?;
-        let wrapping = provider.recover(request, envelope.reference).await?;
-        envelope.open(&wrapping, context).ok_or(KeyError::Damaged)
+    pub fn open<'a>(
+        &'a self,
+        encryption: &'a Encryption,
+        customer: Option<&'a WrappingKey>,
+    ) -> BoxFuture<'a, Result<DataKey, KeyError>> {
+        Box::pin(async move {
+            let envelope = Envelope::parse(&encryption.sealed_key).ok_or(KeyError::Damaged)?;
+            let context = context(&encryption.mode);
+            if encryption.mode == EncryptionMode::Customer {
+                let key = envelope.open(customer.ok_or(KeyError::NoCustomerKey)?, context);
+                return key.ok_or(KeyError::WrongCustomerKey);
+            }
+            let request = request(envelope.name, &encryption.mode);
+            let provider = self.provider(envelope.origin)?;
+            let wrapping = provider.recover(request, envelope.reference).await?;
+            envelope.open(&wrapping, context).ok_or(KeyError::Damaged)
+        })
     }
 
     pub(crate) fn provider(&self, origin: KeyOrigin) -> Result<&dyn KeyProvider, KeyError> {

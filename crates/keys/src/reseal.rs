@@ -6,6 +6,7 @@ use std::collections::hash_map::Entry;
 use bytes::Bytes;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::data::{ListedDataKey, ResealedDataKey};
+use futures::future::BoxFuture;
 use futures::future::join_all;
 
 use crate::envelope::{Envelope, KeyOrigin};
@@ -35,13 +36,15 @@ impl Keys {
     ///
     /// # Errors
     /// See [`KeyError`].
-    pub async fn check(&self, name: &str) -> Result<(), KeyError> {
-        if !is_key_name(name) {
-            return Err(KeyError::NotFound(name.to_owned()));
-        }
-        self.cluster_keys().require_format().await?;
-        let may_reuse = false;
-        self.issue(KeyRequest { name, may_reuse }).await.map(drop)
+    pub fn check<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), KeyError>> {
+        Box::pin(async move {
+            if !is_key_name(name) {
+                return Err(KeyError::NotFound(name.to_owned()));
+            }
+            self.cluster_keys().require_format().await?;
+            let may_reuse = false;
+            self.issue(KeyRequest { name, may_reuse }).await.map(drop)
+        })
     }
 
     /// Seals again those data keys of one page that are under older versions of the key `name`. `from` is
@@ -49,57 +52,59 @@ impl Keys {
     ///
     /// # Errors
     /// The key cannot be used, or a metadata request fails. Repeating or cancelling the call is harmless.
-    pub async fn reseal_page(
-        &self,
-        name: &str,
+    pub fn reseal_page<'a>(
+        &'a self,
+        name: &'a str,
         group: GroupId,
         bucket: BucketId,
         from: Bytes,
-    ) -> Result<ResealedPage, KeyError> {
-        let (entries, next) = self.stored.data_keys(group, bucket, from).await?;
-        let mut page = ResealedPage {
-            next,
-            ..ResealedPage::default()
-        };
-        let (mut newest, mut outdated) = (HashMap::new(), Vec::new());
-        for entry in &entries {
-            let envelope = Envelope::parse(&entry.encryption.sealed_key);
-            let Some(envelope) = envelope.filter(|envelope| envelope.name == name) else {
-                continue;
+    ) -> BoxFuture<'a, Result<ResealedPage, KeyError>> {
+        Box::pin(async move {
+            let (entries, next) = self.stored.data_keys(group, bucket, from).await?;
+            let mut page = ResealedPage {
+                next,
+                ..ResealedPage::default()
             };
-            let (provider, may_reuse) = (self.provider(envelope.origin)?, false);
-            let issued = match newest.entry(envelope.origin) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(slot) => {
-                    slot.insert(provider.issue(KeyRequest { name, may_reuse }).await?)
-                }
-            };
-            if provider.version(envelope.reference) < provider.version(&issued.reference) {
-                outdated.push((entry, envelope.origin, issued.clone()));
-            } else {
-                page.current += 1;
-            }
-        }
-        for batch in outdated.chunks(BATCH) {
-            let (mut resealing, mut keys) = (Vec::new(), Vec::new());
-            for (entry, origin, issued) in batch {
-                resealing.push(self.reseal(entry, *origin, name, issued));
-            }
-            for result in join_all(resealing).await {
-                match result {
-                    Ok(key) => keys.push(key),
-                    Err(
-                        KeyError::Damaged | KeyError::Disabled(_) | KeyError::OtherMasterKey(_),
-                    ) => page.unreadable += 1,
-                    Err(error) => return Err(error),
+            let (mut newest, mut outdated) = (HashMap::new(), Vec::new());
+            for entry in &entries {
+                let envelope = Envelope::parse(&entry.encryption.sealed_key);
+                let Some(envelope) = envelope.filter(|envelope| envelope.name == name) else {
+                    continue;
+                };
+                let (provider, may_reuse) = (self.provider(envelope.origin)?, false);
+                let issued = match newest.entry(envelope.origin) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(slot) => {
+                        slot.insert(provider.issue(KeyRequest { name, may_reuse }).await?)
+                    }
+                };
+                if provider.version(envelope.reference) < provider.version(&issued.reference) {
+                    outdated.push((entry, envelope.origin, issued.clone()));
+                } else {
+                    page.current += 1;
                 }
             }
-            if !keys.is_empty() {
-                page.resealed += keys.len() as u64;
-                self.stored.reseal(group, keys).await?;
+            for batch in outdated.chunks(BATCH) {
+                let (mut resealing, mut keys) = (Vec::new(), Vec::new());
+                for (entry, origin, issued) in batch {
+                    resealing.push(self.reseal(entry, *origin, name, issued));
+                }
+                for result in join_all(resealing).await {
+                    match result {
+                        Ok(key) => keys.push(key),
+                        Err(
+                            KeyError::Damaged | KeyError::Disabled(_) | KeyError::OtherMasterKey(_),
+                        ) => page.unreadable += 1,
+                        Err(error) => return Err(error),
+                    }
+                }
+                if !keys.is_empty() {
+                    page.resealed += keys.len() as u64;
+                    self.stored.reseal(group, keys).await?;
+                }
             }
-        }
-        Ok(page)
+            Ok(page)
+        })
     }
 
     async fn reseal(

@@ -15,6 +15,7 @@ use cairn_types::namespace::root::ClusterInfo;
 use cairn_types::namespace::{
     Mutation, MutationRequest, Query, Refusal, RootMutation, RootQuery, RootView, View,
 };
+use futures::future::BoxFuture;
 use futures::future::join_all;
 
 use crate::backup::{Backup, BackupConfig};
@@ -96,27 +97,29 @@ impl Meta {
     /// # Errors
     /// See `OpenError`. Each message is one line and suggests no remedy for damage, because the remedy
     /// depends on the state of the other nodes.
-    pub async fn open(
+    pub fn open<'a>(
         config: MetaConfig,
         clock: SharedClock,
-        tasks: &Tasks,
-        metrics: &Metrics,
-    ) -> Result<Self, OpenError> {
-        let (dir, data_groups) = (config.dir.clone(), config.data_groups);
-        let (tasks, log_bytes) = (tasks.child(), config.log_bytes);
-        let scrub_period = config.scrub_period;
-        let opened = open(config, clock, tasks.clone(), metrics).await?;
-        space::start(&opened.node, &tasks, metrics);
-        housekeeping::start(&opened.node, &tasks, log_bytes);
-        scrub::start(&opened.node, scrub_period, &tasks, metrics);
-        tasks.spawn("meta upgrade", upgrade::run(Arc::clone(&opened.node)));
-        tasks.spawn("meta processes", processes::run(Arc::clone(&opened.node)));
-        Ok(Self {
-            dir,
-            data_groups,
-            node: Arc::clone(&opened.node),
-            tasks,
-            running: tokio::sync::Mutex::new(Some(opened)),
+        tasks: &'a Tasks,
+        metrics: &'a Metrics,
+    ) -> BoxFuture<'a, Result<Self, OpenError>> {
+        Box::pin(async move {
+            let (dir, data_groups) = (config.dir.clone(), config.data_groups);
+            let (tasks, log_bytes) = (tasks.child(), config.log_bytes);
+            let scrub_period = config.scrub_period;
+            let opened = open(config, clock, tasks.clone(), metrics).await?;
+            space::start(&opened.node, &tasks, metrics);
+            housekeeping::start(&opened.node, &tasks, log_bytes);
+            scrub::start(&opened.node, scrub_period, &tasks, metrics);
+            tasks.spawn("meta upgrade", upgrade::run(Arc::clone(&opened.node)));
+            tasks.spawn("meta processes", processes::run(Arc::clone(&opened.node)));
+            Ok(Self {
+                dir,
+                data_groups,
+                node: Arc::clone(&opened.node),
+                tasks,
+                running: tokio::sync::Mutex::new(Some(opened)),
+            })
         })
     }
 
@@ -146,17 +149,19 @@ impl Meta {
     ///
     /// # Errors
     /// See `GenesisError`.
-    pub async fn genesis_with_registration(
+    pub fn genesis_with_registration(
         &self,
         cluster: ClusterId,
         region: String,
         members: Vec<MetaNode>,
-    ) -> Result<(), GenesisError> {
-        let addresses = members
-            .iter()
-            .map(|member| (member.id, member.address.clone()))
-            .collect();
-        self.create(cluster, region, addresses, members).await
+    ) -> BoxFuture<'_, Result<(), GenesisError>> {
+        Box::pin(async move {
+            let addresses = members
+                .iter()
+                .map(|member| (member.id, member.address.clone()))
+                .collect();
+            self.create(cluster, region, addresses, members).await
+        })
     }
 
     async fn create(
@@ -223,8 +228,8 @@ impl Meta {
     ///
     /// # Errors
     /// `Conflict` if the node belongs to another cluster, or to one with another number of data groups.
-    pub async fn join(&self, cluster: ClusterIdentity) -> Result<(), GenesisError> {
-        self.node.join(cluster).await
+    pub fn join(&self, cluster: ClusterIdentity) -> BoxFuture<'_, Result<(), GenesisError>> {
+        Box::pin(async move { self.node.join(cluster).await })
     }
 
     /// Proposes genesis to the root group. If a genesis is already committed, checks that it is the same one.
@@ -387,14 +392,16 @@ impl Meta {
 
     /// Stands for election in every group without an active leader, instead of waiting for the election
     /// timeout. A node cannot win if it lacks entries that a majority has.
-    pub async fn stand_for_election(&self) {
-        for group in self.node.groups() {
-            if !group.has_live_leader()
-                && let Err(error) = group.raft().trigger().elect(true).await
-            {
-                tracing::debug!(%error, group = %group.id(), "failed to stand for election");
+    pub fn stand_for_election(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            for group in self.node.groups() {
+                if !group.has_live_leader()
+                    && let Err(error) = group.raft().trigger().elect(true).await
+                {
+                    tracing::debug!(%error, group = %group.id(), "failed to stand for election");
+                }
             }
-        }
+        })
     }
 
     /// Waits for a failure after which the process must stop, and returns its reason. Cancel safe.
@@ -405,40 +412,44 @@ impl Meta {
 
     /// Hands over the leadership of its groups to other voters, waiting at most two seconds, and then closes
     /// the node.
-    pub async fn shutdown(&self) {
-        let groups = self.node.groups();
-        let transfers = join_all(
-            groups
-                .iter()
-                .map(|group| group.hand_over(HAND_OVER_TIMEOUT)),
-        );
-        if tokio::time::timeout(HAND_OVER_TIMEOUT, transfers)
-            .await
-            .is_err()
-        {
-            tracing::warn!("timed out handing over the leadership of some groups");
-        }
-        drop(groups);
-        self.close().await;
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let groups = self.node.groups();
+            let transfers = join_all(
+                groups
+                    .iter()
+                    .map(|group| group.hand_over(HAND_OVER_TIMEOUT)),
+            );
+            if tokio::time::timeout(HAND_OVER_TIMEOUT, transfers)
+                .await
+                .is_err()
+            {
+                tracing::warn!("timed out handing over the leadership of some groups");
+            }
+            drop(groups);
+            self.close().await;
+        })
     }
 
     /// Stops all groups, writes pending data, and closes the database, without handing over leadership. Use
     /// this when all nodes of the cluster stop together.
-    pub async fn close(&self) {
-        let mut running = self.running.lock().await;
-        let Some(opened) = running.take() else { return };
-        if let Some(failure) = self.node.failure().get().filter(Failure::is_damage) {
-            damage::record(&self.dir, &failure.reason);
-        }
-        self.tasks.stop();
-        let groups = self.node.stop_groups();
-        let ends = join_all(groups.iter().map(|group| group.raft().shutdown())).await;
-        for error in ends.into_iter().filter_map(Result::err) {
-            tracing::warn!(error = %error, "failed to stop a Raft group cleanly");
-        }
-        drop(groups);
-        self.tasks.stop_and_join(CLOSE_TIMEOUT).await;
-        close_and_wait(opened).await;
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut running = self.running.lock().await;
+            let Some(opened) = running.take() else { return };
+            if let Some(failure) = self.node.failure().get().filter(Failure::is_damage) {
+                damage::record(&self.dir, &failure.reason);
+            }
+            self.tasks.stop();
+            let groups = self.node.stop_groups();
+            let ends = join_all(groups.iter().map(|group| group.raft().shutdown())).await;
+            for error in ends.into_iter().filter_map(Result::err) {
+                tracing::warn!(error = %error, "failed to stop a Raft group cleanly");
+            }
+            drop(groups);
+            self.tasks.stop_and_join(CLOSE_TIMEOUT).await;
+            close_and_wait(opened).await;
+        })
     }
 }
 

@@ -21,6 +21,7 @@ use cairn_types::namespace::{
     MutationRequest, Reply, RootMutation,
 };
 use cairn_types::time::Timestamp;
+use futures::future::BoxFuture;
 use openraft::BasicNode;
 use rocksdb::WriteBatch;
 
@@ -98,36 +99,38 @@ impl Restore {
     ///
     /// # Errors
     /// When the node runs, the store has no usable backup, or a file cannot be accessed.
-    pub async fn from_backup(
-        store: &Arc<dyn BackupStore>,
+    pub fn from_backup<'a>(
+        store: &'a Arc<dyn BackupStore>,
         cluster: Option<ClusterId>,
-        target: &RestoreTarget,
-    ) -> Result<Self, BackupError> {
-        let folder = Folder::find(store, cluster).await?;
-        let mut snapshots = folder.snapshots().await?;
-        let mut warnings = Vec::new();
-        while let Some((_, snapshot)) = snapshots.pop() {
-            let draft = Salvage::empty(&target.dir)?;
-            match Replay::run(&folder, &snapshot, draft.draft_dir(), &|_| Ok(())).await {
-                Ok(replay) => {
-                    let mut report =
-                        adapt(&replay.groups, draft.draft_dir(), folder.cluster(), target)?;
-                    report.snapshot = Some(Timestamp::from_millis(replay.snapshot_ms));
-                    report.until = Timestamp::from_millis(replay.complete_ms);
-                    report
-                        .losses
-                        .extend(replay.loss.map(|loss| error_chain(&loss)));
-                    report.warnings = warnings;
-                    return Ok(Self { draft, report });
+        target: &'a RestoreTarget,
+    ) -> BoxFuture<'a, Result<Self, BackupError>> {
+        Box::pin(async move {
+            let folder = Folder::find(store, cluster).await?;
+            let mut snapshots = folder.snapshots().await?;
+            let mut warnings = Vec::new();
+            while let Some((_, snapshot)) = snapshots.pop() {
+                let draft = Salvage::empty(&target.dir)?;
+                match Replay::run(&folder, &snapshot, draft.draft_dir(), &|_| Ok(())).await {
+                    Ok(replay) => {
+                        let mut report =
+                            adapt(&replay.groups, draft.draft_dir(), folder.cluster(), target)?;
+                        report.snapshot = Some(Timestamp::from_millis(replay.snapshot_ms));
+                        report.until = Timestamp::from_millis(replay.complete_ms);
+                        report
+                            .losses
+                            .extend(replay.loss.map(|loss| error_chain(&loss)));
+                        report.warnings = warnings;
+                        return Ok(Self { draft, report });
+                    }
+                    Err(error @ BackupError::Damaged { .. }) if !snapshots.is_empty() => {
+                        warnings.push(format!("used an older snapshot, because {error}"));
+                    }
+                    Err(error) => return Err(error),
                 }
-                Err(error @ BackupError::Damaged { .. }) if !snapshots.is_empty() => {
-                    warnings.push(format!("used an older snapshot, because {error}"));
-                }
-                Err(error) => return Err(error),
             }
-        }
-        let reason = "the snapshots were deleted during the restore";
-        Err(BackupError::NotFound(reason.to_owned()))
+            let reason = "the snapshots were deleted during the restore";
+            Err(BackupError::NotFound(reason.to_owned()))
+        })
     }
 
     /// Builds a draft from the stopped node in the target's directory. Blocks while it reads all of its data.

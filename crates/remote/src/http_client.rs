@@ -136,16 +136,18 @@ impl HttpClient {
     /// # Errors
     /// When the connection fails, or the body of the response has more than `response_limit` bytes. The request
     /// may have had its effect.
-    pub async fn send(
+    pub fn send(
         &self,
         mut request: Request<Bytes>,
         response_limit: usize,
-    ) -> io::Result<Response<Bytes>> {
-        request.headers_mut().insert(header::HOST, self.host());
-        let (mut connection, response) = self.begin(request).await?;
-        let response = connection.collect(response, response_limit).await?;
-        self.put_idle(connection);
-        Ok(response)
+    ) -> BoxFuture<'_, io::Result<Response<Bytes>>> {
+        Box::pin(async move {
+            request.headers_mut().insert(header::HOST, self.host());
+            let (mut connection, response) = self.begin(request).await?;
+            let response = connection.collect(response, response_limit).await?;
+            self.put_idle(connection);
+            Ok(response)
+        })
     }
 
     /// Like [`Self::send`], but never repeats the request. It needs the headers `Host` and `Content-Length`.

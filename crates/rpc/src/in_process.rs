@@ -132,9 +132,11 @@ impl Services {
     }
 
     /// Serves the calls to `listener` until the future is dropped. Calls in flight then continue.
-    pub async fn serve(self, listener: Listener) {
-        listener.0.send_replace(Some(Arc::new(self)));
-        std::future::pending::<()>().await;
+    pub fn serve(self, listener: Listener) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            listener.0.send_replace(Some(Arc::new(self)));
+            std::future::pending::<()>().await;
+        })
     }
 
     fn route(&self, request: http::Request<Body>) -> BoxFuture<'static, http::Response<Body>> {

@@ -9,6 +9,7 @@ use cairn_client::TopologyCache;
 use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
+use futures::future::BoxFuture;
 
 use crate::config::StorageConfig;
 use crate::disk::posix::DirectoryError;
@@ -238,37 +239,41 @@ impl Storage {
     ///
     /// # Errors
     /// A disk is out of service.
-    pub async fn collect(&self) -> Result<(), OutOfService> {
-        for slot in self.slots() {
-            let shards = slot.shards()?;
-            while shards.collect().await? > 0 {}
-        }
-        Ok(())
+    pub fn collect(&self) -> BoxFuture<'_, Result<(), OutOfService>> {
+        Box::pin(async move {
+            for slot in self.slots() {
+                let shards = slot.shards()?;
+                while shards.collect().await? > 0 {}
+            }
+            Ok(())
+        })
     }
 
     /// Closes all disks: completes accepted writes durably and frees preallocated space. Disks that hang are
     /// abandoned after a timeout.
-    pub async fn close(&self) {
-        if !self.tasks.stop_and_join(CLOSE_TIMEOUT).await {
-            tracing::warn!("background tasks of the disks did not end in time");
-        }
-        let closed = SlotState::Closed(DiskHealth::In, "the disk was closed".to_owned());
-        let slots = self.slots();
-        let closing: Vec<_> = slots
-            .iter()
-            .filter_map(|slot| Some((slot, slot.release(closed.clone())?)))
-            .collect();
-        let all_closed = async {
-            for (slot, closed) in closing {
-                if closed.await.is_err() {
-                    tracing::error!(path = %slot.path.display(), "thread that closes a disk panicked");
-                }
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if !self.tasks.stop_and_join(CLOSE_TIMEOUT).await {
+                tracing::warn!("background tasks of the disks did not end in time");
             }
-        };
-        let in_time = tokio::time::timeout(CLOSE_TIMEOUT, all_closed).await;
-        if in_time.is_err() {
-            tracing::warn!("some disks did not close in time");
-        }
+            let closed = SlotState::Closed(DiskHealth::In, "the disk was closed".to_owned());
+            let slots = self.slots();
+            let closing: Vec<_> = slots
+                .iter()
+                .filter_map(|slot| Some((slot, slot.release(closed.clone())?)))
+                .collect();
+            let all_closed = async {
+                for (slot, closed) in closing {
+                    if closed.await.is_err() {
+                        tracing::error!(path = %slot.path.display(), "thread that closes a disk panicked");
+                    }
+                }
+            };
+            let in_time = tokio::time::timeout(CLOSE_TIMEOUT, all_closed).await;
+            if in_time.is_err() {
+                tracing::warn!("some disks did not close in time");
+            }
+        })
     }
 
     /// Grace period during which removed shards stay readable. It is shortened when a disk is nearly full.

@@ -20,6 +20,7 @@ use cairn_runtime::{Backoff, Metrics};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::BlobEntry;
+use futures::future::BoxFuture;
 
 use crate::IsResponsible;
 
@@ -92,35 +93,37 @@ struct FallbackPass {
 
 impl Converter {
     /// Runs rounds until the future is dropped.
-    pub async fn run(self) {
-        let mut fallback = FallbackPass::default();
-        let mut backoff = BACKOFF;
-        let mut has_maintenance = false;
-        loop {
-            let is_responsible = (self.is_responsible)(GroupId::ROOT);
-            if is_responsible && !has_maintenance {
-                has_maintenance = self.meta.has_maintenance().await.unwrap_or(false);
-            }
-            let started = self.now();
-            let result = if is_responsible && has_maintenance {
-                self.run_round(&mut fallback).await
-            } else {
-                Ok(RoundResult::Idle)
-            };
-            match result {
-                Ok(RoundResult::Worked) => {
-                    backoff.reset();
-                    self.rest(self.now().saturating_sub(started)).await;
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut fallback = FallbackPass::default();
+            let mut backoff = BACKOFF;
+            let mut has_maintenance = false;
+            loop {
+                let is_responsible = (self.is_responsible)(GroupId::ROOT);
+                if is_responsible && !has_maintenance {
+                    has_maintenance = self.meta.has_maintenance().await.unwrap_or(false);
                 }
-                Ok(RoundResult::Stalled) => tokio::time::sleep(backoff.next_delay()).await,
-                Ok(RoundResult::Idle) => tokio::time::sleep(IDLE_INTERVAL).await,
-                Err(error) => {
-                    // Elections cause these errors, and the metadata nodes report their own problems.
-                    tracing::debug!(reason = &error as &dyn Error, "failed to convert blobs");
-                    tokio::time::sleep(IDLE_INTERVAL).await;
+                let started = self.now();
+                let result = if is_responsible && has_maintenance {
+                    self.run_round(&mut fallback).await
+                } else {
+                    Ok(RoundResult::Idle)
+                };
+                match result {
+                    Ok(RoundResult::Worked) => {
+                        backoff.reset();
+                        self.rest(self.now().saturating_sub(started)).await;
+                    }
+                    Ok(RoundResult::Stalled) => tokio::time::sleep(backoff.next_delay()).await,
+                    Ok(RoundResult::Idle) => tokio::time::sleep(IDLE_INTERVAL).await,
+                    Err(error) => {
+                        // Elections cause these errors, and the metadata nodes report their own problems.
+                        tracing::debug!(reason = &error as &dyn Error, "failed to convert blobs");
+                        tokio::time::sleep(IDLE_INTERVAL).await;
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Works for about `ROUND_INTERVAL`. Fallback pools come first, because they protect their blobs least.

@@ -15,6 +15,7 @@ use cairn_runtime::SharedClock;
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::MaintenanceMutation;
+use futures::future::BoxFuture;
 
 use crate::disk_states::{self, Absences, DiskStates};
 use crate::repair::{Admission, CensusState, Progress, Queue};
@@ -72,18 +73,20 @@ pub(crate) enum StepError {
 
 impl Coordinator {
     /// Coordinates whenever this process is responsible, until the future is dropped.
-    pub async fn run(self) {
-        let absences = Absences::new(self.away_grace);
-        loop {
-            self.await_turn(&absences).await;
-            tracing::debug!("started to coordinate repair");
-            let term = self.begin_term(&absences);
-            // Dropping the term's work also cancels its requests on the storage nodes.
-            tokio::select! {
-                () = Box::pin(term.run()) => {}
-                () = self.await_deposition(&absences) => {}
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let absences = Absences::new(self.away_grace);
+            loop {
+                self.await_turn(&absences).await;
+                tracing::debug!("started to coordinate repair");
+                let term = self.begin_term(&absences);
+                // Dropping the term's work also cancels its requests on the storage nodes.
+                tokio::select! {
+                    () = Box::pin(term.run()) => {}
+                    () = self.await_deposition(&absences) => {}
+                }
             }
-        }
+        })
     }
 
     /// Waits until this process is responsible and all processes support repair.

@@ -24,6 +24,7 @@ use cairn_lifecycle::Day;
 use cairn_runtime::Metrics;
 use cairn_types::id::GroupId;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 
@@ -67,28 +68,30 @@ struct ProcessLimits {
 
 impl Lifecycle {
     /// Works for each group while this process is responsible for it, forever. Cancel safe.
-    pub async fn run(self) {
-        let limits = ProcessLimits {
-            pacer: Pacer::new(self.meta.clock().clone()),
-            slots: Lane::all()
-                .map(|lane| (lane, TransferSlots::new()))
-                .collect(),
-        };
-        let mut served = BTreeSet::new();
-        let mut running = FuturesUnordered::new();
-        loop {
-            for &group in &self.topology.current().topology().data_groups {
-                if (self.is_responsible)(group) && served.insert(group) {
-                    running.push(self.serve(group, &limits));
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let limits = ProcessLimits {
+                pacer: Pacer::new(self.meta.clock().clone()),
+                slots: Lane::all()
+                    .map(|lane| (lane, TransferSlots::new()))
+                    .collect(),
+            };
+            let mut served = BTreeSet::new();
+            let mut running = FuturesUnordered::new();
+            loop {
+                for &group in &self.topology.current().topology().data_groups {
+                    if (self.is_responsible)(group) && served.insert(group) {
+                        running.push(self.serve(group, &limits));
+                    }
+                }
+                tokio::select! {
+                    Some(group) = running.next() => {
+                        served.remove(&group);
+                    }
+                    () = tokio::time::sleep(self.poll_interval()) => {}
                 }
             }
-            tokio::select! {
-                Some(group) = running.next() => {
-                    served.remove(&group);
-                }
-                () = tokio::time::sleep(self.poll_interval()) => {}
-            }
-        }
+        })
     }
 
     /// Works for a group until another process is responsible. Returns the group.

@@ -12,6 +12,7 @@ use cairn_client::{MetaClient, ShardClient, TopologyCache};
 use cairn_erasure::placement::default_profile;
 use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, GroupId, NodeId, PoolId};
+use futures::future::BoxFuture;
 
 use crate::IsResponsible;
 
@@ -67,32 +68,34 @@ struct RoundHistory {
 impl Planner {
     /// Runs planning rounds until the future is dropped. If there are too few disks for the profile, keeps
     /// trying until more are added.
-    pub async fn run(self) {
-        let mut history = RoundHistory::default();
-        loop {
-            let mut pause = PLANNING_INTERVAL;
-            if (self.is_responsible)(GroupId::ROOT) {
-                match self.run_round(&mut history).await {
-                    Ok(result) => {
-                        history.failed_rounds = 0;
-                        pause = match result {
-                            RoundResult::Unfinished => PLANNING_INTERVAL,
-                            RoundResult::Finished => IDLE_INTERVAL,
-                        };
-                    }
-                    Err(error) => {
-                        if history.failed_rounds.is_multiple_of(ROUNDS_PER_WARNING) {
-                            let reason = &error as &dyn std::error::Error;
-                            tracing::warn!(reason, "failed to plan a pool for objects");
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut history = RoundHistory::default();
+            loop {
+                let mut pause = PLANNING_INTERVAL;
+                if (self.is_responsible)(GroupId::ROOT) {
+                    match self.run_round(&mut history).await {
+                        Ok(result) => {
+                            history.failed_rounds = 0;
+                            pause = match result {
+                                RoundResult::Unfinished => PLANNING_INTERVAL,
+                                RoundResult::Finished => IDLE_INTERVAL,
+                            };
                         }
-                        history.failed_rounds += 1;
+                        Err(error) => {
+                            if history.failed_rounds.is_multiple_of(ROUNDS_PER_WARNING) {
+                                let reason = &error as &dyn std::error::Error;
+                                tracing::warn!(reason, "failed to plan a pool for objects");
+                            }
+                            history.failed_rounds += 1;
+                        }
                     }
+                } else {
+                    history = RoundHistory::default();
                 }
-            } else {
-                history = RoundHistory::default();
+                tokio::time::sleep(pause).await;
             }
-            tokio::time::sleep(pause).await;
-        }
+        })
     }
 
     async fn run_round(&self, history: &mut RoundHistory) -> Result<RoundResult, PlanningError> {

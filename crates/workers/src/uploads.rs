@@ -12,6 +12,7 @@ use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
+use futures::future::BoxFuture;
 
 use crate::IsResponsible;
 use crate::collect::time_before;
@@ -51,14 +52,16 @@ type Deadlines = HashMap<GroupId, Timestamp>;
 
 impl UploadExpiry {
     /// Searches for forgotten uploads periodically, forever.
-    pub async fn run(self) {
-        let interval = (self.abort_after / 4).clamp(SEARCH_INTERVALS.0, SEARCH_INTERVALS.1);
-        loop {
-            tokio::time::sleep(interval).await;
-            if let Err(error) = Box::pin(self.search()).await {
-                tracing::debug!(%error, "failed to search for forgotten uploads");
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let interval = (self.abort_after / 4).clamp(SEARCH_INTERVALS.0, SEARCH_INTERVALS.1);
+            loop {
+                tokio::time::sleep(interval).await;
+                if let Err(error) = Box::pin(self.search()).await {
+                    tracing::debug!(%error, "failed to search for forgotten uploads");
+                }
             }
-        }
+        })
     }
 
     async fn search(&self) -> Result<(), QueryError> {

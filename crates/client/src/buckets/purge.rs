@@ -7,6 +7,7 @@
 use cairn_types::name::BucketName;
 use cairn_types::namespace::root::{BucketEntry, BucketState};
 use cairn_types::namespace::{DataMutation, Refusal, RootMutation};
+use futures::future::BoxFuture;
 
 use super::transition::{DeletionResult, is_outdated};
 use super::{Buckets, groups, too_many_attempts};
@@ -27,24 +28,26 @@ impl Buckets {
     /// # Errors
     /// `Malformed` if the metadata nodes do not allow purges, and `UpgradeIncomplete` if they do not activate
     /// apply version 3 in time. After any other error, repeating the call continues the purge.
-    pub async fn purge(&self, name: &BucketName) -> Result<(), MutateError> {
-        self.forget(name);
-        let mut target = None;
-        for _ in 0..ATTEMPTS {
-            let entry = match self.directory_entry(name).await {
-                Ok(entry) => entry.value,
-                Err(QueryError::Refused(Refusal::NoSuchBucket)) => return Ok(()),
-                Err(error) => return Err(error.into()),
-            };
-            // If the id differs, another client has finished the purge and has created a new bucket.
-            if *target.get_or_insert(entry.bucket) != entry.bucket {
-                return Ok(());
+    pub fn purge<'a>(&'a self, name: &'a BucketName) -> BoxFuture<'a, Result<(), MutateError>> {
+        Box::pin(async move {
+            self.forget(name);
+            let mut target = None;
+            for _ in 0..ATTEMPTS {
+                let entry = match self.directory_entry(name).await {
+                    Ok(entry) => entry.value,
+                    Err(QueryError::Refused(Refusal::NoSuchBucket)) => return Ok(()),
+                    Err(error) => return Err(error.into()),
+                };
+                // If the id differs, another client has finished the purge and has created a new bucket.
+                if *target.get_or_insert(entry.bucket) != entry.bucket {
+                    return Ok(());
+                }
+                if self.try_purge(entry).await? == DeletionResult::Deleted {
+                    return Ok(());
+                }
             }
-            if self.try_purge(entry).await? == DeletionResult::Deleted {
-                return Ok(());
-            }
-        }
-        Err(too_many_attempts(name))
+            Err(too_many_attempts(name))
+        })
     }
 
     /// Runs the steps of a purge that remain for a bucket in the state of `entry`.

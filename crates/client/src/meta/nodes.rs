@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cairn_rpc::proto::meta::{self, StatusRequest, TransferLeaderRequest};
 use cairn_types::id::{GroupId, NodeId};
+use futures::future::BoxFuture;
 use tonic::{Request, Response, Status};
 
 use super::{MetaClient, NodeStub};
@@ -95,16 +96,18 @@ impl MetaClient {
     ///
     /// # Errors
     /// When the node does not reply.
-    pub async fn node_status(&self, node: NodeId) -> Result<MetaNodeStatus, NodeError> {
-        let mut stub = self.stub_of(node)?;
-        let call = stub.status(with_timeout(StatusRequest {}, STATUS_TIMEOUT));
-        let status = reply(call, STATUS_TIMEOUT).await?.into_inner();
-        let replicas = status.groups.into_iter().map(replica_status);
-        Ok(MetaNodeStatus {
-            replicas: replicas.collect::<Result<_, _>>()?,
-            disk: status.disk,
-            backup: status.backup,
-            scrub: status.scrub,
+    pub fn node_status(&self, node: NodeId) -> BoxFuture<'_, Result<MetaNodeStatus, NodeError>> {
+        Box::pin(async move {
+            let mut stub = self.stub_of(node)?;
+            let call = stub.status(with_timeout(StatusRequest {}, STATUS_TIMEOUT));
+            let status = reply(call, STATUS_TIMEOUT).await?.into_inner();
+            let replicas = status.groups.into_iter().map(replica_status);
+            Ok(MetaNodeStatus {
+                replicas: replicas.collect::<Result<_, _>>()?,
+                disk: status.disk,
+                backup: status.backup,
+                scrub: status.scrub,
+            })
         })
     }
 
@@ -113,15 +116,17 @@ impl MetaClient {
     ///
     /// # Errors
     /// When the node does not write the backup, or does not reply.
-    pub async fn request_backup(
+    pub fn request_backup(
         &self,
         node: NodeId,
         is_verify_only: bool,
-    ) -> Result<u64, NodeError> {
-        let mut stub = self.stub_of(node)?;
-        let request = meta::RequestBackupRequest { is_verify_only };
-        let call = stub.request_backup(with_timeout(request, STATUS_TIMEOUT));
-        Ok(reply(call, STATUS_TIMEOUT).await?.into_inner().requested_ms)
+    ) -> BoxFuture<'_, Result<u64, NodeError>> {
+        Box::pin(async move {
+            let mut stub = self.stub_of(node)?;
+            let request = meta::RequestBackupRequest { is_verify_only };
+            let call = stub.request_backup(with_timeout(request, STATUS_TIMEOUT));
+            Ok(reply(call, STATUS_TIMEOUT).await?.into_inner().requested_ms)
+        })
     }
 
     /// Requests that `from`, the leader of `group`, transfer its leadership to the voter `to`. Returns once
@@ -129,19 +134,21 @@ impl MetaClient {
     ///
     /// # Errors
     /// When `from` is not the leader or does not reply, or when no other node took over in time.
-    pub async fn transfer_leader(
+    pub fn transfer_leader(
         &self,
         group: GroupId,
         from: NodeId,
         to: NodeId,
-    ) -> Result<(), NodeError> {
-        let mut stub = self.stub_of(from)?;
-        let request = TransferLeaderRequest {
-            group: group.get().into(),
-            to: to.get(),
-        };
-        let call = stub.transfer_leader(with_timeout(request, TRANSFER_TIMEOUT));
-        reply(call, TRANSFER_TIMEOUT).await.map(drop)
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        Box::pin(async move {
+            let mut stub = self.stub_of(from)?;
+            let request = TransferLeaderRequest {
+                group: group.get().into(),
+                to: to.get(),
+            };
+            let call = stub.transfer_leader(with_timeout(request, TRANSFER_TIMEOUT));
+            reply(call, TRANSFER_TIMEOUT).await.map(drop)
+        })
     }
 
     fn stub_of(&self, node: NodeId) -> Result<NodeStub, NodeError> {

@@ -12,6 +12,7 @@ use cairn_runtime::millis;
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
+use futures::future::BoxFuture;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Code, Request, Status};
 
@@ -151,17 +152,19 @@ impl ShardClient {
     ///
     /// # Errors
     /// See [`AddDiskError`].
-    pub async fn add_disk(
-        &self,
-        node: &StorageNode,
-        path: &str,
+    pub fn add_disk<'a>(
+        &'a self,
+        node: &'a StorageNode,
+        path: &'a str,
         replaces: Option<DiskId>,
-    ) -> Result<AddedDisk, AddDiskError> {
-        let (mut stub, request) = self.disk_request(node, path, replaces)?;
-        let reply = stub.add_disk(request).await?.into_inner();
-        Ok(AddedDisk {
-            disk: cairn_rpc::bytes::disk(&reply.disk)?,
-            is_new: reply.is_new,
+    ) -> BoxFuture<'a, Result<AddedDisk, AddDiskError>> {
+        Box::pin(async move {
+            let (mut stub, request) = self.disk_request(node, path, replaces)?;
+            let reply = stub.add_disk(request).await?.into_inner();
+            Ok(AddedDisk {
+                disk: cairn_rpc::bytes::disk(&reply.disk)?,
+                is_new: reply.is_new,
+            })
         })
     }
 
@@ -169,16 +172,18 @@ impl ShardClient {
     ///
     /// # Errors
     /// See [`AddDiskError`], but nothing is ever changed.
-    pub async fn check_disk(
-        &self,
-        node: &StorageNode,
-        path: &str,
+    pub fn check_disk<'a>(
+        &'a self,
+        node: &'a StorageNode,
+        path: &'a str,
         replaces: Option<DiskId>,
-    ) -> Result<Option<DiskId>, AddDiskError> {
-        let (mut stub, request) = self.disk_request(node, path, replaces)?;
-        let held = stub.check_disk(request).await?.into_inner().disk;
-        let held = (!held.is_empty()).then(|| cairn_rpc::bytes::disk(&held));
-        Ok(held.transpose()?)
+    ) -> BoxFuture<'a, Result<Option<DiskId>, AddDiskError>> {
+        Box::pin(async move {
+            let (mut stub, request) = self.disk_request(node, path, replaces)?;
+            let held = stub.check_disk(request).await?.into_inner().disk;
+            let held = (!held.is_empty()).then(|| cairn_rpc::bytes::disk(&held));
+            Ok(held.transpose()?)
+        })
     }
 
     fn disk_request(

@@ -12,6 +12,7 @@ use cairn_rpc::proto::storage::peer_reads_client::PeerReadsClient;
 use cairn_rpc::proto::storage::repair_client::RepairClient;
 use cairn_types::id::{BlobId, DiskId, Epoch, PlacementGroupId};
 use cairn_types::object::Extent;
+use futures::future::BoxFuture;
 use tonic::{Code, Response, Status, Streaming};
 
 use super::{
@@ -81,13 +82,18 @@ impl ShardClient {
     /// # Errors
     /// `Damaged` if the sources have too few intact cells or give another root; `Unknown` if a needed source
     /// or the node does not reply; `Stale`, `Full` and `Unavailable` as for a write.
-    pub async fn rebuild_shard(&self, rebuild: &Rebuild) -> Result<Rebuilt, ShardError> {
-        let request = rebuild_request(rebuild).ok_or_else(|| ShardError {
-            disk: rebuild.disk,
-            kind: ShardErrorKind::Malformed,
-            reason: "the extent is invalid, or has no such shard".to_owned(),
-        })?;
-        self.send_rebuild(rebuild.disk, request).await
+    pub fn rebuild_shard<'a>(
+        &'a self,
+        rebuild: &'a Rebuild,
+    ) -> BoxFuture<'a, Result<Rebuilt, ShardError>> {
+        Box::pin(async move {
+            let request = rebuild_request(rebuild).ok_or_else(|| ShardError {
+                disk: rebuild.disk,
+                kind: ShardErrorKind::Malformed,
+                reason: "the extent is invalid, or has no such shard".to_owned(),
+            })?;
+            self.send_rebuild(rebuild.disk, request).await
+        })
     }
 
     /// Copies a shard that `from` has listed to `disk`, verified against the listed root. For blobs that are
@@ -95,26 +101,28 @@ impl ShardClient {
     ///
     /// # Errors
     /// See `rebuild_shard`. The kind is also `Damaged` if `from` no longer has the shard.
-    pub async fn copy_shard(
-        &self,
+    pub fn copy_shard<'a>(
+        &'a self,
         disk: DiskId,
         epoch: Epoch,
         from: DiskId,
-        summary: &ShardSummary,
-    ) -> Result<Rebuilt, ShardError> {
-        let (shard, root) = (summary.shard, summary.root);
-        let on = |disk| shard_message(RootedShard { disk, shard, root });
-        let request = proto::RebuildShardRequest {
-            blob: blob_bytes(&summary.blob),
-            target: Some(on(disk)),
-            epoch: epoch.get(),
-            stripe_count: summary.stripe_count,
-            cell_len: u32::try_from(summary.stored_bytes).unwrap_or(u32::MAX),
-            coding: None,
-            sources: vec![on(from)],
-            is_urgent: false,
-        };
-        self.send_rebuild(disk, request).await
+        summary: &'a ShardSummary,
+    ) -> BoxFuture<'a, Result<Rebuilt, ShardError>> {
+        Box::pin(async move {
+            let (shard, root) = (summary.shard, summary.root);
+            let on = |disk| shard_message(RootedShard { disk, shard, root });
+            let request = proto::RebuildShardRequest {
+                blob: blob_bytes(&summary.blob),
+                target: Some(on(disk)),
+                epoch: epoch.get(),
+                stripe_count: summary.stripe_count,
+                cell_len: u32::try_from(summary.stored_bytes).unwrap_or(u32::MAX),
+                coding: None,
+                sources: vec![on(from)],
+                is_urgent: false,
+            };
+            self.send_rebuild(disk, request).await
+        })
     }
 
     /// Lists the live shards of a disk that have damaged or missing cells: the first 65,536, each as blob and
@@ -122,19 +130,24 @@ impl ShardClient {
     ///
     /// # Errors
     /// When the disk did not reply.
-    pub async fn list_damaged(&self, disk: DiskId) -> Result<Vec<(BlobId, u8)>, ShardError> {
-        let (channel, caller) = self.route_to(disk)?;
-        let request = small_request(proto::ListDamagedRequest {
-            disk: id_bytes(disk),
-        });
-        let mut stub = RepairClient::with_interceptor(channel, caller);
-        let reply = self.record_reply(disk, stub.list_damaged(request).await)?;
-        let shards = reply.shards.iter().map(|message| {
-            let blob = cairn_rpc::bytes::blob(&message.blob).ok()?;
-            Some((blob, u8::try_from(message.shard).ok()?))
-        });
-        let shards: Option<Vec<_>> = shards.collect();
-        shards.ok_or_else(|| ShardError::malformed(disk, "invalid entry in the list of damage"))
+    pub fn list_damaged(
+        &self,
+        disk: DiskId,
+    ) -> BoxFuture<'_, Result<Vec<(BlobId, u8)>, ShardError>> {
+        Box::pin(async move {
+            let (channel, caller) = self.route_to(disk)?;
+            let request = small_request(proto::ListDamagedRequest {
+                disk: id_bytes(disk),
+            });
+            let mut stub = RepairClient::with_interceptor(channel, caller);
+            let reply = self.record_reply(disk, stub.list_damaged(request).await)?;
+            let shards = reply.shards.iter().map(|message| {
+                let blob = cairn_rpc::bytes::blob(&message.blob).ok()?;
+                Some((blob, u8::try_from(message.shard).ok()?))
+            });
+            let shards: Option<Vec<_>> = shards.collect();
+            shards.ok_or_else(|| ShardError::malformed(disk, "invalid entry in the list of damage"))
+        })
     }
 
     /// Tombstones the shards of a placement group on a disk that is neither a member nor a source at `epoch`.
@@ -143,21 +156,23 @@ impl ShardClient {
     ///
     /// # Errors
     /// `Stale` if `advance_epoch` has set a later epoch: no shard is removed after that call has returned.
-    pub async fn drop_placement_group(
+    pub fn drop_placement_group(
         &self,
         disk: DiskId,
         group: PlacementGroupId,
         epoch: Epoch,
-    ) -> Result<u64, ShardError> {
-        let (channel, caller) = self.route_to(disk)?;
-        let mut stub = RepairClient::with_interceptor(channel, caller);
-        let call = stub.drop_placement_group(proto::DropPlacementGroupRequest {
-            disk: id_bytes(disk),
-            placement_group: group.get(),
-            epoch: epoch.get(),
-        });
-        self.await_repair(disk, call, |message| message.shard_count)
-            .await
+    ) -> BoxFuture<'_, Result<u64, ShardError>> {
+        Box::pin(async move {
+            let (channel, caller) = self.route_to(disk)?;
+            let mut stub = RepairClient::with_interceptor(channel, caller);
+            let call = stub.drop_placement_group(proto::DropPlacementGroupRequest {
+                disk: id_bytes(disk),
+                placement_group: group.get(),
+                epoch: epoch.get(),
+            });
+            self.await_repair(disk, call, |message| message.shard_count)
+                .await
+        })
     }
 
     /// Reads a whole cell on behalf of a storage node that rebuilds a shard. The cell is not verified yet.
@@ -165,31 +180,33 @@ impl ShardClient {
     ///
     /// # Errors
     /// When the disk does not return the cell in time; `Missing` if its shard has another root.
-    pub async fn read_source_cell(
+    pub fn read_source_cell(
         &self,
         blob: BlobId,
         source: RootedShard,
         stripe: u32,
         share_percent: u8,
-    ) -> Result<SourceCell, ShardError> {
-        let disk = source.disk;
-        let (channel, caller) = self.route_to(disk)?;
-        let mut stub = PeerReadsClient::with_interceptor(channel, caller);
-        let call = stub.read_source_cell(proto::ReadSourceCellRequest {
-            blob: blob_bytes(&blob),
-            source: Some(shard_message(source)),
-            stripe,
-            share_percent: share_percent.into(),
-        });
-        let Ok(reply) = tokio::time::timeout(SMALL_REQUEST_TIMEOUT, call).await else {
-            self.health.record_failure(disk);
-            return Err(ShardError::late(disk));
-        };
-        let reply = self.record_reply(disk, reply)?;
-        Ok(SourceCell {
-            data: reply.data,
-            frame_hashes: reply.frame_hashes,
-            pause: Duration::from_micros(reply.pause_us.into()),
+    ) -> BoxFuture<'_, Result<SourceCell, ShardError>> {
+        Box::pin(async move {
+            let disk = source.disk;
+            let (channel, caller) = self.route_to(disk)?;
+            let mut stub = PeerReadsClient::with_interceptor(channel, caller);
+            let call = stub.read_source_cell(proto::ReadSourceCellRequest {
+                blob: blob_bytes(&blob),
+                source: Some(shard_message(source)),
+                stripe,
+                share_percent: share_percent.into(),
+            });
+            let Ok(reply) = tokio::time::timeout(SMALL_REQUEST_TIMEOUT, call).await else {
+                self.health.record_failure(disk);
+                return Err(ShardError::late(disk));
+            };
+            let reply = self.record_reply(disk, reply)?;
+            Ok(SourceCell {
+                data: reply.data,
+                frame_hashes: reply.frame_hashes,
+                pause: Duration::from_micros(reply.pause_us.into()),
+            })
         })
     }
 

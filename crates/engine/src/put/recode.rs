@@ -9,6 +9,7 @@ use cairn_types::id::GroupId;
 use cairn_types::namespace::Refusal;
 use cairn_types::object::Extent;
 use cairn_types::storage_class::StorageClass;
+use futures::future::BoxFuture;
 
 use super::body::{BodyFormat, BodyWriter};
 use crate::abandoned::UncommittedBlobs;
@@ -62,32 +63,38 @@ impl Engine {
     ///
     /// # Errors
     /// See `RecodeError`. Repeating the call is harmless.
-    pub async fn recode(&self, old: &Extent, class: StorageClass) -> Result<Recoded, RecodeError> {
-        let (blobs, group) = (Blobs::new(self.shared.meta.clone()), old.blob.group());
-        let copying = self.copy_blobs(std::slice::from_ref(old), group, class);
-        let (new, uncommitted) = match Box::pin(copying).await {
-            Ok(copied) => copied,
-            Err(StageError::Source(error)) => {
-                // The shards of a deleted version may be removed during the read.
-                let unreferenced = blobs.unreferenced(group, &[old.blob]).await;
-                let is_superseded = unreferenced.is_ok_and(|found| !found.is_empty());
-                return is_superseded
-                    .then_some(Recoded::Superseded)
-                    .ok_or(RecodeError::Read(error));
+    pub fn recode<'a>(
+        &'a self,
+        old: &'a Extent,
+        class: StorageClass,
+    ) -> BoxFuture<'a, Result<Recoded, RecodeError>> {
+        Box::pin(async move {
+            let (blobs, group) = (Blobs::new(self.shared.meta.clone()), old.blob.group());
+            let copying = self.copy_blobs(std::slice::from_ref(old), group, class);
+            let (new, uncommitted) = match Box::pin(copying).await {
+                Ok(copied) => copied,
+                Err(StageError::Source(error)) => {
+                    // The shards of a deleted version may be removed during the read.
+                    let unreferenced = blobs.unreferenced(group, &[old.blob]).await;
+                    let is_superseded = unreferenced.is_ok_and(|found| !found.is_empty());
+                    return is_superseded
+                        .then_some(Recoded::Superseded)
+                        .ok_or(RecodeError::Read(error));
+                }
+                Err(error) => return Err(RecodeError::Write(error)),
+            };
+            if !new.iter().all(|new| self.may_replace(old, new, class)) {
+                return Err(RecodeError::Unprotected);
             }
-            Err(error) => return Err(RecodeError::Write(error)),
-        };
-        if !new.iter().all(|new| self.may_replace(old, new, class)) {
-            return Err(RecodeError::Unprotected);
-        }
-        match blobs.replace(old.blob, new).await {
-            Ok(()) => {
-                uncommitted.keep();
-                Ok(Recoded::Replaced)
+            match blobs.replace(old.blob, new).await {
+                Ok(()) => {
+                    uncommitted.keep();
+                    Ok(Recoded::Replaced)
+                }
+                Err(MutateError::Refused(Refusal::NoSuchVersion)) => Ok(Recoded::Superseded),
+                Err(error) => Err(RecodeError::Commit(error)),
             }
-            Err(MutateError::Refused(Refusal::NoSuchVersion)) => Ok(Recoded::Superseded),
-            Err(error) => Err(RecodeError::Commit(error)),
-        }
+        })
     }
 
     /// Writes the stored bytes of some blobs of one body as new blobs, for a commit in `group`. Does so also if

@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use cairn_runtime::{Secret, SharedClock, error_chain};
 use form_urlencoded::{Serializer, byte_serialize};
+use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
@@ -133,62 +134,69 @@ impl CodeFlow {
     ///
     /// # Errors
     /// When the discovery document is unavailable.
-    pub async fn start(&self, attempt: &Attempt<'_>) -> Result<String, CodeFlowError> {
-        let (url, config) = (self.endpoints().await?.authorization, &self.source.config);
-        let scope = match config.scopes.as_slice() {
-            [] => "openid profile email".to_owned(),
-            scopes => format!("openid {}", scopes.join(" ")),
-        };
-        let query = form(&[
-            ("response_type", "code"),
-            ("client_id", &config.client_id),
-            ("redirect_uri", attempt.redirect_uri),
-            ("scope", &scope),
-            ("state", &attempt.state()),
-            ("nonce", &attempt.derive("nonce")),
-            ("code_challenge", &hash(&attempt.derive("verifier"))),
-            ("code_challenge_method", "S256"),
-        ]);
-        let separator = if url.query().is_some() { '&' } else { '?' };
-        Ok(format!("{url}{separator}{query}"))
+    pub fn start<'a>(
+        &'a self,
+        attempt: &'a Attempt<'a>,
+    ) -> BoxFuture<'a, Result<String, CodeFlowError>> {
+        Box::pin(async move {
+            let (url, config) = (self.endpoints().await?.authorization, &self.source.config);
+            let scope = match config.scopes.as_slice() {
+                [] => "openid profile email".to_owned(),
+                scopes => format!("openid {}", scopes.join(" ")),
+            };
+            let query = form(&[
+                ("response_type", "code"),
+                ("client_id", &config.client_id),
+                ("redirect_uri", attempt.redirect_uri),
+                ("scope", &scope),
+                ("state", &attempt.state()),
+                ("nonce", &attempt.derive("nonce")),
+                ("code_challenge", &hash(&attempt.derive("verifier"))),
+                ("code_challenge_method", "S256"),
+            ]);
+            let separator = if url.query().is_some() { '&' } else { '?' };
+            Ok(format!("{url}{separator}{query}"))
+        })
     }
 
     /// Exchanges a code for a verified ID token. The caller must have compared [`Attempt::state`].
     ///
     /// # Errors
     /// When the provider returns no token, or one that is not valid for this client and attempt.
-    pub async fn finish(
-        &self,
-        oidc: &Oidc,
-        attempt: &Attempt<'_>,
-        code: &str,
-    ) -> Result<(Secret<String>, WebIdentity), CodeFlowError> {
-        let config = &self.source.config;
-        let body = form(&[
-            ("grant_type", "authorization_code"),
-            ("code", code),
-            ("redirect_uri", attempt.redirect_uri),
-            ("code_verifier", &attempt.derive("verifier")),
-        ]);
-        let request = self.request_token(self.endpoints().await?.token, body);
-        let token = self.limited("redeem the code", request).await?;
-        let client = std::slice::from_ref(&config.client_id);
-        let provider = Provider {
-            issuer: &config.issuer,
-            audiences: Some(client),
-        };
-        let person = oidc.verify(&WebToken::parse(&token)?, provider).await?;
-        let claim = |name| person.claims.get(name).map_or(&[][..], Vec::as_slice);
-        // STS accepts the client in either of the two claims. OIDC Core 3.1.3.7 is stricter.
-        if !claim("oaud").contains(&config.client_id)
-            || claim("azp").iter().any(|party| *party != config.client_id)
-        {
-            return Err(TokenError::Audience.into());
-        }
-        if claim("nonce") != [attempt.derive("nonce")] {
-            return Err(TokenError::Claim("nonce").into());
-        }
-        Ok((Secret::new(token), person))
+    pub fn finish<'a>(
+        &'a self,
+        oidc: &'a Oidc,
+        attempt: &'a Attempt<'a>,
+        code: &'a str,
+    ) -> BoxFuture<'a, Result<(Secret<String>, WebIdentity), CodeFlowError>> {
+        Box::pin(async move {
+            let config = &self.source.config;
+            let body = form(&[
+                ("grant_type", "authorization_code"),
+                ("code", code),
+                ("redirect_uri", attempt.redirect_uri),
+                ("code_verifier", &attempt.derive("verifier")),
+            ]);
+            let request = self.request_token(self.endpoints().await?.token, body);
+            let token = self.limited("redeem the code", request).await?;
+            let client = std::slice::from_ref(&config.client_id);
+            let provider = Provider {
+                issuer: &config.issuer,
+                audiences: Some(client),
+            };
+            let person = oidc.verify(&WebToken::parse(&token)?, provider).await?;
+            let claim = |name| person.claims.get(name).map_or(&[][..], Vec::as_slice);
+            // STS accepts the client in either of the two claims. OIDC Core 3.1.3.7 is stricter.
+            if !claim("oaud").contains(&config.client_id)
+                || claim("azp").iter().any(|party| *party != config.client_id)
+            {
+                return Err(TokenError::Audience.into());
+            }
+            if claim("nonce") != [attempt.derive("nonce")] {
+                return Err(TokenError::Claim("nonce").into());
+            }
+            Ok((Secret::new(token), person))
+        })
     }
 
     async fn endpoints(&self) -> Result<Endpoints, CodeFlowError> {

@@ -12,6 +12,7 @@ use cairn_s3::operations::Operation;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::BucketSettings;
+use futures::future::BoxFuture;
 
 use super::action::versioned_action;
 use super::context::environment_conditions;
@@ -33,50 +34,54 @@ impl Gateway {
     ///
     /// # Errors
     /// Those of [`explain`].
-    pub async fn decide(
-        &self,
-        browser: &Browser,
-        identity: Option<&Identity>,
+    pub fn decide<'a>(
+        &'a self,
+        browser: &'a Browser,
+        identity: Option<&'a Identity>,
         action: Action,
-        resource: Resource<'_>,
-        further: &Context,
-    ) -> Result<Decision, ApiError> {
-        let service = &self.identities.service;
-        let mut context = self.browser_conditions(browser);
-        if let (Resource::Arn(arn), Some(identity)) = (resource, identity) {
-            context.overlay(further);
-            let directory = service.current().await?;
-            return Ok(cairn_identity_api::explain(
-                &directory, identity, action, arn, &context,
-            ));
-        }
-        let context = s3_conditions(context, identity, action, further);
-        explain(
-            self.engine.buckets(),
-            service,
-            identity,
-            action,
-            resource,
-            &context,
-        )
-        .await
+        resource: Resource<'a>,
+        further: &'a Context,
+    ) -> BoxFuture<'a, Result<Decision, ApiError>> {
+        Box::pin(async move {
+            let service = &self.identities.service;
+            let mut context = self.browser_conditions(browser);
+            if let (Resource::Arn(arn), Some(identity)) = (resource, identity) {
+                context.overlay(further);
+                let directory = service.current().await?;
+                return Ok(cairn_identity_api::explain(
+                    &directory, identity, action, arn, &context,
+                ));
+            }
+            let context = s3_conditions(context, identity, action, further);
+            explain(
+                self.engine.buckets(),
+                service,
+                identity,
+                action,
+                resource,
+                &context,
+            )
+            .await
+        })
     }
 
     /// Fetches the current rules of a bucket.
     ///
     /// # Errors
     /// `NoSuchBucket`, or the metadata is unavailable.
-    pub async fn bucket_rights(
-        &self,
-        browser: &Browser,
-        name: &BucketName,
-    ) -> Result<BucketRights, ApiError> {
-        let engine = RequestEngine::new(&self.engine, &self.clock);
-        let (entry, rules) = self.authorizer.fetch_rules(name, &engine).await?;
-        Ok(BucketRights {
-            entry,
-            rules,
-            environment: self.browser_conditions(browser),
+    pub fn bucket_rights<'a>(
+        &'a self,
+        browser: &'a Browser,
+        name: &'a BucketName,
+    ) -> BoxFuture<'a, Result<BucketRights, ApiError>> {
+        Box::pin(async move {
+            let engine = RequestEngine::new(&self.engine, &self.clock);
+            let (entry, rules) = self.authorizer.fetch_rules(name, &engine).await?;
+            Ok(BucketRights {
+                entry,
+                rules,
+                environment: self.browser_conditions(browser),
+            })
         })
     }
 

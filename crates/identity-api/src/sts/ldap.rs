@@ -8,6 +8,7 @@ use cairn_policy::authorization::TrustCaller;
 use cairn_policy::context::Value;
 use cairn_policy::{Provider, WebIdentity};
 use cairn_runtime::Secret;
+use futures::future::BoxFuture;
 
 use super::issue;
 use super::request::{HOUR_SECONDS, SESSION_NAME, SessionRequest};
@@ -30,21 +31,26 @@ impl IdentityApi {
     ///
     /// # Errors
     /// When the request must be refused.
-    pub async fn confirm_session(&self, signer: &Signer) -> Result<(), SessionCheckError> {
-        let Some(origin) = signer
-            .federation()
-            .filter(|origin| origin.provider == LDAP_PROVIDER)
-        else {
-            return Ok(());
-        };
-        let ldap = self.sts.federation.ldap().ok_or(SessionCheckError::Ended)?;
-        let (id, name) = origin
-            .subject
-            .split_once(' ')
-            .ok_or(SessionCheckError::Ended)?;
-        ldap.confirm(name, id).await.map_err(|error| match error {
-            LoginError::Rejected => SessionCheckError::Ended,
-            LoginError::Throttled | LoginError::Unavailable => SessionCheckError::Unavailable,
+    pub fn confirm_session<'a>(
+        &'a self,
+        signer: &'a Signer,
+    ) -> BoxFuture<'a, Result<(), SessionCheckError>> {
+        Box::pin(async move {
+            let Some(origin) = signer
+                .federation()
+                .filter(|origin| origin.provider == LDAP_PROVIDER)
+            else {
+                return Ok(());
+            };
+            let ldap = self.sts.federation.ldap().ok_or(SessionCheckError::Ended)?;
+            let (id, name) = origin
+                .subject
+                .split_once(' ')
+                .ok_or(SessionCheckError::Ended)?;
+            ldap.confirm(name, id).await.map_err(|error| match error {
+                LoginError::Rejected => SessionCheckError::Ended,
+                LoginError::Throttled | LoginError::Unavailable => SessionCheckError::Unavailable,
+            })
         })
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_policy::Identity;
 use cairn_runtime::{Secret, millis};
 use cairn_types::time::Timestamp;
+use futures::future::BoxFuture;
 
 use super::{IdentityService, Signer};
 use crate::token::{Origin, TOKEN_LEN_MAX, Token};
@@ -50,42 +51,44 @@ impl IdentityService {
     ///
     /// # Errors
     /// `SessionRefused`, `TokenTooLarge`, `Key` or `Metadata`.
-    pub async fn issue_session(
-        &self,
-        source: SessionSource<'_>,
-        subject: SessionSubject<'_>,
+    pub fn issue_session<'a>(
+        &'a self,
+        source: SessionSource<'a>,
+        subject: SessionSubject<'a>,
         details: SessionDetails,
         duration: Duration,
-    ) -> Result<IssuedSession, IdentityError> {
-        let is_login = matches!(source, SessionSource::Federation(_));
-        let origin = origin(source, subject).ok_or(IdentityError::SessionRefused)?;
-        let sealing_key = self.cluster_keys().identity_key().await?;
-        let directory = self.current().await?;
-        let (key, now) = (KeyPair::with_prefix("ASIA"), self.now());
-        let content = Token {
-            secret: key.secret.expose().to_owned(),
-            origin,
-            details,
-            issued_ms: now.as_millis(),
-            expires_ms: now.plus_millis(millis(duration)).as_secs() * 1000,
-            is_federated_user: matches!(subject, SessionSubject::FederatedUser),
-            is_login,
-        };
-        let token = content.seal(&sealing_key, key.id.as_str());
-        let percent = (100 * token.len()).div_ceil(TOKEN_LEN_MAX);
-        if token.len() > TOKEN_LEN_MAX {
-            return Err(IdentityError::TokenTooLarge { percent });
-        }
-        let mut resolver = self.resolver(&directory);
-        let holder = self
-            .holder(&mut resolver, &content.origin)?
-            .ok_or(IdentityError::SessionRefused)?;
-        Ok(IssuedSession {
-            key,
-            token: Secret::new(token),
-            expires: Timestamp::from_millis(content.expires_ms),
-            packed_percent: percent,
-            identity: Arc::new(resolver.identity(holder, Some(&content))?),
+    ) -> BoxFuture<'a, Result<IssuedSession, IdentityError>> {
+        Box::pin(async move {
+            let is_login = matches!(source, SessionSource::Federation(_));
+            let origin = origin(source, subject).ok_or(IdentityError::SessionRefused)?;
+            let sealing_key = self.cluster_keys().identity_key().await?;
+            let directory = self.current().await?;
+            let (key, now) = (KeyPair::with_prefix("ASIA"), self.now());
+            let content = Token {
+                secret: key.secret.expose().to_owned(),
+                origin,
+                details,
+                issued_ms: now.as_millis(),
+                expires_ms: now.plus_millis(millis(duration)).as_secs() * 1000,
+                is_federated_user: matches!(subject, SessionSubject::FederatedUser),
+                is_login,
+            };
+            let token = content.seal(&sealing_key, key.id.as_str());
+            let percent = (100 * token.len()).div_ceil(TOKEN_LEN_MAX);
+            if token.len() > TOKEN_LEN_MAX {
+                return Err(IdentityError::TokenTooLarge { percent });
+            }
+            let mut resolver = self.resolver(&directory);
+            let holder = self
+                .holder(&mut resolver, &content.origin)?
+                .ok_or(IdentityError::SessionRefused)?;
+            Ok(IssuedSession {
+                key,
+                token: Secret::new(token),
+                expires: Timestamp::from_millis(content.expires_ms),
+                packed_percent: percent,
+                identity: Arc::new(resolver.identity(holder, Some(&content))?),
+            })
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Methods of `Meta` about the node's cluster, the cluster's members, and the groups that the node leads.
 
 use cairn_types::id::{GroupId, NodeId};
+use futures::future::BoxFuture;
 use futures::future::join_all;
 
 use super::{HAND_OVER_TIMEOUT, Meta};
@@ -48,9 +49,11 @@ impl Meta {
 
     /// Transfers the leadership of each group that this node leads, if another voter responds. Returns whether
     /// all transfers succeeded. Takes two seconds at most.
-    pub async fn resign(&self) -> bool {
-        let groups = self.node.groups();
-        let transfers = groups.iter().map(|group| group.resign(HAND_OVER_TIMEOUT));
-        !join_all(transfers).await.contains(&false)
+    pub fn resign(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let groups = self.node.groups();
+            let transfers = groups.iter().map(|group| group.resign(HAND_OVER_TIMEOUT));
+            !join_all(transfers).await.contains(&false)
+        })
     }
 }

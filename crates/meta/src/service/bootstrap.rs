@@ -7,6 +7,7 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_client::MetaClient;
 use cairn_types::id::{ClusterId, NodeId};
+use futures::future::BoxFuture;
 use tonic::{Request, Status};
 
 use crate::label::ClusterIdentity;
@@ -37,33 +38,35 @@ pub struct Identity {
 ///
 /// # Errors
 /// When the node does not respond within ten seconds, or its response is malformed.
-pub async fn identify(channel: Channel) -> Result<Identity, Status> {
-    let mut request = Request::new(meta::IdentifyRequest {});
-    request.set_timeout(RESPONSE_TIMEOUT);
-    let response = MetaClient::new(channel).identify(request).await?;
-    let response = response.into_inner();
-    let cluster = if response.cluster.is_empty() {
-        None
-    } else {
-        let id = cairn_rpc::bytes::to_u128("cluster", &response.cluster)?;
-        let data_groups = u16::try_from(response.data_group_count)
-            .map_err(|_| Status::invalid_argument("data_group_count is out of range"))?;
-        Some(ClusterIdentity {
-            id: ClusterId::new(id),
-            data_groups,
+pub fn identify(channel: Channel) -> BoxFuture<'static, Result<Identity, Status>> {
+    Box::pin(async move {
+        let mut request = Request::new(meta::IdentifyRequest {});
+        request.set_timeout(RESPONSE_TIMEOUT);
+        let response = MetaClient::new(channel).identify(request).await?;
+        let response = response.into_inner();
+        let cluster = if response.cluster.is_empty() {
+            None
+        } else {
+            let id = cairn_rpc::bytes::to_u128("cluster", &response.cluster)?;
+            let data_groups = u16::try_from(response.data_group_count)
+                .map_err(|_| Status::invalid_argument("data_group_count is out of range"))?;
+            Some(ClusterIdentity {
+                id: ClusterId::new(id),
+                data_groups,
+            })
+        };
+        let members = response.members.into_iter();
+        Ok(Identity {
+            node: NodeId::new(response.node),
+            name: response.name,
+            cluster,
+            is_initialized: response.is_initialized,
+            restored_ms: response.restored_ms,
+            apply_version: response.apply_version.max(1),
+            members: members
+                .map(|member| (NodeId::new(member.node), member.address))
+                .collect(),
         })
-    };
-    let members = response.members.into_iter();
-    Ok(Identity {
-        node: NodeId::new(response.node),
-        name: response.name,
-        cluster,
-        is_initialized: response.is_initialized,
-        restored_ms: response.restored_ms,
-        apply_version: response.apply_version.max(1),
-        members: members
-            .map(|member| (NodeId::new(member.node), member.address))
-            .collect(),
     })
 }
 
@@ -73,16 +76,18 @@ pub async fn identify(channel: Channel) -> Result<Identity, Status> {
 /// # Errors
 /// `FAILED_PRECONDITION` if another node responds, or if the node belongs to another cluster. After other
 /// errors the node may have joined.
-pub async fn invite(
+pub fn invite(
     channel: Channel,
     cluster: ClusterIdentity,
     node: NodeId,
-) -> Result<(), Status> {
-    let mut request = Request::new(meta::InviteRequest {
-        cluster: cairn_rpc::bytes::from_u128(cluster.id.get()),
-        node: node.get(),
-        data_group_count: u32::from(cluster.data_groups),
-    });
-    request.set_timeout(RESPONSE_TIMEOUT);
-    MetaClient::new(channel).invite(request).await.map(drop)
+) -> BoxFuture<'static, Result<(), Status>> {
+    Box::pin(async move {
+        let mut request = Request::new(meta::InviteRequest {
+            cluster: cairn_rpc::bytes::from_u128(cluster.id.get()),
+            node: node.get(),
+            data_group_count: u32::from(cluster.data_groups),
+        });
+        request.set_timeout(RESPONSE_TIMEOUT);
+        MetaClient::new(channel).invite(request).await.map(drop)
+    })
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use cairn_client::shards::AddedDisk;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 
 use super::{DiskSlot, OpenError, SlotState, Storage};
@@ -43,15 +44,17 @@ pub(crate) enum AddError {
 
 impl Storage {
     /// Closes a disk that was removed from the cluster, and records that later starts must not use it.
-    pub async fn retire(&self, disk: DiskId) {
-        let mut list = self.disks.list.lock().await;
-        let Some(slot) = self.slot(disk) else {
-            return;
-        };
-        list.extend([(disk, slot.path.as_path())]);
-        self.store_list(&list).await;
-        self.vacate(&slot);
-        tracing::info!(path = %slot.path.display(), %disk, "closed a disk that was removed from the cluster");
+    pub fn retire(&self, disk: DiskId) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut list = self.disks.list.lock().await;
+            let Some(slot) = self.slot(disk) else {
+                return;
+            };
+            list.extend([(disk, slot.path.as_path())]);
+            self.store_list(&list).await;
+            self.vacate(&slot);
+            tracing::info!(path = %slot.path.display(), %disk, "closed a disk that was removed from the cluster");
+        })
     }
 
     /// Brings the directory into service, instead of the disk `replaces` if one is given.

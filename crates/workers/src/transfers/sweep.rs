@@ -10,6 +10,7 @@ use cairn_types::archive::RemoteCopy;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::LIFECYCLE_VERSION;
 use cairn_types::namespace::data::UnreferencedCopy;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 
 use super::Transfers;
@@ -43,31 +44,33 @@ struct Pass<'a> {
 impl Transfers {
     /// Deletes freed and abandoned copies, forever. `day` is the length of a day of lifecycle rules: no pause or
     /// grace is longer.
-    pub async fn sweep(self, is_responsible: IsResponsible, day: Duration) {
-        let interval = SWEEP_INTERVAL.min(day);
-        while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
-            tokio::time::sleep(interval).await;
-        }
-        loop {
-            let mut pass = Pass {
-                transfers: &self,
-                is_responsible: &is_responsible,
-                grace: ABANDONED_GRACE.min(day),
-                has_failures: false,
-                unavailable: BTreeSet::new(),
-            };
-            for &group in &self.topology.current().topology().data_groups {
-                if let Err(error) = Box::pin(pass.sweep_group(group)).await {
-                    tracing::debug!(%error, %group, "failed to sweep remote copies");
-                }
+    pub fn sweep(self, is_responsible: IsResponsible, day: Duration) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let interval = SWEEP_INTERVAL.min(day);
+            while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
+                tokio::time::sleep(interval).await;
             }
-            let pause = if pass.has_failures {
-                RETRY_INTERVAL.min(day)
-            } else {
-                interval
-            };
-            tokio::time::sleep(pause).await;
-        }
+            loop {
+                let mut pass = Pass {
+                    transfers: &self,
+                    is_responsible: &is_responsible,
+                    grace: ABANDONED_GRACE.min(day),
+                    has_failures: false,
+                    unavailable: BTreeSet::new(),
+                };
+                for &group in &self.topology.current().topology().data_groups {
+                    if let Err(error) = Box::pin(pass.sweep_group(group)).await {
+                        tracing::debug!(%error, %group, "failed to sweep remote copies");
+                    }
+                }
+                let pause = if pass.has_failures {
+                    RETRY_INTERVAL.min(day)
+                } else {
+                    interval
+                };
+                tokio::time::sleep(pause).await;
+            }
+        })
     }
 
     async fn delete_copy(&self, copy: &RemoteCopy) -> Result<u128, TierError> {
