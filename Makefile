@@ -13,7 +13,9 @@ SEED ?=
 # Server binary for the image, the packages and the tests of deployments. If it is set, it is not compiled.
 CAIRN_BIN ?=
 
+# Every call of Cargo selects the whole workspace. With `-p`, dependencies get other features and are compiled again.
 CARGO := . .ci/environment && cargo
+XTASK := $(CARGO) build --release --quiet $$LOCKED --workspace --bin xtask && "$$CARGO_TARGET_DIR/release/xtask"
 BUILD_UNLESS_GIVEN := $(if $(CAIRN_BIN),,build)
 AS_ROOT := $(if $(filter 0,$(shell id -u)),,sudo)
 # Prefix of a test that needs root and the tools in the caller's cache.
@@ -21,7 +23,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
-.PHONY: testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
+.PHONY: check topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
 .PHONY: active-storage faults profile vault-test targets-test console-test
 
 help: ## list the targets
@@ -34,7 +36,7 @@ setup-test: ## also install what the tests need: AWS CLI, rclone, boto3, NumPy, 
 	@.ci/setup test
 
 build: setup ## build the server: target/release/cairn
-	$(CARGO) build --release $$LOCKED -p cairn-server
+	$(CARGO) build --release $$LOCKED --workspace --bin cairn
 	@. .ci/environment && mkdir -p target/release && \
 	if ! [ "$$CARGO_TARGET_DIR/release/cairn" -ef target/release/cairn ]; then \
 		ln -sf "$$(realpath "$$CARGO_TARGET_DIR/release/cairn")" target/release/cairn; \
@@ -51,8 +53,17 @@ uninstall: ## remove the installed binary, but no data (PREFIX= DESTDIR=)
 run: build ## run a development server: S3 on :9000, console on :9001 (DATA=.cairn ARGS=)
 	target/release/cairn dev $(ARGS) $(DATA)
 
-test: setup-test ## check formatting and lints, run all tests; the last line is `N passed, N failed`
+test: setup-test ## check formatting and lints, run all tests; the last line is `N passed, N failed, N skipped`
 	@.ci/test
+
+check: setup-test ## before a commit: formatting, lints, and the tests of what differs from BASE (BASE=HEAD)
+	@.ci/test --since $(or $(BASE),HEAD)
+
+topologies: setup-test ## repeat the S3 tests against a cluster, whole and without two storage nodes
+	$(CARGO) nextest run --release $$LOCKED --workspace --test cluster --profile topologies
+
+docs: setup ## update the generated tables of the manual
+	$(XTASK) docs
 
 ifeq ($(firstword $(ARGS)),peers)
 bench: $(BUILD_UNLESS_GIVEN)
@@ -84,7 +95,7 @@ fuzz: setup ## fuzz the parsers and decoders; installs a nightly Rust and cargo-
 conformance: build ## run the S3 tests (ARGS=test name), against another server if CAIRN_TEST_ENDPOINT is set; or the Ceph suite (SUITE=checkout of ceph/s3-tests)
 ifdef SUITE
 	. .ci/environment; tests/conformance/s3-tests --suite $(SUITE) $(ARGS)
-	$(CARGO) run --release --quiet $$LOCKED -p cairn-xtask -- docs
+	$(XTASK) docs
 else
 	$(CARGO) test --release $$LOCKED -p cairn-conformance -- $(ARGS)
 endif
@@ -160,7 +171,7 @@ lint: setup-test ## check formatting, lints and the architecture rules
 	. .ci/environment && "$$RUFF" check && "$$RUFF" format --check
 	tests/console/lint
 	$(CARGO) clippy --release $$LOCKED --workspace --all-targets -- -D warnings
-	$(CARGO) run --release --quiet $$LOCKED -p cairn-xtask -- tidy
+	$(XTASK) tidy
 
 deny: setup ## check licences, advisories and banned crates (first builds cargo-deny, which takes minutes)
 	. .ci/environment; cargo deny --version >/dev/null 2>&1 || cargo install --locked cargo-deny

@@ -12,7 +12,7 @@ WORKDIR /src
 COPY . .
 # The setup script installs the compilers, and the version of Rust that rust-toolchain.toml names.
 RUN .ci/setup release \
-    && make build CI=true \
+    && make build CI=true CARGO_PROFILE_RELEASE_DEBUG=line-tables-only \
     && deploy/package/prepare target/release/cairn /release
 
 # `make image` replaces this stage with a directory (--build-context binary=DIRECTORY), so that the stage

@@ -10,7 +10,7 @@
 //! - `apply` has one file per subject of mutations.
 //! - `query` has one file per subject of queries.
 //! - `restore` edits the rows of a cluster that is rebuilt from a backup or from one replica.
-//! - `audit` checks that all rows are consistent. Only tests enable this feature.
+//! - `audit` checks that all rows are consistent. Only tests call it.
 
 mod apply;
 #[cfg(feature = "audit")]

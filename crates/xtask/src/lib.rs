@@ -2,11 +2,9 @@
 //!
 //! - `tidy` checks the architecture.
 //! - `docs` writes the generated tables of the manual.
-//! - `rocksdb` builds the RocksDB archive once.
 //!
 //! This is a library, so that `cargo test` can run `tidy` over the repository. It is not part of the product.
 
 pub mod compatibility;
 pub mod docs;
-pub mod rocksdb;
 pub mod tidy;

@@ -1,11 +1,10 @@
-//! The `xtask` binary: `xtask tidy`, `xtask docs` and `xtask rocksdb`.
+//! The `xtask` binary: `xtask tidy` and `xtask docs`.
 //!
 //! Exit codes:
 //!
 //! - 0: success
 //! - 1: findings or a failure
 //! - 2: invalid command line
-//! - 3: no RocksDB archive could be built, but `librocksdb-sys` can build its own (`STOCK_BUILD`)
 
 use std::env;
 use std::error::Error;
@@ -16,19 +15,16 @@ use std::process::ExitCode;
 use cairn_runtime::error_chain;
 use cairn_xtask::compatibility::{self, Compatibility};
 use cairn_xtask::docs;
-use cairn_xtask::rocksdb::{self, Toolchain};
-use cairn_xtask::tidy::{self, Tree};
+use cairn_xtask::tidy;
 
 const FAILURE: u8 = 1;
 const USAGE: u8 = 2;
-const STOCK_BUILD: u8 = 3;
 
 const HELP: &str = "\
 usage: cargo run --release -p cairn-xtask -- <command>
 
   tidy      check the architecture and house rules that no other tool checks
-  docs      update the generated tables in docs/: S3 operations, test suite results, metrics
-  rocksdb   build the RocksDB archive once in $CAIRN_CACHE (default $HOME/.cache/cairn) and print its path";
+  docs      update the generated tables in docs/: S3 operations, test suite results, metrics";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -36,7 +32,6 @@ fn main() -> ExitCode {
     let result = match arguments.as_slice() {
         ["tidy"] => workspace().and_then(|root| run_tidy(&root)),
         ["docs"] => workspace().and_then(|root| run_docs(&root)),
-        ["rocksdb"] => workspace().and_then(|root| run_rocksdb(&root)),
         _ => {
             eprintln!("{HELP}");
             return ExitCode::from(USAGE);
@@ -49,7 +44,7 @@ fn main() -> ExitCode {
 }
 
 fn run_tidy(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
-    let found = tidy::check(&Tree::read(root)?);
+    let found = tidy::check_workspace(root)?;
     for finding in &found {
         println!("{finding}");
     }
@@ -98,24 +93,6 @@ fn write_if_changed(path: &Path, text: &str) -> std::io::Result<()> {
     }
 }
 
-fn run_rocksdb(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
-    let progress = |line: &str| eprintln!("rocksdb: {line}");
-    match rocksdb::archive(root, &cache()?, &Toolchain::default(), &progress) {
-        Ok(archive) => {
-            println!("{}", archive.display());
-            Ok(ExitCode::SUCCESS)
-        }
-        Err(error) if error.leaves_the_stock_build() => {
-            eprintln!(
-                "rocksdb: {}; librocksdb-sys will build its own, which takes much longer",
-                error_chain(&error)
-            );
-            Ok(ExitCode::from(STOCK_BUILD))
-        }
-        Err(error) => Err(error.into()),
-    }
-}
-
 /// Returns the root of the workspace that contains the current directory.
 fn workspace() -> Result<PathBuf, Box<dyn Error>> {
     let here = env::current_dir()?;
@@ -125,16 +102,4 @@ fn workspace() -> Result<PathBuf, Box<dyn Error>> {
     found
         .map(Path::to_owned)
         .ok_or_else(|| "run this inside the repository".into())
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a developer's tool, configured like the Makefile that calls it"
-)]
-fn cache() -> Result<PathBuf, Box<dyn Error>> {
-    if let Some(cache) = env::var_os("CAIRN_CACHE").filter(|cache| !cache.is_empty()) {
-        return Ok(cache.into());
-    }
-    let home = env::home_dir().ok_or("neither CAIRN_CACHE nor HOME is set")?;
-    Ok(home.join(".cache/cairn"))
 }

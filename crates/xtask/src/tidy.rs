@@ -8,6 +8,7 @@
 
 mod absences;
 mod docs;
+mod features;
 mod layers;
 mod prose;
 mod shape;
@@ -16,9 +17,10 @@ mod top_level;
 mod traces;
 mod tree;
 
-use std::fmt;
+use std::path::Path;
+use std::{fmt, io};
 
-pub use tree::Tree;
+use tree::Tree;
 
 /// A violation of a rule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,11 +54,14 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Runs all checks and returns their findings, sorted by file and line.
+/// Runs all checks on the workspace in `root`, and returns their findings, sorted by file and line.
 ///
-/// Cost: a few passes over every file, without I/O.
-#[must_use]
-pub fn check(tree: &Tree) -> Vec<Finding> {
+/// Cost: a few passes over every file, and two calls of `cargo tree`. Blocking.
+///
+/// # Errors
+/// If a file cannot be read, or Cargo fails.
+pub fn check_workspace(root: &Path) -> io::Result<Vec<Finding>> {
+    let tree = Tree::read(root)?;
     let checks = [
         layers::check,
         absences::check,
@@ -66,8 +71,9 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         docs::check,
         prose::check,
     ];
-    let mut found: Vec<Finding> = checks.iter().flat_map(|check| check(tree)).collect();
+    let mut found: Vec<Finding> = checks.iter().flat_map(|check| check(&tree)).collect();
+    found.extend(features::check(root)?);
     found.sort();
     found.dedup();
-    found
+    Ok(found)
 }

@@ -2,14 +2,15 @@
 
 use std::path::Path;
 
-use cairn_xtask::tidy::{self, Tree};
+use cairn_xtask::tidy;
 
 #[test]
 fn repository_is_tidy() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let tree = Tree::read(&root).expect("the repository can be read");
 
-    let found: Vec<String> = tidy::check(&tree).iter().map(ToString::to_string).collect();
+    let found = tidy::check_workspace(&root).expect("the repository can be read");
+
+    let found: Vec<String> = found.iter().map(ToString::to_string).collect();
 
     assert!(
         found.is_empty(),

@@ -12,7 +12,7 @@ const DOT_DIRECTORIES: &[&str] = &[".ci", ".cargo", ".config"];
 
 /// All files of the repository, sorted by path.
 #[derive(Debug)]
-pub struct Tree {
+pub(super) struct Tree {
     files: Vec<File>,
 }
 
@@ -34,7 +34,7 @@ impl Tree {
     ///
     /// # Errors
     /// The first directory or file that cannot be read.
-    pub fn read(root: &std::path::Path) -> io::Result<Self> {
+    pub(super) fn read(root: &std::path::Path) -> io::Result<Self> {
         let mut files = Vec::new();
         read_directory(root, "", &mut files)?;
         files.sort_by(|a, b| a.path.cmp(&b.path));
