@@ -20,6 +20,14 @@ const CRATES: [&str; 7] = [
     "cairn", "h2", "hyper", "openraft", "tokio", "tonic", "tower",
 ];
 
+/// Modules that had another path in a release, with their current paths. Longer paths come first.
+const RENAMED: &[(&str, &str)] = &[
+    ("cairn_iam", "cairn_policy"),
+    ("cairn_kms", "cairn_crypto"),
+    ("cairn_logging", "cairn_request_log"),
+    ("cairn_quota", "cairn_gateway::rate_limit::limiter"),
+];
+
 /// Converts a filter to the syntax of `EnvFilter`. Removes spaces, translates level names from other programs
 /// (such as `warning`), and keeps warnings enabled if the filter sets no global level.
 ///
@@ -57,6 +65,31 @@ pub fn normalize(filter: &str) -> Option<String> {
     EnvFilter::try_new(&filter).is_ok().then_some(filter)
 }
 
+/// Adds directives to a normalized filter, so that it selects renamed modules as it did by their former paths.
+pub(crate) fn with_renamed_modules(filter: &str) -> String {
+    let mut added = Vec::new();
+    for directive in filter.split(',') {
+        let (target, rest) =
+            directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len()));
+        // A target selects all paths that begin with it. A part of it may have moved out of its reach.
+        for (former, current) in RENAMED {
+            if former.starts_with(target) && !current.starts_with(target) {
+                added.push((target.len(), format!("{current}{rest}")));
+            }
+        }
+        let inside = RENAMED.iter().find_map(|(former, current)| {
+            let inner = directive.strip_prefix(former)?.strip_prefix("::")?;
+            Some((target.len(), format!("{current}::{inner}")))
+        });
+        added.extend(inside);
+    }
+    // Of two directives for the same path the last one holds, which must be the more specific one.
+    added.sort_by_key(|(target_len, _)| *target_len);
+    let mut directives: Vec<&str> = added.iter().map(|(_, text)| text.as_str()).collect();
+    directives.push(filter);
+    directives.join(",")
+}
+
 fn level(name: &str) -> Option<LevelFilter> {
     match name.to_ascii_lowercase().as_str() {
         "" => None,
@@ -84,6 +117,18 @@ mod tests {
             ("[request{a=1}]", "warn,openraft=off,[request{a=1}]"),
         ] {
             assert_eq!(normalize(typed).as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn former_paths_select_the_renamed_modules() {
+        for (filter, added) in [
+            ("info,cairn=debug,cairn_meta=off", ""),
+            ("info,cairn_logging=debug", "cairn_request_log=debug,"),
+            ("info,cairn_log", "cairn_request_log,"),
+            ("off,cairn_kms::body[a]=warn", "cairn_crypto::body[a]=warn,"),
+        ] {
+            assert_eq!(with_renamed_modules(filter), format!("{added}{filter}"));
         }
     }
 

@@ -51,7 +51,8 @@ pub enum TraceError {
 /// # Errors
 /// See `TraceError`.
 pub fn start(format: LogFormat, output: LogOutput, filter: &str) -> Result<(), TraceError> {
-    let env_filter = EnvFilter::try_new(filter).map_err(|source| TraceError::Filter {
+    let directives = crate::log_filter::with_renamed_modules(filter);
+    let env_filter = EnvFilter::try_new(directives).map_err(|source| TraceError::Filter {
         filter: filter.to_owned(),
         source,
     })?;
