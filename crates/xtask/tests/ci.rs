@@ -10,96 +10,90 @@ use std::process::Command;
 
 /// Script of the fake `cargo`. It prints the output that the test prepared for the subcommand, and exits with
 /// the prepared code.
-const CARGO: &str =
-    "#!/bin/sh\ncat \"$CARGO_HOME/$1.output\"\nexit \"$(cat \"$CARGO_HOME/$1.code\")\"\n";
+const CARGO: &str = r#"#!/bin/sh
+[ "$1" != nextest ] || cat "$CARGO_HOME/skipped" >>"$CAIRN_TEST_SKIPPED"
+cat "$CARGO_HOME/$1.output"
+exit "$(cat "$CARGO_HOME/$1.code")"
+"#;
 
-const TWO_BINARIES: &str = "\
-test a ... ok
-test result: ok. 12 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; finished in 0.05s
-test result: ok. 30 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 1.00s
-";
-const ONE_FAILURE: &str = "\
-test a ... FAILED
-test result: FAILED. 11 passed; 1 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.05s
-test result: ok. 30 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 1.00s
-error: 1 target failed:
-";
+const ALL_PASS: &str = "     Summary [   9.1s] 42 tests run: 42 passed (1 slow), 9 skipped\n";
+const TWO_FAIL: &str =
+    "     Summary [   9.1s] 42 tests run: 40 passed, 1 failed, 1 timed out, 9 skipped\n";
 
 /// Output and exit codes of the fake `cargo`, with the expected result of the script.
 struct Case {
     name: &'static str,
-    codes: [(&'static str, u8); 3],
+    /// Exit codes of `fmt`, `clippy` and `nextest`.
+    codes: [u8; 3],
     tests: &'static str,
+    /// Lines of tests that report that they cannot run.
+    skipped: &'static str,
     /// Output and exit code of the console's tests.
     browser: (&'static str, u8),
     last_line: &'static str,
     succeeds: bool,
 }
 
+const SUCCESS: Case = Case {
+    name: "all is well",
+    codes: [0, 0, 0],
+    tests: ALL_PASS,
+    skipped: "",
+    browser: ("", 0),
+    last_line: "42 passed, 0 failed, 0 skipped",
+    succeeds: true,
+};
+const FAILURE: Case = Case {
+    name: "a test fails and another hangs",
+    codes: [0, 0, 100],
+    tests: TWO_FAIL,
+    last_line: "40 passed, 2 failed, 0 skipped",
+    succeeds: false,
+    ..SUCCESS
+};
+
 const CASES: &[Case] = &[
+    SUCCESS,
+    FAILURE,
     Case {
-        name: "all is well",
-        codes: [("fmt", 0), ("clippy", 0), ("test", 0)],
-        tests: TWO_BINARIES,
-        browser: ("", 0),
-        last_line: "42 passed, 0 failed",
-        succeeds: true,
-    },
-    Case {
-        name: "a test fails",
-        codes: [("fmt", 0), ("clippy", 0), ("test", 101)],
-        tests: ONE_FAILURE,
-        browser: ("", 0),
-        last_line: "41 passed, 1 failed",
-        succeeds: false,
-    },
-    Case {
-        name: "a test binary crashes and leaves no line",
-        codes: [("fmt", 0), ("clippy", 0), ("test", 101)],
-        tests: TWO_BINARIES,
-        browser: ("", 0),
-        last_line: "42 passed, 1 failed",
-        succeeds: false,
+        name: "tests cannot run on this machine",
+        skipped: "a\tno mounts\na\tno namespaces\nb\tno mounts\n",
+        browser: ("test result: 5 passed; 0 failed; 1 skipped;", 0),
+        last_line: "45 passed, 0 failed, 3 skipped",
+        ..SUCCESS
     },
     Case {
         name: "the tests do not compile",
-        codes: [("fmt", 0), ("clippy", 0), ("test", 101)],
         tests: "error: could not compile\n",
-        browser: ("", 0),
-        last_line: "0 passed, 1 failed",
-        succeeds: false,
+        last_line: "0 passed, 1 failed, 0 skipped",
+        ..FAILURE
     },
     Case {
         name: "there are no tests",
-        codes: [("fmt", 0), ("clippy", 0), ("test", 0)],
+        codes: [0, 0, 0],
         tests: "",
-        browser: ("", 0),
-        last_line: "0 passed, 0 failed",
-        succeeds: false,
+        last_line: "0 passed, 0 failed, 0 skipped",
+        ..FAILURE
     },
     Case {
         name: "the formatting and a lint are off",
-        codes: [("fmt", 1), ("clippy", 101), ("test", 0)],
-        tests: TWO_BINARIES,
-        browser: ("", 0),
-        last_line: "42 passed, 2 failed",
-        succeeds: false,
+        codes: [1, 101, 0],
+        tests: ALL_PASS,
+        last_line: "42 passed, 2 failed, 0 skipped",
+        ..FAILURE
     },
     Case {
         name: "a test of the console fails",
-        codes: [("fmt", 0), ("clippy", 0), ("test", 0)],
-        tests: TWO_BINARIES,
-        browser: ("test result: 5 passed; 1 failed;", 1),
-        last_line: "47 passed, 1 failed",
+        browser: ("test result: 5 passed; 1 failed; 0 skipped;", 1),
+        last_line: "47 passed, 1 failed, 0 skipped",
         succeeds: false,
+        ..SUCCESS
     },
     Case {
         name: "the tests of the console do not start",
-        codes: [("fmt", 0), ("clippy", 0), ("test", 101)],
-        tests: ONE_FAILURE,
         browser: ("", 2),
-        last_line: "41 passed, 2 failed",
-        succeeds: false,
+        last_line: "40 passed, 3 failed, 0 skipped",
+        ..FAILURE
     },
 ];
 
@@ -125,8 +119,13 @@ fn last_line_and_exit_code_report_every_failure() {
         let (summary, exit_code) = case.browser;
         let python = format!("#!/bin/sh\necho '{summary}'\nexit {exit_code}\n");
         install(&home.path().join("venv-console/bin/python"), &python);
-        for (subcommand, code) in case.codes {
-            let output = if subcommand == "test" { case.tests } else { "" };
+        fs::write(home.path().join("skipped"), case.skipped).expect("written");
+        for (subcommand, code) in ["fmt", "clippy", "nextest"].into_iter().zip(case.codes) {
+            let output = if subcommand == "nextest" {
+                case.tests
+            } else {
+                ""
+            };
             fs::write(home.path().join(format!("{subcommand}.output")), output).expect("written");
             fs::write(
                 home.path().join(format!("{subcommand}.code")),

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use cairn_dev_tests::caller::Caller;
 use cairn_dev_tests::client::S3Client;
 use cairn_dev_tests::metrics::Scrape;
+use cairn_dev_tests::ports;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{binary, reports_error};
 use cairn_dev_tests::wait;
@@ -352,6 +353,7 @@ impl Cluster {
             .arg("--dir")
             .arg(&self.directory)
             .args(arguments)
+            .env("CLUSTER_PORTS", ports::for_clusters())
             .envs(self.environment.iter().cloned())
             .env(
                 "CAIRN_BIN",

@@ -265,10 +265,7 @@ mod tests {
     fn isolated_process_has_no_connections_in_either_direction() {
         let namespace = match Namespace::create() {
             Ok(namespace) => namespace,
-            Err(reason) => {
-                println!("skipped, not supported by this machine: {reason}");
-                return;
-            }
+            Err(reason) => return cairn_dev_tests::skip::report(reason),
         };
         let directory = tempfile::tempdir().unwrap();
         let wrapper = write_exec_wrapper(directory.path());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::server::binary;
-use cairn_dev_tests::tool;
+use cairn_dev_tests::{ports, tool};
 
 const SCRIPT_TIMEOUT: Duration = Duration::from_mins(15);
 
@@ -17,6 +17,7 @@ fn a_minute_of_mixed_faults_loses_nothing_and_heals() {
     let configure = |command: &mut Command| {
         command.arg(script).arg("mix").arg(format!("--seed={seed}"));
         command.env("CAIRN_BIN", binary().unwrap());
+        command.env("CLUSTER_PORTS", ports::for_clusters());
     };
     let output = tool::run(&tool::python(), configure, SCRIPT_TIMEOUT);
     print!("{}", output.stdout);

@@ -147,7 +147,7 @@ fn last_metadata_node_logs_the_loss_and_the_return_of_its_peers() {
 fn majority_replaces_a_leader_that_reaches_only_one_follower() {
     let namespace = match Namespace::create() {
         Ok(namespace) => namespace,
-        Err(reason) => return println!("skipped, not supported by this machine: {reason}"),
+        Err(reason) => return cairn_dev_tests::skip::report(reason),
     };
     namespace.run(|| {
         mark_connections(5);

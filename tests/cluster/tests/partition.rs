@@ -25,10 +25,7 @@ const MAX_PROCESSES_PER_ROLE: u32 = 12;
 fn isolated_leader_follower_and_gateway_cause_no_loss_and_no_stale_read() {
     let namespace = match Namespace::create() {
         Ok(namespace) => namespace,
-        Err(reason) => {
-            println!("partition: skipped, not supported by this machine: {reason}");
-            return;
-        }
+        Err(reason) => return cairn_dev_tests::skip::report(reason),
     };
     namespace.run(|| {
         mark_connections(MAX_PROCESSES_PER_ROLE);

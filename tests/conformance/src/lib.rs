@@ -123,7 +123,12 @@ pub fn endpoint_with_dialect(dialect: Dialect) -> Option<&'static Endpoint> {
     if first.dialect == dialect {
         return Some(first);
     }
-    first.server()?;
+    if first.server().is_none() {
+        cairn_dev_tests::skip::report(format!(
+            "the endpoint does not have the dialect {dialect:?}"
+        ));
+        return None;
+    }
     Some(CEPH.get_or_init(|| start_endpoint(dialect)))
 }
 

@@ -221,7 +221,7 @@ fn client_that_sends_whole_body_first_can_read_error() {
 fn rejected_write_reports_no_effect() {
     let endpoint = endpoint();
     if endpoint.server().is_none() {
-        return;
+        return cairn_dev_tests::skip::report("needs a server of its own");
     }
     let bucket = Bucket::create_blocking();
     let absent = cairn_conformance::unique_name();

@@ -117,7 +117,7 @@ fn configuration_that_rejects_a_write_takes_and_loses_effect_at_once() {
 #[test]
 fn cluster_without_default_encryption_claims_none_and_follows_its_buckets() {
     if endpoint().server().is_none() {
-        return;
+        return cairn_dev_tests::skip::report("needs a server of its own");
     }
     let scratch = Scratch::new("conformance-unencrypted");
     let options = Options::new(&scratch, scratch.disks(1)).env("CAIRN_ENCRYPTION_ENABLED", "false");

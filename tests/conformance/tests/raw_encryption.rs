@@ -182,7 +182,7 @@ fn kms_key_has_several_ids_and_a_disabled_one_opens_nothing() {
     for (dialect, bucket) in buckets_of_both_dialects() {
         let (bucket, name) = (&bucket, bucket.name());
         let Some(server) = bucket.endpoint().server() else {
-            return;
+            return cairn_dev_tests::skip::report("needs a server of its own");
         };
         let admin = |verb| assert!(server.admin(&["key", verb, name]).status.success());
         admin("create");

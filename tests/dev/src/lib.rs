@@ -29,6 +29,7 @@ pub mod rng;
 pub mod scratch;
 pub mod server;
 pub mod sign;
+pub mod skip;
 pub mod small_disk;
 pub mod tool;
 pub mod wait;

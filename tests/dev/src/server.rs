@@ -68,9 +68,7 @@ pub struct Server {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The binary does not exist.
-    #[error(
-        "no server binary at {0}: build it (cargo build --release -p cairn-server) or set CAIRN_BIN"
-    )]
+    #[error("no server binary at {0}: build it (make build) or set CAIRN_BIN")]
     NoBinary(PathBuf),
     /// The process could not be started.
     #[error("start the server through setpriv: {0}")]

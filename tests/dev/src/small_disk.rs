@@ -21,7 +21,7 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts a file system. Prints the reason and returns `None` if the machine does not allow that.
+    /// Mounts a file system. Reports the test as skipped and returns `None` if the machine does not allow that.
     pub fn mount(size_bytes: u64) -> Option<Self> {
         let mount_point = Scratch::new("small-disk");
         let script = "mount -t tmpfs -o size=$0 tmpfs \"$1\" && echo ready && exec cat";
@@ -44,7 +44,7 @@ impl SmallDisk {
             Some(disk)
         });
         if mounted.is_none() {
-            println!("skipped: this machine cannot mount a tmpfs in a user namespace");
+            crate::skip::report("this machine cannot mount a tmpfs in a user namespace");
         }
         mounted
     }

@@ -128,8 +128,9 @@ fn disks_that_fill_up_cause_a_warning_and_then_a_problem() {
         .arg("true")
         .output();
     if !probe.as_ref().is_ok_and(|probe| probe.status.success()) {
-        println!("skipped, not supported by this machine: {probe:?}");
-        return;
+        return cairn_dev_tests::skip::report(format!(
+            "this machine cannot mount a tmpfs: {probe:?}"
+        ));
     }
     options.prefix = prefix.map(str::to_owned).to_vec();
     let server = start_with_objects(&options);

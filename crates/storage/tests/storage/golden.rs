@@ -14,16 +14,13 @@ fn golden(name: &str) -> PathBuf {
         .join(name)
 }
 
-/// Compares `content` with a golden file. A missing file is created and shows up as a new file in review.
+/// Compares `content` with a golden file. If that is missing, the test fails and leaves a candidate beside it.
 fn compare(name: &str, content: &[u8]) {
-    let path = golden(name);
-    if !path.exists() {
-        fs::write(&path, content).unwrap();
-    }
-    assert!(
-        fs::read(&path).unwrap() == content,
-        "the format of {name} has changed"
-    );
+    let Ok(expected) = fs::read(golden(name)) else {
+        fs::write(golden(&format!("{name}.new")), content).unwrap();
+        panic!("the golden file {name} is missing; for a new format, rename {name}.new");
+    };
+    assert!(expected == content, "the format of {name} has changed");
 }
 
 fn shards() -> Vec<TestShard> {
