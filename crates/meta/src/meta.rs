@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use cairn_rpc::proto::meta::reports_server::ReportsServer;
 use cairn_runtime::{Metrics, SharedClock, Tasks, error_chain};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, GroupId, NodeId, RequestId};
@@ -344,7 +345,8 @@ impl Meta {
     /// Returns the service for the reports of processes. Nodes that are registered in the root group must
     /// serve it, or no newer apply version becomes active.
     pub fn reports_service(&self) -> ReportServer {
-        ReportServer::new(ReportService::new(Arc::clone(&self.node)))
+        let service = ReportService::new(Arc::clone(&self.node));
+        ReportServer::new(ReportsServer::new(service))
     }
 
     /// Returns the node's id.

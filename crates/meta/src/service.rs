@@ -20,6 +20,7 @@ use cairn_rpc::identity::{CallerCheck, Role, claimed_node, claimed_role};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::proto::meta::reports_server::ReportsServer;
 use cairn_rpc::proto::raft::raft_server::RaftServer;
+use cairn_rpc::server::BoxedService;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_rpc::status::refused;
 use cairn_types::id::NodeId;
@@ -43,13 +44,13 @@ pub use replication::RaftService;
 pub use reports::ReportService;
 
 /// Metadata service, ready to be added to a server.
-pub type MetadataServer = MetaServer<MetadataService>;
+pub type MetadataServer = BoxedService<MetaServer<MetadataService>>;
 
 /// Raft service between metadata nodes, ready to be added to a server.
-pub type ReplicationServer = RaftServer<RaftService>;
+pub type ReplicationServer = BoxedService<RaftServer<RaftService>>;
 
 /// Service for the reports of processes, ready to be added to a server.
-pub type ReportServer = ReportsServer<ReportService>;
+pub type ReportServer = BoxedService<ReportsServer<ReportService>>;
 
 /// Creates the metadata and Raft services of a node.
 pub(crate) fn servers(node: &Arc<Node>) -> (MetadataServer, ReplicationServer) {
@@ -59,7 +60,7 @@ pub(crate) fn servers(node: &Arc<Node>) -> (MetadataServer, ReplicationServer) {
     let replication = RaftServer::new(RaftService::new(Arc::clone(node)))
         .max_decoding_message_size(MAX_MESSAGE_LEN)
         .max_encoding_message_size(MAX_MESSAGE_LEN);
-    (metadata, replication)
+    (BoxedService::new(metadata), BoxedService::new(replication))
 }
 
 /// Checks the caller of a request, records it as a running process, and splits the request into metadata and

@@ -8,12 +8,16 @@ use std::time::Duration;
 
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Metrics, RwLock};
+use futures::future::BoxFuture;
 use tonic::Status;
 use tonic::transport::Server;
+use tonic::transport::server::Router;
 use tower::layer::util::{Identity, Stack};
 use tower::{Layer, Service};
 
+pub use crate::boxed::BoxedService;
 pub use crate::certificate_check::{CertificateLayer, CertificateService};
+use crate::socket::Incoming;
 
 /// HTTP/2 flow control windows for requests, in bytes. They allow 400 MiB/s at a round-trip time of 10 ms.
 /// While a disk is busy, up to this many bytes wait in memory, and no memory budget counts them.
@@ -36,9 +40,11 @@ pub const MAX_MESSAGE_LEN: usize = 4 * 1024 * 1024;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
+type Layers = Stack<CertificateLayer, Stack<CountLayer, Identity>>;
+
 /// Creates a server with Cairn's windows, limits and keepalive. It counts its requests in
 /// `cairn_rpc_requests_total`, and refuses those that the caller's certificate does not permit.
-pub fn builder(metrics: &Metrics) -> Server<Stack<CertificateLayer, Stack<CountLayer, Identity>>> {
+pub fn builder(metrics: &Metrics) -> Server<Layers> {
     Server::builder()
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -55,6 +61,17 @@ pub fn builder(metrics: &Metrics) -> Server<Stack<CertificateLayer, Stack<CountL
             counters: Counters::new(metrics.clone()),
         })
         .layer(CertificateLayer)
+}
+
+/// Serves the connections of `incoming` until the future is dropped.
+///
+/// # Errors
+/// If the server fails.
+pub fn serve(
+    router: Router<Layers>,
+    incoming: Incoming,
+) -> BoxFuture<'static, Result<(), tonic::transport::Error>> {
+    Box::pin(router.serve_with_incoming(incoming))
 }
 
 /// Returns the error for a message of `len` bytes, which exceeds `MAX_MESSAGE_LEN`.

@@ -16,6 +16,7 @@ use cairn_rpc::bulk::{self, BulkServer};
 use cairn_rpc::bytes::{blob, disk, from_u128};
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
+use cairn_rpc::server::BoxedService;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
@@ -56,20 +57,21 @@ pub struct StorageService {
 
 impl Storage {
     /// Creates the gRPC service for these disks, with Cairn's message size limits.
-    pub fn service(&self) -> BulkServer<StorageServer<StorageService>> {
+    pub fn service(&self) -> BoxedService<BulkServer<StorageServer<StorageService>>> {
         let service = StorageService::new(self.clone());
         let generated = StorageServer::new(service.clone())
             .max_decoding_message_size(MAX_MESSAGE_LEN)
             .max_encoding_message_size(MAX_MESSAGE_LEN);
         let reader = service.clone();
-        BulkServer::new(generated)
+        let bulk = BulkServer::new(generated)
             .with_download(bulk::READ_SHARD, move |request| {
                 reader.clone().send_shard(request)
             })
             .with_upload(bulk::WRITE_SHARD, move |messages| {
                 let service = service.clone();
                 async move { service.receive_shard(messages).await }
-            })
+            });
+        BoxedService::new(bulk)
     }
 }
 

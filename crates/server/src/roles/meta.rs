@@ -580,7 +580,11 @@ fn serve_grpc(
         .add_service(replication)
         .add_service(meta.reports_service())
         .add_service(InterceptedService::new(turns.server(), neighbor_check));
-    clients::spawn_service("meta service", tasks, router.serve_with_incoming(incoming));
+    clients::spawn_service(
+        "meta service",
+        tasks,
+        cairn_rpc::server::serve(router, incoming),
+    );
     (turns, cluster)
 }
 

@@ -332,7 +332,7 @@ fn serve_grpc(
     clients::spawn_service(
         "storage service",
         tasks,
-        router.serve_with_incoming(incoming),
+        cairn_rpc::server::serve(router, incoming),
     );
 }
 

@@ -15,6 +15,7 @@ use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::compute_server::ComputeServer;
 use cairn_rpc::proto::storage::decoded_cells::Outcome;
 use cairn_rpc::proto::storage::peer_reads_server::{PeerReads, PeerReadsServer};
+use cairn_rpc::server::BoxedService;
 use cairn_types::encryption::PACKAGE_LEN;
 use tonic::{Request, Response, Status};
 
@@ -34,20 +35,21 @@ pub struct ComputeService {
 
 impl Storage {
     /// Creates the gRPC service that reduces arrays on these disks.
-    pub fn compute_service(&self, compute: Compute) -> ComputeServer<ComputeService> {
-        ComputeServer::new(ComputeService {
+    pub fn compute_service(&self, compute: Compute) -> BoxedService<ComputeServer<ComputeService>> {
+        BoxedService::new(ComputeServer::new(ComputeService {
             disks: StorageService::new(self.clone()),
             compute: Arc::new(compute),
-        })
+        }))
     }
 
     /// Creates the gRPC service through which other storage nodes read these disks.
-    pub fn peer_service(&self) -> BulkServer<PeerReadsServer<StorageService>> {
+    pub fn peer_service(&self) -> BoxedService<BulkServer<PeerReadsServer<StorageService>>> {
         let service = StorageService::new(self.clone());
-        BulkServer::new(PeerReadsServer::new(service.clone()))
+        let bulk = BulkServer::new(PeerReadsServer::new(service.clone()))
             .with_download(bulk::READ_PEER_SHARD, move |request| {
                 service.clone().send_shard(request)
-            })
+            });
+        BoxedService::new(bulk)
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use cairn_rpc::bytes::{disk, from_u128};
 use cairn_rpc::proto::disks::disks_server::{Disks, DisksServer};
 use cairn_rpc::proto::disks::{AddDiskRequest, AddDiskResponse, CheckDiskResponse};
+use cairn_rpc::server::BoxedService;
 use cairn_runtime::error_chain;
 use cairn_types::id::DiskId;
 use tonic::{Request, Response, Status};
@@ -56,8 +57,8 @@ fn optional_disk(bytes: &[u8]) -> Result<Option<DiskId>, Status> {
 
 impl Storage {
     /// Creates the gRPC service that adds disks to this node.
-    pub fn disks_service(&self) -> DisksServer<DisksService> {
+    pub fn disks_service(&self) -> BoxedService<DisksServer<DisksService>> {
         let storage = self.clone();
-        DisksServer::new(DisksService { storage })
+        BoxedService::new(DisksServer::new(DisksService { storage }))
     }
 }

@@ -10,6 +10,7 @@ use cairn_erasure::geometry::STRIPES_MAX;
 use cairn_rpc::bytes::{blob, disk, from_u128, to_u128};
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::repair_server::RepairServer;
+use cairn_rpc::server::BoxedService;
 use cairn_types::cluster::Profile;
 use cairn_types::id::{Epoch, PlacementGroupId};
 use tonic::{Request, Response, Status};
@@ -38,11 +39,11 @@ pub struct RepairService {
 
 impl Storage {
     /// Creates the gRPC service that rebuilds shards on these disks, and drops placement groups from them.
-    pub fn repair_service(&self, repair: Repair) -> RepairServer<RepairService> {
-        RepairServer::new(RepairService {
+    pub fn repair_service(&self, repair: Repair) -> BoxedService<RepairServer<RepairService>> {
+        BoxedService::new(RepairServer::new(RepairService {
             disks: StorageService::new(self.clone()),
             repair: Arc::new(repair),
-        })
+        }))
     }
 }
 
