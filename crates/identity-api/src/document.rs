@@ -2,16 +2,8 @@
 
 use cairn_policy::policy::{self, Attachment, Policy};
 use cairn_s3::xml::writer::XmlWriter;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::query::{ErrorCode, QueryError};
-
-/// All characters except the unreserved ones of RFC 3986. Clients disagree on the meaning of a bare `+`.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 
 /// Validates a document. Returns the policy, and its text without white space.
 pub(crate) fn parse(
@@ -23,7 +15,7 @@ pub(crate) fn parse(
     Ok((policy, policy::compact(text)))
 }
 
-/// Writes the element `name` with a percent-encoded document.
+/// Writes the element `name` with a percent-encoded document. Clients disagree on the meaning of a bare `+`.
 pub(crate) fn write(xml: &mut XmlWriter, name: &str, document: &str) {
-    xml.value(name, &utf8_percent_encode(document, ENCODED));
+    xml.value(name, &cairn_s3::uri::encode(document));
 }

@@ -77,9 +77,7 @@ const LAYERS: &[Crate] = &[
     Crate {
         folder: "client",
         layer: 3,
-        may_use: &[
-            "compute", "erasure", "crypto", "types", "rpc", "runtime", "schema",
-        ],
+        may_use: &["compute", "erasure", "crypto", "types", "rpc", "runtime"],
     },
     Crate {
         folder: "remote",
