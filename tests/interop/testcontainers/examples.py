@@ -79,9 +79,13 @@ def prepare_recipe(blocks: list[Block], work: Path) -> tuple[list[str], dict[str
     return last_command, variables
 
 
-def guide_recipe(heading: str) -> Callable[[Path], Test]:
+def guide_recipe(heading: str, addition: str | None = None) -> Callable[[Path], Test]:
+    """Follows a section of the guide. The steps of the section `addition` come before its last command."""
+
     def prepare(work: Path) -> Test:
-        command, variables = prepare_recipe(code_blocks(GUIDE, heading), work)
+        *steps, last = code_blocks(GUIDE, heading)
+        steps += code_blocks(GUIDE, addition) if addition else []
+        command, variables = prepare_recipe([*steps, last], work)
         return lambda image: run_suite(image, work, command, variables)
 
     return prepare
@@ -180,7 +184,7 @@ def prepare_reset(work: Path) -> Test:
 
 
 EXAMPLES = {
-    "guide-django": guide_recipe("Django"),
+    "guide-django": guide_recipe("Django", "Django with Testcontainers"),
     "guide-pytest": guide_recipe("pytest"),
     "guide-java-minio": guide_recipe("Java"),
     "guide-node-minio": guide_recipe("Node"),
