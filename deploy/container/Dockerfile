@@ -27,6 +27,7 @@ RUN export DEBIAN_FRONTEND=noninteractive \
     && apt-get install -qq --no-install-recommends busybox ca-certificates curl libstdc++6
 COPY --from=binary /cairn /usr/bin/
 COPY --from=binary /LICENSE /THIRD-PARTY-NOTICES /usr/share/doc/cairn/
+COPY --from=binary /manual/ /usr/share/doc/cairn/manual/
 COPY deploy/container/assemble /assemble
 RUN /assemble /image
 
@@ -34,7 +35,6 @@ FROM scratch
 COPY --from=assemble /image/ /
 LABEL org.opencontainers.image.title="Cairn" \
       org.opencontainers.image.description="S3-compatible object store" \
-      org.opencontainers.image.source="https://github.com/cairn-store/cairn" \
       org.opencontainers.image.licenses="Apache-2.0"
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     CAIRN_DEV_CONTAINER=true

@@ -5,9 +5,6 @@ type: application
 version: 0.1.0
 appVersion: 0.1.0
 kubeVersion: ">=1.27.0-0"
-home: https://github.com/cairn-store/cairn
-sources:
-  - https://github.com/cairn-store/cairn
 keywords:
   - s3
   - object-storage

@@ -14,7 +14,7 @@ from harness import REPOSITORY, run, serve_from_empty_directory, temporary_direc
 
 
 def cargo_install(test: unittest.TestCase, **variables: str) -> tuple[subprocess.CompletedProcess, Path]:
-    """Runs the command of the manual in an empty directory. Returns its result and the path of the binary."""
+    """Installs from this checkout, in an empty directory. Returns the result and the path of the binary."""
     directory = temporary_directory(test)
     # Users do not have the build cache and the prebuilt RocksDB of .ci/environment.
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("CAIRN_", "ROCKSDB_"))}

@@ -68,6 +68,7 @@ class Archive(unittest.TestCase):
             self.assertIn(b"\nVersion: ", record)
             self.assertTrue(self.files.get(f"/usr/share/doc/{package}/copyright"), package)
         self.assertIn(b"Apache License", self.files["/usr/share/doc/cairn/LICENSE"])
+        self.assertIn("/usr/share/doc/cairn/manual/start/install.md", self.files)
         self.assertIn(b"Licence file of librocksdb-sys", self.files["/usr/share/doc/cairn/THIRD-PARTY-NOTICES"])
 
     def test_package_mirrors_of_the_build_machine_are_not_named(self) -> None:

@@ -22,7 +22,8 @@ class TarArchive(unittest.TestCase):
         [archive] = OUTPUT.glob("*.tar.gz")
         prefix = temporary_directory(self)
         run("tar", "--extract", "--strip-components=1", "--file", archive, "--directory", prefix)
-        for path in ("man/man1/cairn.1.gz", "bash-completion/completions/cairn", "doc/cairn/LICENSE"):
+        manual = [f"doc/cairn/manual/{page}" for page in ("README.md", "start/install.md", "reference/settings.md")]
+        for path in ("man/man1/cairn.1.gz", "bash-completion/completions/cairn", "doc/cairn/LICENSE", *manual):
             self.assertGreater((prefix / "share" / path).stat().st_size, 0)
         serve_from_empty_directory(self, prefix / "bin/cairn")
 
