@@ -1,20 +1,18 @@
-//! Checks the manual: generated tables must be current, links must point to existing files, and the README
-//! must stay short.
+//! Checks the manual: generated tables must be current, links must hold, and pages must keep their form.
+
+mod form;
+mod links;
+mod markdown;
 
 use super::{Finding, Tree};
 use crate::compatibility::{self, Compatibility};
 use crate::docs::{self, GeneratedTable};
 
-const README: &str = "README.md";
-
-/// Maximum length of the README: a newcomer reads one screen or two, and finds the rest in `docs/`.
-const README_LINES: usize = 120;
-
 /// Checks the pages of the manual.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = generated_tables(tree);
-    found.extend(readme_length(tree));
-    found.extend(links(tree));
+    found.extend(form::check(tree));
+    found.extend(links::check(tree));
     found
 }
 
@@ -56,60 +54,6 @@ fn outdated(tree: &Tree, place: GeneratedTable, table: &str) -> Option<Finding> 
     Some(Finding::at(page, message))
 }
 
-fn readme_length(tree: &Tree) -> Option<Finding> {
-    let lines = tree.file(README)?.text.lines().count();
-    (lines > README_LINES).then(|| {
-        let message =
-            format!("{lines} lines, the limit is {README_LINES}: move reference text to docs/");
-        Finding::at(README, message)
-    })
-}
-
-/// Finds relative links in Markdown files to files that do not exist.
-fn links(tree: &Tree) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let pages = tree.files().iter();
-    for page in pages.filter(|file| {
-        file.path
-            .rsplit_once('.')
-            .is_some_and(|(_, end)| end == "md")
-    }) {
-        for (index, line) in page.text.lines().enumerate() {
-            let targets = line.split("](").skip(1);
-            let targets = targets.filter_map(|rest| rest.split([')', '#']).next());
-            for target in targets.filter(|target| !target.is_empty() && !target.contains(':')) {
-                if !exists(tree, &resolve(&page.path, target)) {
-                    let message = format!("link to `{target}`, which does not exist");
-                    found.push(Finding::at_line(&page.path, index + 1, message));
-                }
-            }
-        }
-    }
-    found
-}
-
-/// Resolves a link in `page` to a path relative to the repository root.
-fn resolve(page: &str, target: &str) -> String {
-    let mut path: Vec<&str> = page.split('/').collect();
-    path.pop();
-    for part in target.split('/') {
-        match part {
-            "" | "." => {}
-            ".." => {
-                path.pop();
-            }
-            part => path.push(part),
-        }
-    }
-    path.join("/")
-}
-
-fn exists(tree: &Tree, path: &str) -> bool {
-    let folder = format!("{path}/");
-    let mut files = tree.files().iter();
-    files.any(|file| file.path == path || file.path.starts_with(&folder))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -140,7 +84,7 @@ mod tests {
             .iter()
             .map(|(path, text)| (*path, text.as_str()))
             .collect();
-        check(&Tree::made_of(&files)).len()
+        generated_tables(&Tree::made_of(&files)).len()
     }
 
     #[test]
@@ -162,41 +106,5 @@ mod tests {
     #[test]
     fn missing_pages_are_found() {
         assert_eq!(check(&Tree::made_of(&[])).len(), 3);
-    }
-
-    #[test]
-    fn long_readme_is_found() {
-        let with_readme = |lines: usize| {
-            let mut files = manual();
-            files.push((README, "line\n".repeat(lines)));
-            findings(&files)
-        };
-
-        assert_eq!(with_readme(README_LINES), 0);
-        assert_eq!(with_readme(README_LINES + 1), 1);
-    }
-
-    #[test]
-    fn broken_links_are_found() {
-        let with_link = |link: &str| {
-            let mut files = manual();
-            files.push(("docs/a.md", format!("See [this]({link}).")));
-            files.push(("crates/b/README.md", String::new()));
-            findings(&files)
-        };
-
-        for link in [
-            "a.md",
-            "#part",
-            "a.md#part",
-            "../crates/b/README.md",
-            "../crates/b",
-            "https://example.com/x",
-        ] {
-            assert_eq!(with_link(link), 0, "{link}");
-        }
-        for link in ["b.md", "../a.md", "crates/b"] {
-            assert_eq!(with_link(link), 1, "{link}");
-        }
     }
 }
