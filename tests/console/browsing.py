@@ -8,13 +8,14 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from paths import CACHE
 from playwright.sync_api import Browser, BrowserContext, Locator, Page, Request, expect, sync_playwright
 from servers import Person, Server
 
 TIMEOUT_MS = int(os.environ.get("CAIRN_TEST_TIMEOUT_MS", "60000"))
 WIDE = {"width": 1280, "height": 800}
 NARROW = {"width": 360, "height": 740}
-AXE = Path(os.environ["CAIRN_CACHE"]) / "console-tools/node_modules/axe-core/axe.min.js"
+AXE = CACHE / "console-tools/node_modules/axe-core/axe.min.js"
 REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation", (event) => {
     reportError(new Error(`CSP violation: ${event.violatedDirective} ${event.blockedURI}`));
 })"""

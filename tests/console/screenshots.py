@@ -7,9 +7,10 @@ from tempfile import TemporaryDirectory
 
 import samples
 from browsing import WIDE, Browsers, chromium, settle
+from paths import REPOSITORY
 from PIL import Image
 from playwright.sync_api import Page, expect
-from servers import REPOSITORY, Cluster
+from servers import Cluster
 
 IMAGES = REPOSITORY / "docs/images"
 

@@ -2,12 +2,9 @@
 
 import json
 import os
-import random
 import secrets
-import socket
 import subprocess
 import tempfile
-import urllib.request
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,31 +12,17 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import boto3
+import dev_server
 from botocore.config import Config
-from waiting import wait_until
+from paths import BINARY, CLUSTER_SCRIPT
 
-REPOSITORY = Path(__file__).resolve().parents[2]
-BINARY = os.environ["CAIRN_BIN"]
 REGION = "us-east-1"
 ROOT_ARN = "arn:aws:iam::000000000000:root"
 TIMEOUT_SECONDS = 120
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-# Below the range for outgoing connections, so that none of them takes the port of a killed server.
-PORTS = iter(random.sample(range(10_240, 32_000), 2000))
 
 
 def unique(name: str) -> str:
     return f"{name}-{secrets.token_hex(4)}"
-
-
-def free_port() -> int:
-    while True:
-        with socket.socket() as listener:
-            try:
-                listener.bind(("127.0.0.1", port := next(PORTS)))
-            except OSError:
-                continue
-            return port
 
 
 def environment(variables: Mapping[str, str]) -> dict[str, str]:
@@ -120,50 +103,16 @@ class Server:
         return Person(name, key["AccessKeyId"], key["SecretAccessKey"], arn)
 
 
-class DevServer(Server):
-    """`cairn dev`, which runs within a `with` block. It keeps its ports and data when it is started again."""
-
-    process: subprocess.Popen[bytes]
+class DevServer(dev_server.DevServer, Server):
+    """`cairn dev`, with the clients of `Server`."""
 
     def __init__(
         self, directory: Path, *arguments: str, env: Mapping[str, str] | None = None, directories: int = 1
     ) -> None:
-        s3, console = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
-        super().__init__(f"http://{s3}", f"http://{console}/", Person("root", "operator", secrets.token_hex(20)))
-        self.directory = directory
-        self.env = {**self.admin_variables(self.root), **(env or {})}
-        self.ready_url = f"http://{console}/-/ready"
-        disks = [directory / f"disk-{number + 1}" for number in range(directories)]
-        self.command = [BINARY, "dev", "--address", s3, *arguments, *disks]
-
-    def __enter__(self):
-        self.start()
-        return self
-
-    def __exit__(self, *exception: object) -> None:
-        self.kill()
-        assert "panicked" not in self.log(), self.log()
-
-    def start(self) -> None:
-        with (self.directory / "server.log").open("ab") as log:
-            self.process = subprocess.Popen(self.command, env=environment(self.env), stdout=log, stderr=log)
-        try:
-            wait_until(self.is_ready, "the server is ready", timeout_seconds=TIMEOUT_SECONDS, ignored=(OSError,))
-        except BaseException:
-            self.kill()
-            raise
-
-    def is_ready(self) -> bool:
-        assert self.process.poll() is None, self.log()
-        with HTTP.open(self.ready_url, timeout=TIMEOUT_SECONDS):
-            return True
-
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
-
-    def log(self) -> str:
-        return (self.directory / "server.log").read_text(errors="replace")
+        dev_server.DevServer.__init__(self, directory, *arguments, disks=directories, variables=env)
+        Server.__init__(
+            self, self.endpoint, f"http://{self.console}/", Person("root", self.access_key, self.secret_key)
+        )
 
 
 class Cluster:
@@ -172,7 +121,7 @@ class Cluster:
     def __init__(self, directory: Path, *arguments: str, env: Mapping[str, str] | None = None) -> None:
         self.directory = directory
         self.arguments = arguments
-        self.env = {"CAIRN_BIN": BINARY, **(env or {})}
+        self.env = {"CAIRN_BIN": str(BINARY), **(env or {})}
 
     def __enter__(self):
         try:
@@ -186,7 +135,7 @@ class Cluster:
         self.run("kill", *(process["name"] for process in self.description()["processes"]))
 
     def run(self, *arguments: str) -> str:
-        return output([REPOSITORY / "deploy/local/cluster", "--dir", self.directory, *arguments], self.env)
+        return output([CLUSTER_SCRIPT, "--dir", self.directory, *arguments], self.env)
 
     def description(self) -> dict[str, Any]:
         return json.loads((self.directory / "cluster.json").read_text())

@@ -9,8 +9,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from botocore.exceptions import ClientError
 from browsing import Browsers, check_page, confirm, notice, press, refusal, settle, shown_command
+from paths import REPOSITORY
 from playwright.sync_api import Locator, Page, expect
-from servers import REPOSITORY, TIMEOUT_SECONDS, Cluster, DevServer, Server
+from servers import TIMEOUT_SECONDS, Cluster, DevServer, Server
 from waiting import wait_until
 
 SMALL = ("--meta", "1", "--storage", "4", "--profile", "2+1")

@@ -15,8 +15,10 @@ import boto3
 import pytest
 from botocore.config import Config
 from browsing import Browsers, sign_in
+from loopback import free_port
+from paths import REPOSITORY
 from playwright.sync_api import Page, expect
-from servers import REGION, REPOSITORY, TIMEOUT_SECONDS, Cluster, DevServer, Server, free_port, output
+from servers import REGION, TIMEOUT_SECONDS, Cluster, DevServer, Server, output
 from waiting import wait_until
 
 # Source address of nginx, which differs from the browser's.

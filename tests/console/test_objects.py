@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 from browsing import Browsers, check_page, confirm, notice, press, refusal, shown_command, unfold
 from contents import download, go, open_object, set_versioning, stored_keys
+from loopback import HTTP
 from playwright.sync_api import Page, expect
-from servers import HTTP, Server, unique
+from servers import Server, unique
 from waiting import wait_until
 
 KEY = "docs/plan +%ü'.txt"

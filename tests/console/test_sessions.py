@@ -74,7 +74,7 @@ def test_restart_keeps_sessions_and_sign_outs_but_a_new_secret_ends_them(
     copy = Visitor(server, cookies=leaving.cookies)
     leaving.send("POST", "sign-out")
     server.kill()
-    server.env["CAIRN_ROOT_SECRET_KEY"] += "new"
+    server.variables["CAIRN_ROOT_SECRET_KEY"] += "new"
     server.start()
     assert [visitor.is_signed_in() for visitor in (staying, copy, root)] == [True, False, False]
 

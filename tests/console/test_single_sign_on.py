@@ -12,9 +12,10 @@ from typing import Any
 import pytest
 from browsing import Browsers, check_page
 from keycloak import PASSWORD, Keycloak
+from loopback import free_port
 from playwright.sync_api import Page, expect
 from provider import CLIENT_ID, CLIENT_SECRET, Provider, encode
-from servers import TIMEOUT_SECONDS, DevServer, free_port
+from servers import TIMEOUT_SECONDS, DevServer
 from visitor import Visitor
 from waiting import wait_until
 

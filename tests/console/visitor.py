@@ -7,7 +7,8 @@ from http.client import HTTPConnection, HTTPMessage
 from typing import NamedTuple
 from urllib.parse import urlencode, urlsplit
 
-from servers import REPOSITORY, TIMEOUT_SECONDS, Person, Server
+from paths import REPOSITORY
+from servers import TIMEOUT_SECONDS, Person, Server
 
 
 class Route(NamedTuple):

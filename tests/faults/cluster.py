@@ -6,18 +6,17 @@ import os
 import re
 import signal
 import subprocess
-import time
-import urllib.request
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from disks import Disk
+from loopback import HTTP
+from paths import BINARY, CLUSTER_SCRIPT
 from s3 import GIB, Gateway
 from waiting import wait_until
 
-SCRIPT = Path(__file__).resolve().parents[2] / "deploy/local/cluster"
 META_DISK_BYTES = 2 * GIB
 HEALING_TIMEOUT_SECONDS = 900
 
@@ -37,7 +36,6 @@ class Cluster:
 
     def __init__(self, directory: Path, shape: Shape) -> None:
         self.directory, self.shape = directory, shape
-        self.binary = os.environ["CAIRN_BIN"]
         self.disks: dict[str, list[Disk]] = {}
         self.processes: dict[str, dict[str, Any]] = {}
         self.state: dict[str, Any] = {}
@@ -74,7 +72,7 @@ class Cluster:
         return name
 
     def script(self, *arguments: str) -> None:
-        result = subprocess.run([SCRIPT, "--dir", self.directory, *arguments], capture_output=True, check=False)
+        result = subprocess.run([CLUSTER_SCRIPT, "--dir", self.directory, *arguments], capture_output=True, check=False)
         assert result.returncode == 0, result.stderr.decode()
         self.state = json.loads((self.directory / "cluster.json").read_text())
         self.processes = {process["name"]: process for process in self.state["processes"]} | self.processes
@@ -121,7 +119,7 @@ class Cluster:
             if not self.is_running(name):
                 process = self.processes[name]
                 with self.log(name).open("ab") as log:
-                    command = [self.binary, process["role"], "--config", process["config"]]
+                    command = [BINARY, process["role"], "--config", process["config"]]
                     self.children[name] = subprocess.Popen(command, stdout=log, stderr=log, env=self.environment())
                 process["pid"] = self.children[name].pid
 
@@ -140,10 +138,9 @@ class Cluster:
 
     def console(self, name: str, path: str) -> str:
         """Returns the body of a successful response, or an empty text."""
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with (
             contextlib.suppress(OSError),
-            opener.open(f"http://{self.processes[name]['admin']}{path}", timeout=5) as page,
+            HTTP.open(f"http://{self.processes[name]['admin']}{path}", timeout=5) as page,
         ):
             return page.read().decode()
         return ""
@@ -163,16 +160,17 @@ class Cluster:
         return wait_until(leaders, f"group {group} has a leader", timeout_seconds=60)[0]
 
     def try_admin(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        command = [self.binary, "admin", "--cluster", self.directory / "cluster.json", *arguments]
+        command = [BINARY, "admin", "--cluster", self.directory / "cluster.json", *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=False, timeout=HEALING_TIMEOUT_SECONDS)
 
     def admin(self, *arguments: str, exit_codes: tuple[int, ...] = (0,)) -> Any:
         """Returns the JSON output of a command. Repeats it while the metadata has no leader."""
-        deadline = time.monotonic() + 60
-        result = self.try_admin("--json", *arguments)
-        while result.returncode == 1 and "503" in result.stderr and time.monotonic() < deadline:
-            time.sleep(0.5)
+
+        def reply() -> subprocess.CompletedProcess[str] | None:
             result = self.try_admin("--json", *arguments)
+            return None if result.returncode == 1 and "503" in result.stderr else result
+
+        result = wait_until(reply, f"{arguments} no longer gets 503", timeout_seconds=60, interval_seconds=0.5)
         assert result.returncode in exit_codes, f"{arguments}: {result.stderr[-1500:]}{result.stdout[-1500:]}"
         return json.loads(result.stdout)
 
@@ -189,7 +187,10 @@ class Cluster:
         wait_until(is_whole, "the census is whole", timeout_seconds=HEALING_TIMEOUT_SECONDS, interval_seconds=1)
 
     def wait_until_healthy(self) -> None:
-        try:
-            wait_until(lambda: self.try_admin("status").returncode == 0, "", timeout_seconds=180, interval_seconds=1)
-        except AssertionError:
-            raise AssertionError(f"the status stays unhealthy:\n{self.try_admin('status').stdout}") from None
+        wait_until(
+            lambda: self.try_admin("status").returncode == 0,
+            "the status is healthy",
+            timeout_seconds=180,
+            interval_seconds=1,
+            details=lambda: self.try_admin("status").stdout,
+        )

@@ -5,6 +5,7 @@ import tempfile
 
 from cluster import Cluster, Shape
 from history import History, Load, in_parallel
+from paths import BINARY
 from s3 import KIB
 from scenario import Run, check_all
 
@@ -14,7 +15,7 @@ WRITE_QUORUM = 5
 def restore(run: Run, cluster: Cluster, destroyed: list[str], source: str) -> None:
     """Destroys metadata nodes, and restores the cluster on meta-1 as docs/operate/backup.md says."""
     config = cluster.processes["meta-1"]["config"]
-    command = [cluster.binary, "admin", "restore-metadata", "--config", config, source]
+    command = [BINARY, "admin", "restore-metadata", "--config", config, source]
     cluster.kill(["meta-1"])
     refused = subprocess.run(command, capture_output=True, check=False, env=cluster.environment())
     assert refused.returncode == 1, "a cluster that is alive was not refused"

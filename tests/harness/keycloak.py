@@ -16,6 +16,7 @@ import urllib.request
 from collections.abc import Sequence
 from pathlib import Path
 
+from paths import CACHE
 from waiting import wait_until
 
 VERSION = "26.7.3"
@@ -25,7 +26,7 @@ TOKEN_LIFE_SECONDS = 7200
 
 def download() -> Path:
     """Returns the archive of the distribution, which is downloaded once."""
-    cache = Path(os.environ.get("CAIRN_CACHE", Path.home() / ".cache" / "cairn")) / "keycloak"
+    cache = CACHE / "keycloak"
     archive = cache / f"keycloak-quarkus-dist-{VERSION}.zip"
     if not archive.exists():
         cache.mkdir(parents=True, exist_ok=True)
@@ -89,12 +90,15 @@ class Keycloak:
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment
             )
-
-        def is_ready() -> bool:
-            assert self.process.poll() is None, f"Keycloak has exited:\n{log.read_text()[-3000:]}"
-            return bool(self.admin("GET", ""))
-
-        wait_until(is_ready, "Keycloak is ready", timeout_seconds=480, interval_seconds=1, ignored=(OSError,))
+        wait_until(
+            lambda: self.admin("GET", ""),
+            "Keycloak is ready",
+            timeout_seconds=480,
+            interval_seconds=1,
+            ignored=(OSError,),
+            process=self.process,
+            details=log.read_text,
+        )
 
     def admin(self, method: str, path: str, body: dict | None = None):
         """Calls the admin API. `path` follows /admin/realms."""

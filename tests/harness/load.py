@@ -19,6 +19,7 @@ from typing import Any, Self
 import boto3
 from boto3.s3.transfer import TransferConfig
 from botocore.config import Config
+from waiting import wait_until
 
 # Objects that are stored in the metadata, in one stripe, and in several stripes.
 SIZES = (100, 4096, 40_000, 40_000, 300_000, 2_500_000)
@@ -107,10 +108,10 @@ class Load:
 
     def wait_for_requests(self, count: int) -> None:
         """Waits until `count` more requests have ended."""
-        goal, deadline = self.requests + count, time.monotonic() + TIMEOUT_SECONDS
-        while self.requests < goal:
-            assert time.monotonic() < deadline, f"the load has stalled: {self}"
-            time.sleep(0.05)
+        goal = self.requests + count
+        wait_until(
+            lambda: self.requests >= goal, "the load goes on", timeout_seconds=TIMEOUT_SECONDS, details=self.__str__
+        )
 
     def assert_nothing_failed(self) -> None:
         assert not self.failed, "\n".join([str(self), *self.failed[:MESSAGES_SHOWN]])

@@ -1,19 +1,24 @@
 """Checks that a binary opens a copy of the data of a release, serves all of it, and can change it."""
 
 import argparse
+import contextlib
 import hashlib
 import json
 import re
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
+
+import interface
 from botocore.client import BaseClient
 from store import (
+    CUSTOMER_KEY,
+    CUSTOMER_OBJECT,
     EXPIRING_BUCKET,
     HISTORY_BUCKET,
     LARGE_BUCKET,
@@ -25,8 +30,8 @@ from store import (
     describe_buckets,
     describe_identities,
     describe_versions,
-    serve,
 )
+from waiting import WaitFailed, wait_until
 
 # Keys of the unfinished uploads that were created without a checksum algorithm.
 UPLOADS_WITHOUT_ALGORITHM = ("unfinished", "open-plain")
@@ -65,8 +70,9 @@ def without(fields: Json, *names: str) -> Json:
 def by_version(buckets: Json) -> Json:
     """Replaces each list of versions with a dictionary, so that a difference names its version."""
     return {
-        name: bucket | {"versions": {f"{row['key']}@{row['version']}": row for row in bucket["versions"]}}
+        name: bucket | {"versions": rows, "order": list(rows)}
         for name, bucket in buckets.items()
+        for rows in [{f"{row['key']}@{row['version']}": row for row in bucket["versions"]}]
     }
 
 
@@ -80,10 +86,10 @@ def differences(expected: Any, found: Any, path: str = "") -> Iterator[str]:
 
 def lasting_differences(expected: Any, read: Callable[[], Any], path: str) -> Iterator[str]:
     """Returns the differences that background work does not remove in time."""
-    deadline = time.monotonic() + BACKGROUND_TIMEOUT_SECONDS
-    while (found := read()) != expected and time.monotonic() < deadline:
-        time.sleep(0.1)
-    yield from differences(expected, found, path)
+    with contextlib.suppress(WaitFailed):
+        wait_until(lambda: read() == expected, path, timeout_seconds=BACKGROUND_TIMEOUT_SECONDS, interval_seconds=0.1)
+        return
+    yield from differences(expected, read(), path)
 
 
 def check_permissions(server: Server, manifest: Json) -> Iterator[str]:
@@ -127,7 +133,8 @@ def check_encrypted_copies(s3: BaseClient, buckets: Json) -> Iterator[str]:
     rows = ((name, row) for name in buckets if name != LARGE_BUCKET for row in buckets[name]["versions"].values())
     for name, row in {row["size"]: (name, row) for name, row in rows if "md5" in row}.values():
         source = {"Bucket": name, "Key": row["key"], "VersionId": row["version"]}
-        s3.copy_object(**target, CopySource=source, ServerSideEncryption="aws:kms")
+        key = {f"CopySource{field}": value for field, value in CUSTOMER_KEY.items() if row["key"] == CUSTOMER_OBJECT}
+        s3.copy_object(**target, CopySource=source, **key, ServerSideEncryption="aws:kms")
         read = s3.get_object(**target)
         found = (read.get("ServerSideEncryption"), hashlib.md5(read["Body"].read()).hexdigest())
         yield from differences(("aws:kms", row["md5"]), found, f"copy of {source}")
@@ -179,6 +186,24 @@ def check_replication(s3: BaseClient) -> Iterator[str]:
     yield from lasting_differences(history(HISTORY_BUCKET), lambda: history("replicas"), "replicas")
 
 
+def check_recorded_replication(s3: BaseClient, buckets: Json) -> Iterator[str]:
+    """Writes an object to each bucket with a recorded replication rule, and reads its replica."""
+    for name, bucket in buckets.items():
+        configuration = bucket["settings"].get("get_bucket_replication", {}).get("ReplicationConfiguration", {})
+        for rule in configuration.get("Rules", []):
+            etag = s3.put_object(Bucket=name, Key="later", Body=b"l" * 50_000)["ETag"]
+            replica = {"Bucket": rule["Destination"]["Bucket"].rpartition(":")[2], "Key": "later"}
+            yield from lasting_differences(
+                etag, lambda replica=replica: answer(s3.head_object, **replica).get("ETag"), f"replica in {replica}"
+            )
+
+
+def check_interface(server: Server, recorded: Json) -> Iterator[str]:
+    yield from interface.missing_flags(server.binary, recorded["flags"])
+    # Some fields and metrics appear only after the first report of a background task.
+    yield from lasting_differences([], lambda: interface.missing_output(server, recorded), "missing output")
+
+
 def check_user_policies(server: Server, manifest: Json) -> Iterator[str]:
     """Gives a policy to each user that was stored before identity policies existed."""
     iam = server.client(manifest["root"], "iam")
@@ -192,14 +217,21 @@ def check_user_policies(server: Server, manifest: Json) -> Iterator[str]:
 def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     """Starts the server twice: the second start reads what the first one has migrated."""
     manifest = json.loads((release / "manifest.json").read_text())
-    root, master_key = manifest["root"], (release / "master.key").read_text().strip()
+    root, key_file = manifest["root"], release / "master.key"
+    master_key = key_file.read_text().strip() if key_file.exists() else None
     expected = by_version(corrected(manifest["buckets"]))
     subprocess.run(["tar", "-xJf", release / "data.tar.xz", "-C", scratch], check=True)
+    server = Server(binary, scratch, sorted(scratch.iterdir()), root, master_key)
+    # Only for the checks of expiration: in short days, even a rule of 30,000 days would expire its objects.
+    if EXPIRING_BUCKET in expected or RULES_BUCKET in expected:
+        server.variables["CAIRN_LIFECYCLE_DAY"] = "200ms"
     for start in ("first start", "second start"):
-        with serve(binary, sorted(scratch.iterdir()), root, master_key, CAIRN_LIFECYCLE_DAY="200ms") as server:
+        with server:
             yield from check_permissions(server, manifest)
             yield from differences(expected, by_version(describe_buckets(server, manifest)), start)
             yield from differences(manifest.get("identities", {}), describe_identities(server, manifest), start)
+            if start == "first start" and "interface" in manifest:
+                yield from check_interface(server, manifest["interface"])
             yield from check_new_object(server.client(root))
             if start == "second start":
                 yield from check_completion_of_uploads(server.client(root), without(expected, EXPIRING_BUCKET))
@@ -210,7 +242,9 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
                     yield from check_recorded_rules(server.client(root))
                 if HISTORY_BUCKET in expected:
                     yield from check_replication(server.client(root))
+                yield from check_recorded_replication(server.client(root), expected)
                 yield from check_user_policies(server, manifest)
+            yield from differences(0, server.stop(), f"exit code after the {start}")
 
 
 def main() -> int:

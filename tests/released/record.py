@@ -4,11 +4,14 @@ import argparse
 import json
 import secrets
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
+
 from botocore.client import BaseClient
-from store import HISTORY_BUCKET, Json, Server, answer, callers, describe_buckets, describe_identities, serve
+from store import HISTORY_BUCKET, Json, Server, answer, callers, describe_buckets, describe_identities
 
 ROOT = {"access_key": "fixtureroot", "secret_key": "fixture-root-secret"}
 ACCOUNT = {"id": "111122223333", "access_key": "FIXTUREACCOUNT", "secret_key": "fixture-account-secret"}
@@ -85,7 +88,9 @@ def fill(binary: Path, directories: list[Path], master_key: str) -> Json:
     provisioning = directories[0].with_name("provisioning.json")
     provisioning.write_text(json.dumps({"accounts": [ACCOUNT | {"quota": {"objects": len(KEYS)}}]}))
     manifest: Json = {"root": ROOT, "users": [], "accounts": [ACCOUNT]}
-    with serve(binary, directories, ROOT, master_key, "--provision", str(provisioning)) as server:
+    server = Server(binary, provisioning.parent, directories, ROOT, master_key)
+    server.arguments += ["--provision", provisioning]
+    with server:
         put_history(server.client(ROOT))
         s3 = server.client(ACCOUNT)
         s3.create_bucket(Bucket=ACCOUNT_BUCKET)
@@ -95,7 +100,6 @@ def fill(binary: Path, directories: list[Path], master_key: str) -> Json:
         manifest["may"] = decisions(server, manifest)
         manifest["identities"] = describe_identities(server, manifest)
         manifest["buckets"] = describe_buckets(server, manifest)
-        server.process.kill()
     return manifest
 
 

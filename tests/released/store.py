@@ -1,12 +1,8 @@
 """Runs `cairn dev` on stored data, and describes its contents in the form of a manifest."""
 
-import contextlib
 import hashlib
 import json
-import os
-import subprocess
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +10,7 @@ import boto3
 from botocore.client import BaseClient
 from botocore.config import Config
 from botocore.exceptions import ClientError
+from dev_server import DevServer
 
 Json = dict[str, Any]
 
@@ -21,10 +18,13 @@ BUCKET_SETTINGS = [
     "get_bucket_accelerate_configuration",
     "get_bucket_acl",
     "get_bucket_cors",
+    "get_bucket_encryption",
+    "get_bucket_lifecycle_configuration",
     "get_bucket_location",
     "get_bucket_logging",
     "get_bucket_ownership_controls",
     "get_bucket_policy",
+    "get_bucket_replication",
     "get_bucket_request_payment",
     "get_bucket_tagging",
     "get_bucket_versioning",
@@ -39,12 +39,17 @@ EXPIRING_BUCKET = "expiring"
 RULES_BUCKET = "with-rules"
 # Versioned bucket that gets replicated. Its only key has versions of all kinds, and an open upload.
 HISTORY_BUCKET = "with-history"
+# Key of the objects that are encrypted with SSE-C, and the arguments that read them.
+CUSTOMER_OBJECT = "customer"
+CUSTOMER_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": b"k" * 32}
 
 
-@dataclass
-class Server:
-    process: subprocess.Popen[str]
-    endpoint: str
+class Server(DevServer):
+    """Server on the given data directories. Without `master_key`, it uses the key that they contain."""
+
+    def __init__(self, binary: Path, home: Path, disks: list[Path], root: Json, master_key: str | None) -> None:
+        keys = {"ROOT_ACCESS_KEY": root["access_key"], "ROOT_SECRET_KEY": root["secret_key"], "MASTER_KEY": master_key}
+        super().__init__(home, disks=disks, variables={f"CAIRN_{name}": keys[name] for name in keys}, binary=binary)
 
     def client(self, user: Json, service: str = "s3") -> BaseClient:
         return boto3.client(
@@ -58,36 +63,6 @@ class Server:
         )
 
 
-@contextlib.contextmanager
-def serve(
-    binary: Path, directories: list[Path], root: Json, master_key: str, *options: str, **variables: str
-) -> Iterator[Server]:
-    """Starts a server and waits until it is ready. Its log goes to stderr."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("CAIRN_")} | {
-        "CAIRN_ROOT_ACCESS_KEY": root["access_key"],
-        "CAIRN_ROOT_SECRET_KEY": root["secret_key"],
-        "CAIRN_MASTER_KEY": master_key,
-        **variables,
-    }
-    addresses = ["--address", "127.0.0.1:0", "--console-address", "127.0.0.1:0"]
-    command = ["setpriv", "--pdeathsig", "KILL", "--", binary, "dev", *addresses, *options, *directories]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment, text=True) as process:
-        try:
-            yield Server(process, wait_for_endpoint(process))
-        finally:
-            process.terminate()
-
-
-def wait_for_endpoint(process: subprocess.Popen[str]) -> str:
-    endpoint = ""
-    for line in process.stdout or []:
-        if line.startswith("API:"):
-            endpoint = line.split()[1]
-        if line.startswith("Ready."):
-            return endpoint
-    raise SystemExit(f"the server exited with {process.wait()} before it was ready")
-
-
 def answer(call: Callable[..., Json], *ignored: str, **arguments: Any) -> Json:
     """Returns the response of a call without the `ignored` fields, or its error code."""
     try:
@@ -99,21 +74,29 @@ def answer(call: Callable[..., Json], *ignored: str, **arguments: Any) -> Json:
 
 def describe_object(s3: BaseClient, bucket: str, listed: Json) -> Json:
     version = {"Bucket": bucket, "Key": listed["Key"], "VersionId": listed["VersionId"]}
-    ignored = ("LastModified", "ETag", "ContentLength", "VersionId", "AcceptRanges")
-    head = answer(s3.get_object, *ignored, **version, ChecksumMode="ENABLED")
+    customer_key = CUSTOMER_KEY if listed["Key"] == CUSTOMER_OBJECT else {}
+    # Fields that repeat the listing. They are described only if they differ from it.
+    repeated = {name: listed[name] for name in ("LastModified", "ETag", "VersionId")}
+    repeated |= {"ContentLength": listed["Size"], "AcceptRanges": "bytes"}
+    head = answer(s3.get_object, **version, **customer_key, ChecksumMode="ENABLED")
     if "error" in head:
         return head
     content = {"size": listed["Size"], "etag": listed["ETag"], "md5": hashlib.md5(head.pop("Body").read()).hexdigest()}
     if bucket == LARGE_BUCKET:
         return content
+    found = {name: head.pop(name, None) for name in repeated}
+    tagging = s3.get_object_tagging(**version)
+    head |= {name: value for name, value in found.items() if value != repeated[name]}
+    if tagging.get("VersionId") != listed["VersionId"]:
+        head["version of the tags"] = tagging.get("VersionId")
     attributes = ["ObjectParts", "Checksum"]
     return content | {
         "head": head,
-        "tags": {tag["Key"]: tag["Value"] for tag in s3.get_object_tagging(**version)["TagSet"]},
+        "tags": {tag["Key"]: tag["Value"] for tag in tagging["TagSet"]},
         "acl": answer(s3.get_object_acl, **version),
         "retention": answer(s3.get_object_retention, **version),
         "hold": answer(s3.get_object_legal_hold, **version),
-        "parts": answer(s3.get_object_attributes, *ignored, **version, ObjectAttributes=attributes),
+        "parts": answer(s3.get_object_attributes, *repeated, **version, **customer_key, ObjectAttributes=attributes),
     }
 
 
@@ -135,7 +118,11 @@ def describe_uploads(s3: BaseClient, bucket: str) -> Iterator[Json]:
 
 
 def describe_buckets(server: Server, manifest: Json) -> Json:
-    """Returns the buckets of all users, as the field `buckets` of a manifest has them."""
+    """Returns the buckets of all users, as the field `buckets` of a manifest has them.
+
+    Of a bucket that the manifest already has, only the recorded settings are read.
+    """
+    recorded = {name: bucket["settings"] for name, bucket in manifest.get("buckets", {}).items()}
     s3 = server.client(manifest["root"])
     users = [manifest["root"], *manifest["users"], *manifest.get("accounts", [])]
     owners = [server.client(user) for user in users if not user.get("suspended")]
@@ -143,7 +130,7 @@ def describe_buckets(server: Server, manifest: Json) -> Json:
     buckets = {
         name: {
             "created": created,
-            "settings": {call: answer(getattr(s3, call), Bucket=name) for call in BUCKET_SETTINGS},
+            "settings": {call: answer(getattr(s3, call), Bucket=name) for call in recorded.get(name, BUCKET_SETTINGS)},
             "versions": list(describe_versions(s3, name)),
             "uploads": list(describe_uploads(s3, name)),
         }

@@ -12,9 +12,9 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
 
 from network import Network, isolate
+from paths import CLUSTER_SCRIPT
 
 HERE = Path(__file__).resolve().parent
-CLUSTER = HERE.parents[2] / "deploy/local/cluster"
 SIZE = ["--meta", "3", "--storage", "6", "--gateways", "1", "--profile", "4+2"]
 
 # A token bucket, because more kernels have it than netem. The burst lasts 4 ms, so a late timer costs no bandwidth.
@@ -37,7 +37,7 @@ def main() -> None:
     # The script's gateways listen on loopback, which the client cannot reach. The process's name becomes $0.
     address = f"{network.address}:9000"
     environment = os.environ | {"CLUSTER_EXEC": f"""sh -c 'CAIRN_S3_ADDRESS={address} exec "$@"'"""}
-    up = [sys.executable, CLUSTER, "up", "--dir", arguments.directory, *SIZE]
+    up = [sys.executable, CLUSTER_SCRIPT, "up", "--dir", arguments.directory, *SIZE]
     subprocess.run(up, env=environment, stdout=subprocess.DEVNULL, check=True)
     description = arguments.directory / "cluster.json"
     measure = client.command(sys.executable, HERE / "link_client.py", arguments.array, address, description)

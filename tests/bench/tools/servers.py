@@ -7,14 +7,15 @@ import shutil
 import subprocess
 import tempfile
 import urllib.error
-import urllib.request
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from dev_server import DevServer
+from loopback import HTTP
+from paths import CLUSTER_SCRIPT
 from waiting import wait_until
 
-CHECKOUT = Path(__file__).resolve().parents[3]
 KEY = "benchadmin"
 ADDRESS = "127.0.0.1:19000"
 CONSOLE_ADDRESS = "127.0.0.1:19001"
@@ -49,10 +50,6 @@ class Server:
 Starter = Callable[[Path], contextlib.AbstractContextManager[Server]]
 
 
-def cairn_binary() -> Path:
-    return Path(os.environ.get("CAIRN_BIN") or CHECKOUT / "target/release/cairn").resolve()
-
-
 @contextlib.contextmanager
 def fresh(starter: Starter, parent: Path) -> Iterator[Server]:
     """Runs a server in a new directory below `parent`, and removes the directory afterwards."""
@@ -67,10 +64,13 @@ def fresh(starter: Starter, parent: Path) -> Iterator[Server]:
 
 
 def cairn_dev(binary: Path, directories: int = DIRECTORIES) -> Starter:
-    def start(directory: Path) -> contextlib.AbstractContextManager[Server]:
-        command = [binary, "dev", *disks(directory, directories), "--address", ADDRESS]
-        command += ["--console-address", CONSOLE_ADDRESS]
-        return process(command, {"CAIRN_ROOT_ACCESS_KEY": KEY, "CAIRN_ROOT_SECRET_KEY": KEY}, directory)
+    """`cairn dev` with the caller's variables, so that a setting can be measured."""
+
+    @contextlib.contextmanager
+    def start(directory: Path) -> Iterator[Server]:
+        variables = os.environ | {"CAIRN_ROOT_ACCESS_KEY": KEY, "CAIRN_ROOT_SECRET_KEY": KEY}
+        with DevServer(directory, disks=directories, variables=variables, binary=binary) as server:
+            yield Server([server.address], [server.process.pid])
 
     return start
 
@@ -80,7 +80,7 @@ def cairn_cluster(binary: Path) -> Starter:
 
     @contextlib.contextmanager
     def start(directory: Path) -> Iterator[Server]:
-        script = [CHECKOUT / "deploy/local/cluster", "--dir", directory]
+        script = [CLUSTER_SCRIPT, "--dir", directory]
         environment = os.environ | {"CAIRN_BIN": str(binary), "CLUSTER_KEEP_SESSION": "1"}
         try:
             subprocess.run([*script, "up", "--no-tls"], env=environment, check=True, stdout=subprocess.DEVNULL)
@@ -147,9 +147,7 @@ def process(command: list[str | Path], environment: dict[str, str], directory: P
     with log.open("w") as output:
         running = subprocess.Popen(command, env=os.environ | environment, cwd=directory, stdout=output, stderr=output)
     try:
-        wait_until(lambda: running.poll() is not None or responds(), f"{command[0]} responds", timeout_seconds=60)
-        if running.poll() is not None:
-            raise SystemExit(f"{command[0]} has ended:\n{log.read_text()[-2000:]}")
+        wait_until(responds, f"{command[0]} responds", process=running, details=log.read_text)
         yield Server([ADDRESS], [running.pid])
     finally:
         running.kill()
@@ -157,7 +155,7 @@ def process(command: list[str | Path], environment: dict[str, str], directory: P
 
 
 def fetch(url: str) -> bytes:
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=1) as response:
+    with HTTP.open(url, timeout=1) as response:
         return response.read()
 
 

@@ -6,7 +6,8 @@ import threading
 from pathlib import Path
 from typing import Self
 
-from harness import run, wait_until
+from harness import run
+from waiting import wait_until
 
 CONFIGURATION = """
 [containers]

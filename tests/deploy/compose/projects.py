@@ -15,9 +15,11 @@ from pathlib import Path
 import guide
 from botocore.exceptions import ClientError
 from engine import Engine
-from harness import IMAGE, REPOSITORY, run, wait_until
+from harness import run
 from load import Load, client
 from network import isolate
+from paths import IMAGE, REPOSITORY
+from waiting import wait_until
 
 PROJECTS = REPOSITORY / "deploy/compose"
 ENDPOINT = "http://127.0.0.1:9000"

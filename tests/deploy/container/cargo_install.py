@@ -10,7 +10,8 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from harness import REPOSITORY, run, serve_from_empty_directory, temporary_directory
+from harness import run, serve_from_empty_directory, temporary_directory
+from paths import REPOSITORY
 
 
 def cargo_install(test: unittest.TestCase, **variables: str) -> tuple[subprocess.CompletedProcess, Path]:

@@ -1,8 +1,6 @@
 """Starts servers and containers for the tests of the image and the packages, and sends S3 requests to them."""
 
-import functools
 import os
-import socket
 import subprocess
 import sys
 import tempfile
@@ -12,17 +10,15 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
 
-import waiting
+from dev_server import DevServer
+from loopback import free_port
+from waiting import wait_until
 
 HERE = Path(__file__).resolve().parent
-REPOSITORY = HERE.parents[2]
-IMAGE = Path(os.environ.get("CAIRN_IMAGE", REPOSITORY / "target/image/cairn.tar.gz"))
 # Address of a container in its own network, from a range that is reserved for documentation.
 CONTAINER_ADDRESS = "192.0.2.2"
 DEFAULT_KEYS = "cairnadmin:cairnadmin"
 TIMEOUT_SECONDS = 120
-
-wait_until = functools.partial(waiting.wait_until, timeout_seconds=TIMEOUT_SECONDS)
 
 
 def container_name(launch_pid: int) -> str:
@@ -36,11 +32,6 @@ def run(*command: str | Path, **options: object) -> str:
         words = " ".join(map(str, command))
         raise AssertionError(f"{words}: exit code {done.returncode}\n{done.stdout[-3000:]}{done.stderr[-3000:]}")
     return done.stdout
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
 
 
 def temporary_directory(test: unittest.TestCase) -> Path:
@@ -97,9 +88,12 @@ class Process:
 
     def wait_for(self, condition: Callable[[], object], description: str) -> None:
         """Waits for a condition. Fails with the output of the process if it ends first."""
-        wait_until(lambda: self.process.poll() is not None or condition(), description)
-        code = self.process.poll()
-        assert code is None, f"exited with {code} before {description}:\n{self.output()}{self.output('stderr')}"
+        wait_until(
+            lambda: condition() and self.process.poll() is None,
+            description,
+            process=self.process,
+            details=lambda: self.output() + self.output("stderr"),
+        )
 
     def wait_until_ready(self) -> None:
         self.wait_for(lambda: "Ready." in self.output().splitlines(), "the server is ready")
@@ -136,9 +130,7 @@ class Container(Process):
 
 def serve_from_empty_directory(test: unittest.TestCase, binary: Path) -> None:
     """Starts `cairn dev` in an empty directory, stores an object, and stops it."""
-    port, directory = free_port(), temporary_directory(test)
-    addresses = {"CAIRN_S3_ADDRESS": f"127.0.0.1:{port}", "CAIRN_CONSOLE_ADDRESS": "127.0.0.1:0"}
-    server = Process(test, binary, "dev", cwd=directory, env=addresses)
-    server.wait_until_ready()
-    S3(port).put_and_get()
-    test.assertEqual(server.stop(), 0)
+    default_keys = dict.fromkeys(("CAIRN_ROOT_ACCESS_KEY", "CAIRN_ROOT_SECRET_KEY"))
+    with DevServer(temporary_directory(test), disks=0, variables=default_keys, binary=binary) as server:
+        S3(int(server.address.rpartition(":")[2])).put_and_get()
+        test.assertEqual(server.stop(), 0)

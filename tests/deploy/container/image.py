@@ -9,7 +9,8 @@ import zlib
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from harness import CONTAINER_ADDRESS, HERE, IMAGE, S3, Container, run, temporary_directory
+from harness import CONTAINER_ADDRESS, HERE, S3, Container, run, temporary_directory
+from paths import IMAGE
 
 MAX_COMPRESSED_BYTES = 40_000_000
 # The image has no account with this id. OpenShift assigns such ids.

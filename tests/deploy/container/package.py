@@ -9,7 +9,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from harness import REPOSITORY, S3, Container, run, serve_from_empty_directory, temporary_directory
+from harness import S3, Container, run, serve_from_empty_directory, temporary_directory
+from paths import REPOSITORY
 
 OUTPUT = REPOSITORY / "target/package"
 KEYS_FILE = "/etc/cairn/root-keys.env"

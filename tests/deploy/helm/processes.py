@@ -6,17 +6,16 @@ import os
 import re
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from fake_api import TOKEN, FakeAPI
-from releases import REPOSITORY, Object, Release, pod_of
+from paths import BINARY
+from releases import Object, Release, pod_of
+from waiting import wait_until
 
-BINARY = Path(os.environ.get("CAIRN_BIN") or REPOSITORY / "target/release/cairn").resolve()
 NODE = "machine-1"
-START_TIMEOUT = 120
 
 
 def files_in(directory: Path) -> dict[str, bytes]:
@@ -52,11 +51,16 @@ class Server:
         """Repeats a probe of the container until the body of the response is `answer`."""
         request = self.container[probe]["httpGet"]
         [port] = [port["containerPort"] for port in self.container["ports"] if port["name"] == request["port"]]
-        deadline = time.monotonic() + START_TIMEOUT
-        while (last := self.execute("curl", "-s", f"http://127.0.0.1:{port}{request['path']}").stdout) != f"{answer}\n":
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                raise AssertionError(f"{probe} returns {last!r}, not {answer}:\n{self.log.read_text()}")
-            time.sleep(0.1)
+
+        def body() -> str:
+            return self.execute("curl", "-s", f"http://127.0.0.1:{port}{request['path']}").stdout
+
+        wait_until(
+            lambda: body() == f"{answer}\n",
+            f"{probe} returns {answer}",
+            process=self.process,
+            details=lambda: f"{self.log.read_text()}it returns {body()!r}",
+        )
 
 
 class Namespace:
@@ -208,8 +212,12 @@ class Pod:
             process = subprocess.Popen(command, env=invocation.environment, stdout=output, stderr=output)
         try:
             # Until then, a probe would enter the network of this machine.
-            while process.poll() is None and not log.read_text().startswith("isolated"):
-                time.sleep(0.01)
+            wait_until(
+                lambda: log.read_text().startswith("isolated"),
+                "the namespaces exist",
+                process=process,
+                details=log.read_text,
+            )
             yield Server(process, self.container("cairn"), invocation.environment, log)
         finally:
             process.kill()

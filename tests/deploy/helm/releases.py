@@ -10,8 +10,8 @@ from typing import Any
 
 import tools
 import yaml
+from paths import REPOSITORY
 
-REPOSITORY = Path(__file__).resolve().parents[3]
 CHART = REPOSITORY / "helm/cairn"
 VALUES = sorted((REPOSITORY / "tests/deploy/helm/values").glob("*.yaml"))
 NAMESPACE = "store"

@@ -12,8 +12,9 @@ import schemas
 import tools
 import yaml
 from fake_api import self_signed
+from paths import REPOSITORY
 from processes import Namespace, Pod, files_in
-from releases import CHART, NAMESPACE, REPOSITORY, VALUES, Object, Refused, Release, matrix, pod_of, render, variables
+from releases import CHART, NAMESPACE, VALUES, Object, Refused, Release, matrix, pod_of, render, variables
 
 
 def storage(profile: str = "2+2", **groups: int | Object) -> Object:

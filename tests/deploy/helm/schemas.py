@@ -11,6 +11,7 @@ import jsonschema
 import kubernetes_validate
 import tools
 import yaml
+from paths import CACHE
 from releases import Object
 
 # The oldest version that Chart.yaml allows, and a recent one.
@@ -33,7 +34,7 @@ DEFINITIONS = {
 @functools.cache
 def definitions() -> list[Object]:
     """Returns the CustomResourceDefinitions. The first call downloads their modules into $CAIRN_CACHE."""
-    environment = os.environ | {"GOMODCACHE": str(tools.CACHE / "go-modules"), "GOFLAGS": "-modcacherw"}
+    environment = os.environ | {"GOMODCACHE": str(CACHE / "go-modules"), "GOFLAGS": "-modcacherw"}
     found = []
     for module, files in DEFINITIONS.items():
         command = [tools.find("go", "go-nocgo"), "mod", "download", "-json", module]

@@ -19,9 +19,8 @@ import boto3
 import waiting
 from botocore.config import Config
 from network import Host, Network, ip
+from paths import BINARY, REPOSITORY
 
-REPOSITORY = Path(__file__).resolve().parents[3]
-BINARY = Path(os.environ.get("CAIRN_BIN") or REPOSITORY / "target/release/cairn").resolve()
 DOMAIN = "s3.example.com"
 # The only bucket whose virtual host has an address.
 HOSTED_BUCKET = "hosted"

@@ -18,10 +18,12 @@ from typing import Any
 
 import guide
 from capture import Capture
-from harness import REPOSITORY, run, wait_until
+from harness import run
 from load import Load, client
 from machine import Machine
 from network import Network, isolate
+from paths import REPOSITORY
+from waiting import wait_until
 
 ROLES = ("meta", "storage", "gateway")
 UNITS = " ".join(f"cairn-{role}" for role in ROLES)

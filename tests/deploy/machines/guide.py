@@ -1,9 +1,8 @@
 """Reads the commands of docs/operate/cluster.md, so that the tests run what the guide prints."""
 
 import re
-from pathlib import Path
 
-REPOSITORY = Path(__file__).resolve().parents[3]
+from paths import REPOSITORY
 
 
 def commands(heading: str) -> list[str]:

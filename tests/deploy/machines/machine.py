@@ -5,8 +5,9 @@ import secrets
 import subprocess
 from pathlib import Path
 
-from harness import run, wait_until
+from harness import run
 from network import Host
+from waiting import wait_until
 
 # Docker's default set, and the right to mount, with which systemd confines services.
 CAPABILITIES = [

@@ -14,6 +14,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
+
 import numpy as np
 import oracle
 from arrays import DTYPES, Array, Kind, contents_of, draw_array, pick
@@ -21,8 +23,6 @@ from cases import OPERATIONS, Case, draw_case, whole
 from local_cluster import Cell, LocalCluster
 from numpy.random import Generator
 from store import Cost, Refused, Store
-
-sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
 from waiting import wait_until
 
 DATA_SHARDS, PARITY_SHARDS = 4, 2

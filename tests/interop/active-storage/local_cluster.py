@@ -4,14 +4,14 @@ import json
 import mmap
 import struct
 import subprocess
-import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-SCRIPT = Path(__file__).resolve().parents[3] / "deploy/local/cluster"
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+from loopback import HTTP
+from paths import CLUSTER_SCRIPT
+
 # Header of a record in a segment, see crates/storage/src/record.rs: kind, shard, blob, stripe, length of the data,
 # number of frame hashes.
 HEADER = struct.Struct("<5xBBx16sII20xH10x")
@@ -46,7 +46,7 @@ class LocalCluster:
         self.directory = directory
 
     def run(self, *arguments: str) -> None:
-        subprocess.run([SCRIPT, "--dir", self.directory, *arguments], stdout=subprocess.DEVNULL, check=True)
+        subprocess.run([CLUSTER_SCRIPT, "--dir", self.directory, *arguments], stdout=subprocess.DEVNULL, check=True)
 
     def description(self) -> dict[str, Any]:
         return json.loads((self.directory / "cluster.json").read_text())

@@ -11,13 +11,13 @@ import cbor2
 import numpy as np
 from botocore.config import Config
 from cases import Case
+from loopback import HTTP
 from oracle import Result
 
 BUCKET = "arrays"
 # Not a multiple of any element size, so that an element straddles the end of a part.
 PART_LEN = (5 << 20) + 3
 TIMEOUT_SECONDS = 120
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 @dataclass(frozen=True)

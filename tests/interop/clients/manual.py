@@ -8,8 +8,9 @@ import sys
 from pathlib import Path
 
 import boto3
+from paths import REPOSITORY
 
-DOCS = Path(__file__).resolve().parents[3] / "docs/use"
+DOCS = REPOSITORY / "docs/use"
 
 
 def blocks(page: str, language: str) -> list[str]:

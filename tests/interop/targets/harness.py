@@ -5,7 +5,6 @@ import contextlib
 import json
 import os
 import signal
-import socket
 import ssl
 import subprocess
 import textwrap
@@ -14,6 +13,8 @@ from typing import Self
 
 import boto3
 from botocore.config import Config
+from dev_server import DevServer
+from loopback import free_port
 from waiting import wait_until
 
 HOST = "127.0.0.1"
@@ -25,11 +26,6 @@ WRONG_PASSWORD = "not-the-password"
 Settings = dict[str, object]
 Mistakes = dict[str, tuple[Settings, str]]
 Command = list[str | Path]
-
-
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as probes:
-        return [probes.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for _ in range(count)]
 
 
 def family(pid: int) -> list[int]:
@@ -59,7 +55,7 @@ class Process(abc.ABC):
         self.directory = directory
         self.log = directory / f"{type(self).__name__}.log"
         self.environment = {"HOME": str(directory), "PATH": os.environ["PATH"], "LANG": "C.UTF-8"}
-        self.port, self.tls_port, *self.other_ports = free_ports(4)
+        self.port, self.tls_port, *self.other_ports = (free_port() for _ in range(4))
 
     @abc.abstractmethod
     def configure(self) -> Command:
@@ -82,15 +78,17 @@ class Process(abc.ABC):
             options = {"cwd": self.directory, "env": self.environment, "stdout": log, "stderr": log}
             command = ["setpriv", "--pdeathsig", "KILL", "--", *self.command]
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True, **options)
-
-        def has_started_or_ended() -> bool:
-            return self.process.poll() is not None or self.prepare() is None
-
         try:
-            wait_until(has_started_or_ended, "it runs", timeout_seconds=180, interval_seconds=0.5, ignored=(Exception,))
-            assert self.process.poll() is None, "the server has ended"
-        except BaseException as error:
-            error.add_note(self.log.read_text()[-3000:])
+            wait_until(
+                lambda: self.prepare() is None,
+                "the server runs",
+                timeout_seconds=180,
+                interval_seconds=0.5,
+                ignored=(Exception,),
+                process=self.process,
+                details=self.log.read_text,
+            )
+        except BaseException:
             self.kill()
             raise
 
@@ -165,20 +163,15 @@ class Receiver(Process):
         """Returns all messages since the first start, in their order. Queues collect them in `consumed`."""
 
 
-class Cairn(Process):
-    def __init__(self, directory: Path, targets: dict[str, Settings]) -> None:
-        super().__init__(directory)
-        self.targets = targets
-        self.s3 = aws_client("s3", self.port, "root-user", "root-secret")
-        self.environment = os.environ | {"CAIRN_ROOT_ACCESS_KEY": "root-user", "CAIRN_ROOT_SECRET_KEY": "root-secret"}
+class Cairn(DevServer):
+    """`cairn dev` with these targets."""
 
-    def configure(self) -> Command:
+    def __init__(self, directory: Path, targets: dict[str, Settings]) -> None:
         lines = []
-        for name, settings in self.targets.items():
+        for name, settings in targets.items():
             lines.append(f"[events.targets.{name}]")
             lines += [f"{key} = {json.dumps(value, default=str)}" for key, value in settings.items() if value]
-        addresses = [f"--address={HOST}:{self.port}", f"--console-address={HOST}:{self.other_ports[0]}"]
-        return [os.environ["CAIRN_BIN"], "dev", *addresses, "--config", self.write("cairn.toml", "\n".join(lines))]
-
-    def prepare(self) -> None:
-        self.s3.list_buckets()
+        (directory / "cairn.toml").write_text("\n".join(lines))
+        super().__init__(directory, "--config", directory / "cairn.toml")
+        self.targets = targets
+        self.s3 = aws_client("s3", int(self.address.rpartition(":")[2]), self.access_key, self.secret_key)

@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 
 import tools
+from paths import CACHE
 
 CONDA_PACKAGES = {
     "initdb": "postgresql",
@@ -34,9 +35,9 @@ def nats_server() -> Path:
 
 
 def kafka_class_path() -> Path:
-    libraries = tools.CACHE / "kafka"
+    libraries = CACHE / "kafka"
     if not libraries.exists():
-        with tempfile.TemporaryDirectory(dir=tools.CACHE) as scratch:
+        with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
             command = ["mvn", "-q", "-B", "-f", Path(__file__).with_name("pom.xml"), "dependency:copy-dependencies"]
             subprocess.run([*command, f"-DoutputDirectory={scratch}/jars"], check=True)
             Path(scratch, "jars").replace(libraries)

@@ -33,7 +33,7 @@ class Scenarios:
         cls.cairn = cls.enterClassContext(Cairn(scratch, targets))
 
     def tearDown(self) -> None:
-        self.assertNotRegex(self.cairn.log.read_text(), f"{PASSWORD}|{WRONG_PASSWORD}|panicked|ERROR")
+        self.assertNotRegex(self.cairn.log(), f"{PASSWORD}|{WRONG_PASSWORD}|panicked|ERROR")
 
     def subscribe(self, target: str) -> str:
         """Returns a new bucket that notifies the target."""
@@ -86,7 +86,7 @@ class Scenarios:
 
     def test_audit_record_arrives(self) -> None:
         audited = Cairn(Path(self.enterContext(tempfile.TemporaryDirectory())), self.cairn.targets)
-        audited.environment["CAIRN_AUDIT_TARGET"] = "main"
+        audited.variables["CAIRN_AUDIT_TARGET"] = "main"
         with audited:
             request_id = audited.s3.list_buckets()["ResponseMetadata"]["RequestId"]
             wait_until(lambda: request_id in str(self.documents()), "the record arrives", timeout_seconds=60)

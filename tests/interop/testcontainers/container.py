@@ -18,7 +18,9 @@ from pathlib import Path
 from typing import IO, Self
 
 import namespaces
-from installation import HERE, REPOSITORY, Failure
+from installation import HERE, Failure
+from paths import BINARY, REPOSITORY
+from waiting import WaitFailed, wait_until
 
 IMAGE_NAME = "localhost/cairn:latest"
 # Numbers of the output streams, as in Docker's log format.
@@ -46,9 +48,8 @@ class Image:
 
     @staticmethod
     def load(use_real_image: bool) -> "Image":
-        binary = Path(os.environ.get("CAIRN_BIN", REPOSITORY / "target" / "release" / "cairn")).resolve()
-        if not use_real_image and not binary.exists():
-            raise Failure(f"{binary} is missing: run `make build`, or set CAIRN_BIN")
+        if not use_real_image and not BINARY.exists():
+            raise Failure(f"{BINARY} is missing: run `make build`, or set CAIRN_BIN")
         dockerfile = (REPOSITORY / "deploy" / "container" / "Dockerfile").read_text()
         lines = dockerfile.rpartition("\nFROM ")[2].replace("\\\n", " ").splitlines()
 
@@ -62,7 +63,7 @@ class Image:
             ports=[int(word.removesuffix("/tcp")) for word in arguments("EXPOSE").split()],
             # The plain binary is not at the path that it has in the image, but it is in PATH.
             health_check=[health_program if use_real_image else Path(health_program).name, *health_arguments],
-            binary=None if use_real_image else binary,
+            binary=None if use_real_image else BINARY,
         )
 
 
@@ -129,21 +130,30 @@ class Container:
             self.server_pid = find_server(launcher.pid)
             return self.server_pid is not None
 
-        self.wait_until(has_server_process, "the server's process")
+        self.wait_until(has_server_process, "the server's process exists")
 
     def is_running(self) -> bool:
         return self.launcher is not None and self.launcher.poll() is None
 
     def wait_until(self, condition: Callable[[], bool], description: str) -> None:
         """Polls a condition. Raises Failure if the server exits first or the timeout expires."""
-        deadline = time.monotonic() + WAIT_TIMEOUT_SECONDS
-        while not condition():
+
+        def output() -> str:
             if not self.is_running():
                 self.stop()
-                raise Failure(f"the server exited while waiting for {description}; its output:\n{self.log()}")
-            if time.monotonic() > deadline:
-                raise Failure(f"timed out waiting for {description}; the server's output:\n{self.log()}")
-            time.sleep(POLL_INTERVAL_SECONDS)
+            return self.log()
+
+        try:
+            wait_until(
+                condition,
+                description,
+                timeout_seconds=WAIT_TIMEOUT_SECONDS,
+                interval_seconds=POLL_INTERVAL_SECONDS,
+                process=self.launcher,
+                details=output,
+            )
+        except WaitFailed as error:
+            raise Failure(error) from None
 
     def host_port(self, port: int) -> int:
         return self.listeners[port].getsockname()[1]

@@ -17,7 +17,8 @@ import yaml
 from callers import Test, run_suite
 from container import IMAGE_NAME, Container, Image
 from docker_api import check_image_name
-from installation import REPOSITORY, Failure
+from installation import Failure
+from paths import REPOSITORY
 from replays import Check, Replay, S3Client, expect, has_buckets, http, image_health_check
 
 GUIDE = REPOSITORY / "docs/test/test-suites.md"

@@ -1,16 +1,16 @@
 """Installs programs and libraries from their registries, once, into $CAIRN_CACHE/testcontainers."""
 
 import hashlib
-import os
 import shutil
 import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import paths
+
 HERE = Path(__file__).resolve().parent
-REPOSITORY = HERE.parents[2]
-CACHE = Path(os.environ.get("CAIRN_CACHE", Path.home() / ".cache" / "cairn")).resolve() / "testcontainers"
+CACHE = paths.CACHE / "testcontainers"
 DEBIAN_PACKAGES = {
     "curl": "curl",
     "go": "golang",

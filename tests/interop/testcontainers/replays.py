@@ -10,10 +10,12 @@ import sys
 import time
 import traceback
 import urllib.error
-import urllib.request
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
 
 import boto3
 import namespaces
@@ -21,6 +23,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 from container import STDERR, STDOUT, WAIT_TIMEOUT_SECONDS, Container, Image
 from installation import Failure
+from loopback import HTTP
 
 # boto3 creates its client classes at run time, so there is no type to name.
 S3Client = Any
@@ -29,8 +32,6 @@ Check = Callable[[Container, S3Client], None]
 
 # Larger than the limit for inline objects, so that the object is written to /data.
 CONTENT = bytes(range(256)) * 200
-# Ignores the user's proxy settings, because no proxy is reachable from the network of the tests.
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def fetch(url: str) -> tuple[int, bytes]:
@@ -54,21 +55,23 @@ def expect(actual: object, expected: object, subject: str) -> None:
 
 def http(path: str, port: int = 9000, statuses: tuple[int, ...] = (200,)) -> Wait:
     def wait(container: Container) -> None:
-        container.wait_until(lambda: fetch(container.url(port) + path)[0] in statuses, f"GET {path} on port {port}")
+        container.wait_until(
+            lambda: fetch(container.url(port) + path)[0] in statuses, f"GET {path} on port {port} succeeds"
+        )
 
     return wait
 
 
 def log_line(pattern: str, streams: tuple[int, ...] = (STDOUT, STDERR)) -> Wait:
     def wait(container: Container) -> None:
-        container.wait_until(lambda: bool(re.search(pattern, container.log(streams))), f"the log line {pattern!r}")
+        container.wait_until(lambda: bool(re.search(pattern, container.log(streams))), f"the log has {pattern!r}")
 
     return wait
 
 
 def command_inside(command: list[str]) -> Wait:
     def wait(container: Container) -> None:
-        container.wait_until(lambda: container.execute(command).returncode == 0, f"success of {command}")
+        container.wait_until(lambda: container.execute(command).returncode == 0, f"{command} succeeds")
 
     return wait
 

@@ -15,6 +15,8 @@ import sys
 import tempfile
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
+
 import installation
 import namespaces
 from callers import CALLERS, Test

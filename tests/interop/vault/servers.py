@@ -3,7 +3,6 @@
 import contextlib
 import os
 import re
-import socket
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -14,9 +13,11 @@ import tools
 from botocore.client import BaseClient
 from botocore.config import Config
 from local_cluster import LocalCluster
+from loopback import free_address
+from paths import BINARY, REPOSITORY
 from waiting import wait_until
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs/use/encryption.md"
+MANUAL = REPOSITORY / "docs/use/encryption.md"
 
 
 @dataclass
@@ -36,8 +37,7 @@ class Vault:
 def vault(directory: Path) -> Iterator[Vault]:
     """Starts a server, and sets it up with the commands of the manual."""
     program = tools.find("vault", "vault")
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        address = f"127.0.0.1:{probe.getsockname()[1]}"
+    address = free_address()
     environment = {
         "HOME": str(directory),
         "PATH": f"{program.parent}:{os.environ['PATH']}",
@@ -69,7 +69,7 @@ class Cluster(LocalCluster):
         return [session.client("s3", endpoint_url=url, config=config) for url in description["endpoints"]]
 
     def admin(self, *arguments: str) -> None:
-        command = [os.environ["CAIRN_BIN"], "admin", "--cluster", self.directory / "cluster.json", *arguments]
+        command = [BINARY, "admin", "--cluster", self.directory / "cluster.json", *arguments]
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
 
 

@@ -2,15 +2,11 @@
 
 import functools
 import json
-import os
-import random
 import secrets
 import shutil
-import socket
 import subprocess
 import tempfile
 import urllib.error
-import urllib.request
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -19,15 +15,13 @@ from typing import Any, Self
 
 import load
 import waiting
+from loopback import HTTP, free_address
+from paths import BINARY, REPOSITORY
 
-CURRENT = Path(os.environ["CAIRN_BIN"])
-HAPROXY_CONFIG = Path(__file__).resolve().parents[3] / "deploy/load-balancers/haproxy.cfg"
-# Below Linux's range for outgoing connections, which could otherwise take the port of a restarting process.
-PORTS = range(10_240, 32_000)
+HAPROXY_CONFIG = REPOSITORY / "deploy/load-balancers/haproxy.cfg"
 TIMEOUT_SECONDS = 300
 # HAProxy takes a gateway out after two failed checks, one second apart.
 DRAIN_DELAY_MS = 3000
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 wait_until = functools.partial(waiting.wait_until, timeout_seconds=TIMEOUT_SECONDS, interval_seconds=0.2)
 
@@ -69,10 +63,9 @@ class Cluster:
     Leaving the `with` block kills them. It keeps their directory only after a failure.
     """
 
-    def __init__(self, binary: Path = CURRENT, *, host: str = "127.0.0.1", disks: int = 1) -> None:
+    def __init__(self, binary: Path = BINARY, *, host: str = "127.0.0.1", disks: int = 1) -> None:
         self.directory = Path(tempfile.mkdtemp(prefix="cairn-upgrade-"))
         self.host, self.disks = host, disks
-        self.ports = iter(random.sample(PORTS, 1000))
         self.keys = ("root-key", secrets.token_hex(16))
         self.master_key = secrets.token_hex(32)
         self.has_tls = False
@@ -95,22 +88,14 @@ class Cluster:
         else:
             shutil.rmtree(self.directory)
 
-    def add(self, role: str, binary: Path = CURRENT) -> Process:
+    def add(self, role: str, binary: Path = BINARY) -> Process:
         name = f"{role}-{len(self.of_role(role)) + 1}"
-        process = Process(role, name, f"{self.host}:{self.free_port()}", f"{self.host}:{self.free_port()}", binary)
+        process = Process(role, name, free_address(self.host), free_address(self.host), binary)
         self.processes.append(process)
         return process
 
     def of_role(self, role: str) -> list[Process]:
         return [process for process in self.processes if process.role == role]
-
-    def free_port(self) -> int:
-        while True:
-            port = next(self.ports)
-            try:
-                socket.create_connection((self.host.strip("[]"), port), timeout=1).close()
-            except ConnectionRefusedError:
-                return port
 
     def enable_tls(self) -> None:
         """Issues the certificates that processes use from their next start on."""
@@ -118,7 +103,7 @@ class Cluster:
         self.run_ca("init")
 
     def run_ca(self, *arguments: str) -> None:
-        command = [CURRENT, "admin", "ca", *arguments, "--directory", self.directory / "ca"]
+        command = [BINARY, "admin", "ca", *arguments, "--directory", self.directory / "ca"]
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
 
     def environment(self, process: Process) -> dict[str, str]:
@@ -150,7 +135,7 @@ class Cluster:
             if self.has_tls:
                 self.run_ca("issue", "--role", process.role, "--node", process.name)
             command, environment = [process.binary, process.role], self.environment(process)
-            if process.binary != CURRENT:
+            if process.binary != BINARY:
                 # Earlier releases require a configuration file.
                 (self.directory / "empty.toml").touch()
                 command += ["--config", self.directory / "empty.toml"]
@@ -159,12 +144,12 @@ class Cluster:
             with self.log(process.name).open("ab") as log:
                 process.child = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
         for process in processes or self.processes:
-            wait_until(lambda process=process: self.is_ready(process), f"{process.name} is ready")
-
-    def is_ready(self, process: Process) -> bool:
-        assert process.child
-        assert process.child.poll() is None, f"{process.name} has ended: {self.log(process.name).read_text()[-2000:]}"
-        return process.health() == "ready"
+            wait_until(
+                lambda process=process: process.health() == "ready",
+                f"{process.name} is ready",
+                process=process.child,
+                details=self.log(process.name).read_text,
+            )
 
     def wait_until_writable(self) -> None:
         for gateway in self.of_role("gateway"):
@@ -175,7 +160,7 @@ class Cluster:
 
     def admin(self, process: Process, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Runs `cairn admin` of the present release with the variables of a process, as a container would."""
-        command = [CURRENT, "admin", *arguments]
+        command = [BINARY, "admin", *arguments]
         return subprocess.run(command, env=self.environment(process), capture_output=True, text=True, check=False)
 
     def status(self, process: Process) -> dict[str, Any]:
@@ -189,7 +174,7 @@ class Cluster:
 
     def stop(self, process: Process) -> None:
         """Stops a process gracefully, with a preparation if its release has one."""
-        if process.binary == CURRENT:
+        if process.binary == BINARY:
             self.prepare_stop(process)
         self.terminate(process)
 
@@ -204,7 +189,7 @@ class Cluster:
 
     def start_haproxy(self) -> str:
         """Starts HAProxy with the configuration of the manual, but without HTTPS. Returns its address."""
-        address = f"{self.host}:{self.free_port()}"
+        address = free_address(self.host)
         skipped = ("user ", "group ", "bind :443", "server ")
         lines = [line for line in HAPROXY_CONFIG.read_text().splitlines() if not line.strip().startswith(skipped)]
         for gateway in self.of_role("gateway"):

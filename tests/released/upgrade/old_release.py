@@ -4,11 +4,11 @@ import os
 import shutil
 import subprocess
 import sys
-from pathlib import Path
+
+from paths import CACHE, REPOSITORY
 
 COMMIT = "7e8c088"
-REPOSITORY = Path(__file__).resolve().parents[3]
-DIRECTORY = Path(os.environ["CAIRN_CACHE"]) / f"release-{COMMIT}"
+DIRECTORY = CACHE / f"release-{COMMIT}"
 BINARY = DIRECTORY / "cairn"
 
 
@@ -43,7 +43,3 @@ def build() -> None:
     (target / "release" / "cairn").rename(BINARY)
     shutil.rmtree(source)
     shutil.rmtree(target)
-
-
-if __name__ == "__main__":
-    build()

@@ -6,7 +6,8 @@ from typing import Any
 
 import load
 import old_release
-from cluster import CURRENT, Cluster, Process, in_parallel, wait_until
+from cluster import Cluster, Process, in_parallel, wait_until
+from paths import BINARY
 from samples import Samples
 
 CLIENTS = 16
@@ -79,7 +80,7 @@ class Upgrade(unittest.TestCase):
     def upgrade(self, process: Process, traffic: load.Load) -> None:
         self.cluster.stop(process)
         traffic.wait_for_requests(2 * CLIENTS)
-        process.binary = CURRENT
+        process.binary = BINARY
         self.cluster.start(process)
         if process.role == "gateway":
             self.cluster.wait_for_haproxy(process)

@@ -13,9 +13,10 @@ from typing import Any, ClassVar
 
 import load
 from commands import TIMEOUT_SECONDS, attempt, run, wait_until
+from paths import REPOSITORY
 
-CHART = Path(__file__).resolve().parents[4] / "helm/cairn"
-MANUAL = CHART.parents[1] / "docs/operate/kubernetes.md"
+CHART = REPOSITORY / "helm/cairn"
+MANUAL = REPOSITORY / "docs/operate/kubernetes.md"
 NAME = "cairn"
 SERVERS = "app.kubernetes.io/component in (meta,storage,gateway,dev)"
 # The volumes are on the disk of the machine, however full that is.

@@ -1,7 +1,6 @@
 """Releases with other values: the user's own Secrets, a single pod, and the matrix of tests/deploy/helm/values."""
 
 import json
-import os
 import re
 import secrets
 import tempfile
@@ -9,6 +8,7 @@ import unittest
 from pathlib import Path
 
 from commands import create, run, wait_until
+from paths import BINARY
 from release import (
     CHART,
     NAME,
@@ -22,7 +22,6 @@ from release import (
     store,
 )
 
-CAIRN = os.environ.get("CAIRN_BIN", CHART.parents[1] / "target/release/cairn")
 ROOT_KEYS = ("own-root-key", "secret-of-the-root-user")
 USER_KEYS = ("app-key", "secret-of-the-app")
 PROVISIONING = {
@@ -43,10 +42,10 @@ class ExistingSecrets(ReleaseTest):
         create_secret("own-provisioning", **{"provisioning.yaml": json.dumps(PROVISIONING)})
         certificates = {role: f"own-{role}" for role in ("meta", "storage", "gateway")}
         with tempfile.TemporaryDirectory() as ca:
-            run(CAIRN, "admin", "ca", "init", "--directory", ca)
+            run(BINARY, "admin", "ca", "init", "--directory", ca)
             for role, secret in certificates.items():
                 files = f"{ca}/{secret}"
-                run(CAIRN, "admin", "ca", "issue", "--directory", ca, "--role", role, "--node=cairn-*", "--out", files)
+                run(BINARY, "admin", "ca", "issue", "--directory", ca, "--role", role, "--node=cairn-*", "--out", files)
                 cls.release.kubectl("create", "secret", "generic", secret, "--from-file", files)
         return {
             "rootKeys": {"existingSecret": "own-root", "accessKeyEntry": "user", "secretKeyEntry": "password"},

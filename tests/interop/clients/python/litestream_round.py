@@ -8,12 +8,11 @@ import random
 import sqlite3
 import subprocess
 import sys
-import time
-from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
 from bucket import ACCESS_KEY, BUCKET, ENDPOINT, REGION, SECRET_KEY, count_parts, list_keys, s3
+from waiting import wait_until
 
 TIMEOUT_SECONDS = 60
 LITESTREAM = sys.argv[1]
@@ -37,11 +36,8 @@ def restore() -> Rows | None:
         return rows(restored)
 
 
-def wait_for(event: str, has_happened: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not has_happened():
-        assert time.monotonic() < deadline, f"no {event} after {TIMEOUT_SECONDS} s"
-        time.sleep(0.2)
+def is_copied() -> bool:
+    return restore() == rows(live)
 
 
 s3.create_bucket(Bucket=BUCKET)
@@ -64,14 +60,14 @@ with live:
 
 replication = subprocess.Popen([LITESTREAM, "replicate", "-config", CONFIG])
 try:
-    wait_for("first copy", lambda: restore() == rows(live))
+    wait_until(is_copied, "the first copy exists", interval_seconds=0.2)
     assert any(count_parts(key) > 1 for key in list_keys("replica/")), "no upload in parts"
     for step in range(3):
         with live:
             live.execute("UPDATE notes SET body = ? WHERE id % 10 = ?", (generator.randbytes(500), step))
             live.execute("DELETE FROM notes WHERE id % 10 = ?", (9 - step,))
-        wait_for(f"copy of change {step}", lambda: restore() == rows(live))
-    wait_for("compaction", lambda: bool(list_keys("replica/0001/")))
+        wait_until(is_copied, f"change {step} is copied", interval_seconds=0.2)
+    wait_until(lambda: list_keys("replica/0001/"), "the replica is compacted", interval_seconds=0.2)
     replication.terminate()
     assert replication.wait(TIMEOUT_SECONDS) == 0
 finally:

@@ -4,15 +4,15 @@ import os
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import netCDF4
 import numpy as np
 import requests
 import s3fs
 from activestorage.active import Active
+from paths import REPOSITORY
 
-MANUAL = Path(__file__).resolve().parents[4] / "docs/reference/active-storage.md"
+MANUAL = REPOSITORY / "docs/reference/active-storage.md"
 BUCKET, ENDPOINT = os.environ["BUCKET"], os.environ["ENDPOINT"]
 OPTIONS = {"key": os.environ["ACCESS_KEY"], "secret": os.environ["SECRET_KEY"], "endpoint_url": ENDPOINT}
 SHAPE = (8, 90, 180)

@@ -1,13 +1,16 @@
-"""Programs that the tests of the Helm chart need: found on PATH, or else installed from conda-forge."""
+"""Installs programs that the tests need under $CAIRN_CACHE, from conda-forge or from Debian packages.
+
+As a program, `tools.py NAME` prints the path of the program NAME in the conda-forge package of the same name.
+"""
 
 import fcntl
-import os
 import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
-CACHE = Path(os.environ.get("CAIRN_CACHE", Path.home() / ".cache/cairn"))
+from paths import CACHE
 
 
 class MissingProgram(Exception):
@@ -21,28 +24,38 @@ def find(program: str, package: str) -> Path:
 
 
 def install(program: str, package: str) -> Path:
-    """Returns the path of a program in a package of conda-forge, such as `etcd` or `kubernetes-helm=3`.
+    """Returns the path of a program in a package of conda-forge."""
+    path = conda(package) / "bin" / program
+    if not path.exists():
+        raise MissingProgram(f"{package} of conda-forge has no program {program}")
+    return path
 
-    The first call installs the package under $CAIRN_CACHE.
+
+def conda(*packages: str) -> Path:
+    """Returns a directory with packages of conda-forge, such as `etcd` or `kubernetes-helm=3`.
+
+    The first call installs them.
     """
-    prefix = CACHE / "conda" / package.replace("=", "-")
-    path = prefix / "bin" / program
+    prefix = CACHE / "conda" / "_".join(packages).replace("=", "-")
     prefix.parent.mkdir(parents=True, exist_ok=True)
     with (prefix.parent / f"{prefix.name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if path.exists():
-            return path
-        micromamba = shutil.which("micromamba")
-        if not micromamba:
-            raise MissingProgram(f"{program} is missing: install it, or install micromamba, which fetches {package}")
+        if (prefix / "installed").exists():
+            return prefix
+        names = " ".join(packages)
+        installer = shutil.which("micromamba") or shutil.which("conda")
+        if not installer:
+            raise MissingProgram(f"{names} comes from conda-forge: install micromamba or conda")
+        print(f"installing {names}", file=sys.stderr, flush=True)
         # An interrupted installation leaves a directory that micromamba does not accept.
         shutil.rmtree(prefix, ignore_errors=True)
-        command = [micromamba, "create", "--yes", "--quiet", "--prefix", prefix]
-        command += ["--override-channels", "--channel", "conda-forge", package]
+        command = [installer, "create", "--yes", "--quiet", "--prefix", prefix]
+        command += ["--override-channels", "--channel", "conda-forge", *packages]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
-        if result.returncode != 0 or not path.exists():
-            raise MissingProgram(f"cannot install {program} from {package} of conda-forge:\n{result.stderr}")
-        return path
+        if result.returncode != 0:
+            raise MissingProgram(f"cannot install {names} from conda-forge:\n{result.stderr}")
+        (prefix / "installed").touch()
+        return prefix
 
 
 def helm() -> Path:
@@ -74,3 +87,12 @@ def unpack(member: str, package: str) -> Path:
             raise MissingProgram(f"cannot download {program}; run `apt-get update` first:\n{result.stderr}")
         Path(scratch, member).replace(path)
     return path
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
+        sys.exit(__doc__)
+    try:
+        print(install(sys.argv[1], sys.argv[1]))
+    except MissingProgram as error:
+        sys.exit(str(error))

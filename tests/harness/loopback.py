@@ -1,0 +1,29 @@
+"""Free ports and HTTP requests on this machine."""
+
+import errno
+import random
+import socket
+import urllib.request
+
+# Opener that ignores the user's proxy settings.
+HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+# Below Linux's range for outgoing connections, which could otherwise take the port of a restarting server.
+PORTS = iter(random.sample(range(10_240, 32_000), 20_000))
+
+
+def free_port(host: str = "127.0.0.1") -> int:
+    """Returns an unused port that no earlier call has returned. An IPv6 `host` is in brackets."""
+    for port in PORTS:
+        with socket.socket(socket.AF_INET6 if host.startswith("[") else socket.AF_INET) as probe:
+            try:
+                probe.bind((host.strip("[]"), port))
+            except OSError as error:
+                if error.errno != errno.EADDRINUSE:
+                    raise
+            else:
+                return port
+    raise OSError(errno.EADDRINUSE, f"no free port is left on {host}")
+
+
+def free_address(host: str = "127.0.0.1") -> str:
+    return f"{host}:{free_port(host)}"
