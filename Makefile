@@ -10,12 +10,17 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # Number of calls of `make model`, and its random seed; a new seed by default.
 STEPS ?= 100000
 SEED ?=
-# Server binary for the image, the packages and the tests of deployments. If it is set, it is not compiled.
-CAIRN_BIN ?=
+# Server binary for the image, the packages and the long suites. If it is set, it is not compiled.
+ifneq ($(CAIRN_BIN),)
+override CAIRN_BIN := $(abspath $(CAIRN_BIN))
+export CAIRN_BIN
+endif
 
 # Every call of Cargo selects the whole workspace. With `-p`, dependencies get other features and are compiled again.
 CARGO := . .ci/environment && cargo
-XTASK := $(CARGO) build --release --quiet $$LOCKED --workspace --bin xtask && "$$CARGO_TARGET_DIR/release/xtask"
+# Builds and runs a program of the workspace.
+RUN = $(CARGO) build --release --quiet $$LOCKED --workspace --bin $(1) && "$$CARGO_TARGET_DIR/release/$(1)"
+XTASK = $(call RUN,xtask)
 BUILD_UNLESS_GIVEN := $(if $(CAIRN_BIN),,build)
 AS_ROOT := $(if $(filter 0,$(shell id -u)),,sudo)
 # Prefix of a test that needs root and the tools in the caller's cache.
@@ -24,7 +29,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
-.PHONY: active-storage faults profile vault-test targets-test console-test
+.PHONY: active-storage faults profile vault-test targets-test console-test suites
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -80,11 +85,15 @@ profile: $(BUILD_UNLESS_GIVEN) ## print where a server spends its CPU time (WORK
 	$(if $(findstring --warp,$(ARGS)),,$(CARGO) build --release $$LOCKED -p cairn-bench)
 	$(TEST_AS_ROOT) tests/bench/tools/profile $(or $(WORK),put-64m) $(ARGS)
 
-races: build ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
-	export CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED -p cairn-cluster-tests --test cluster races -- --nocapture
+suites: $(BUILD_UNLESS_GIVEN) ## run all long suites against one binary; resumes (ONLY=a,b SKIP=a,b MINUTES= ARGS=--help)
+	@.ci/setup suites
+	@. .ci/environment; exec python3 -B tests/harness/suites.py --only=$(ONLY) --skip=$(SKIP) $(if $(MINUTES),--minutes=$(MINUTES)) $(ARGS)
 
-endurance: build ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
-	$(CARGO) test --release $$LOCKED -p cairn-cluster-tests --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
+races: setup $(BUILD_UNLESS_GIVEN) ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
+	export CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED --workspace --test cluster races -- --nocapture
+
+endurance: setup $(BUILD_UNLESS_GIVEN) ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
+	$(CARGO) test --release $$LOCKED --workspace --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
 
 faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load (ARGS=--help)
 	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/faults/run $(ARGS)
@@ -92,18 +101,18 @@ faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters
 fuzz: setup ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
 	. .ci/environment; tests/fuzz/run $(or $(TARGET),all) $(or $(SECONDS),60)
 
-conformance: build ## run the S3 tests (ARGS=test name), against another server if CAIRN_TEST_ENDPOINT is set; or the Ceph suite (SUITE=checkout of ceph/s3-tests)
+conformance: setup $(BUILD_UNLESS_GIVEN) ## run the S3 tests (ARGS=test name), against another server if CAIRN_TEST_ENDPOINT is set; or the Ceph suite (SUITE=checkout of ceph/s3-tests)
 ifdef SUITE
 	. .ci/environment; tests/conformance/s3-tests --suite $(SUITE) $(ARGS)
-	$(XTASK) docs
+	$(if $(findstring --output,$(ARGS)),,$(XTASK) docs)
 else
-	$(CARGO) test --release $$LOCKED -p cairn-conformance -- $(ARGS)
+	$(CARGO) test --release $$LOCKED --workspace --test conformance -- $(ARGS)
 endif
 
-model: build ## compare random calls through two gateways of a cluster with a model of S3 (STEPS=100000 SEED=)
-	$(CARGO) run --release --quiet $$LOCKED -p cairn-model-tests -- --steps $(STEPS) $(if $(SEED),--seed $(SEED)) $(ARGS)
+model: setup $(BUILD_UNLESS_GIVEN) ## compare random calls through two gateways of a cluster with a model of S3 (STEPS=100000 SEED=)
+	$(call RUN,cairn-model-tests) --steps $(STEPS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
-clients: build ## test common S3 clients, installed from their registries (ARGS=client names)
+clients: setup $(BUILD_UNLESS_GIVEN) ## test common S3 clients, installed from their registries (ARGS=client names)
 	. .ci/environment; tests/interop/clients/run $(ARGS)
 
 active-storage: $(BUILD_UNLESS_GIVEN) ## run the public suite of the active-storage API (SUITE=its checkout ARGS=--help)
@@ -173,6 +182,6 @@ lint: setup-test ## check formatting, lints and the architecture rules
 	$(CARGO) clippy --release $$LOCKED --workspace --all-targets -- -D warnings
 	$(XTASK) tidy
 
-deny: setup ## check licences, advisories and banned crates (first builds cargo-deny, which takes minutes)
-	. .ci/environment; cargo deny --version >/dev/null 2>&1 || cargo install --locked cargo-deny
-	$(CARGO) deny check
+deny: ## check licences, advisories and banned crates (ARGS=names of checks)
+	@.ci/setup deny
+	. .ci/environment; PATH=$$PATH:$$CAIRN_CACHE/conda/cargo-deny/bin cargo deny check $(ARGS)

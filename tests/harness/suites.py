@@ -1,0 +1,259 @@
+"""Runs the long test suites, one after the other, against one server binary: `make suites`.
+
+A failure does not stop the run. Results and logs are kept in $CAIRN_CACHE/suites by commit and binary, and a suite
+that has passed with both is not run again. The exit code is 0 only if the final table has no failure.
+
+CAIRN_BIN is the server; the default is the output of `make build`. CEPH_SUITE and ACTIVE_STORAGE_SUITE are checkouts
+of ceph/s3-tests and stackhpc/s3-active-storage-compliance-suite.
+"""
+
+import argparse
+import contextlib
+import ctypes
+import fcntl
+import hashlib
+import json
+import math
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from paths import BINARY, CACHE, REPOSITORY
+from waiting import WaitFailed, wait_until
+
+HOME = CACHE / "suites"
+# Time for a suite to stop its servers after SIGTERM.
+STOP_GRACE_SECONDS = 30
+PR_SET_CHILD_SUBREAPER = 36
+# Variables by which the arguments of the outer `make` would change the targets of the suites.
+MAKE_VARIABLES = ("MAKEFLAGS", "MAKELEVEL", "MAKEOVERRIDES", "MFLAGS", "ARGS", "SUITE")
+
+
+@dataclass(frozen=True)
+class Suite:
+    name: str
+    # Shell command, which runs at the top of the checkout.
+    command: str
+    # Includes the installations and builds of a first run.
+    limit_minutes: float
+    needs_root: bool = False
+    # Variable that must name a checkout of a foreign suite.
+    checkout: str = ""
+    # Text in the log of a failure which shows that the suite cannot run on this machine.
+    unsupported: str = ""
+
+
+# The quickest and most revealing come first.
+SUITES = [
+    Suite("deny", "make deny ARGS='bans licenses sources'", 30),
+    Suite("advisories", "make deny ARGS=advisories", 10, unsupported="failed to fetch advisory database"),
+    Suite("vault", "make vault-test", 15),
+    Suite("manual", "make manual-test", 45),
+    Suite("topologies", "make topologies", 90),
+    Suite("races", "make races", 60),
+    Suite("model", "make model", 60),
+    Suite("ceph", 'make conformance SUITE="$CEPH_SUITE" ARGS=--output=/dev/null', 120, checkout="CEPH_SUITE"),
+    Suite("console", "make console-test", 60),
+    Suite("clients", "make clients", 90),
+    Suite("targets", "make targets-test", 60),
+    Suite("testcontainers", "make testcontainers", 45),
+    Suite("package", "make package-test", 30, needs_root=True),
+    Suite("image", "make image-test", 60, needs_root=True),
+    Suite("load-balancers", "make load-balancer-test", 60, needs_root=True),
+    Suite("active-storage", 'make active-storage SUITE="$ACTIVE_STORAGE_SUITE"', 90, checkout="ACTIVE_STORAGE_SUITE"),
+    Suite("faults", "make faults ARGS=--scale=0.1", 120, needs_root=True),
+    Suite("upgrade", "make upgrade-test", 120),
+    Suite("deploy", "make deploy-test", 90, needs_root=True),
+    Suite("helm", "make helm-test", 120, needs_root=True),
+    Suite("fuzz", "make fuzz", 60),
+    Suite("endurance", "make endurance", 120, needs_root=True),
+]
+
+
+@dataclass(frozen=True)
+class Result:
+    # "passed", "failed", "skipped" or "not run".
+    outcome: str
+    note: str = ""
+    seconds: float | None = None
+    commit: str = ""
+
+
+def descendants() -> list[int]:
+    """Returns the ids of this process's descendants."""
+    parents = {}
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            parents[int(path.parent.name)] = int(path.read_text(errors="replace").rpartition(")")[2].split()[1])
+    found = [os.getpid()]
+    for ancestor in found:
+        found += [pid for pid, parent in parents.items() if parent == ancestor]
+    return found[1:]
+
+
+def reap(exit_codes: dict[int, int]) -> bool:
+    """Collects the exit codes of the children that have ended. Returns whether no child is left."""
+    try:
+        while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+            exit_codes[ended[0]] = os.waitstatus_to_exitcode(ended[1])
+    except ChildProcessError:
+        return True
+    return False
+
+
+def end_descendants() -> None:
+    def send(number: signal.Signals) -> bool:
+        for pid in descendants():
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.kill(pid, number)
+        return reap({})
+
+    send(signal.SIGTERM)
+    with contextlib.suppress(WaitFailed):
+        wait_until(lambda: reap({}), "the suite has stopped", timeout_seconds=STOP_GRACE_SECONDS)
+    # A process that cannot be killed, such as one that waits for a dead disk, must not stop the other suites.
+    with contextlib.suppress(WaitFailed):
+        wait_until(lambda: send(signal.SIGKILL), "the suite is killed", timeout_seconds=STOP_GRACE_SECONDS)
+
+
+def execute(command: str, log: Path, timeout_seconds: float) -> int | None:
+    """Returns the exit code of a command, or None after the timeout. None of its processes is left afterwards."""
+    # Servers that leave their session and their parent then become children of this process, where they are found.
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    environment = {name: value for name, value in os.environ.items() if name not in MAKE_VARIABLES}
+    exit_codes: dict[int, int] = {}
+    with log.open("w") as output:
+        streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
+        shell = subprocess.Popen(["sh", "-c", command], cwd=REPOSITORY, env=environment, **streams)
+    try:
+        with contextlib.suppress(WaitFailed):
+            wait_until(
+                lambda: reap(exit_codes) or shell.pid in exit_codes,
+                "the suite has ended",
+                timeout_seconds=timeout_seconds,
+                interval_seconds=0.1,
+            )
+    finally:
+        end_descendants()
+        shell.poll()
+    return exit_codes.get(shell.pid)
+
+
+def run_suite(suite: Suite, log: Path, commit: str, budget_seconds: float) -> Result:
+    if suite.needs_root and os.geteuid() != 0:
+        return Result("skipped", "needs root")
+    if suite.checkout and not os.environ.get(suite.checkout):
+        return Result("skipped", f"needs a checkout of its tests in {suite.checkout}")
+    if budget_seconds <= 0:
+        return Result("not run", "the time budget was used up")
+    print(f"{time.strftime('%H:%M')} {suite.name}: {suite.command}", flush=True)
+    started, limit_seconds = time.monotonic(), suite.limit_minutes * 60
+    exit_code = execute(suite.command, log, min(limit_seconds, budget_seconds))
+    text = log.read_text(errors="replace")
+    if exit_code == 0:
+        skips = re.findall(r"(?m)^(?:\S+: |test \S+ \.\.\. )?skipped[:,] (.*)", text)
+        outcome, note = "passed", f"{len(skips)} skipped: {skips[0]}" if skips else ""
+    elif exit_code is None and budget_seconds < limit_seconds:
+        outcome, note = "not run", "stopped at the end of the time budget"
+    elif exit_code is None:
+        outcome, note = "failed", f"stopped at its limit of {suite.limit_minutes:g} minutes"
+    elif suite.unsupported and suite.unsupported in text:
+        outcome, note = "skipped", suite.unsupported
+    else:
+        outcome, note = "failed", f"exit code {exit_code}"
+    return Result(outcome, note, time.monotonic() - started, commit)
+
+
+def run_suites(suites: Sequence[Suite], directory: Path, commit: str, minutes: float = math.inf) -> dict[str, Result]:
+    """Runs the suites that have not passed yet. Returns all results in `directory`, also those of earlier runs."""
+    directory.mkdir(parents=True, exist_ok=True)
+    file, deadline = directory / "results.json", time.monotonic() + minutes * 60
+    stored = json.loads(file.read_text()) if file.exists() else {}
+    # A result with uncommitted changes proves nothing about the commit once these changes are gone.
+    results = {name: Result(**row) for name, row in stored.items() if commit.startswith(row["commit"])}
+    for suite in suites:
+        earlier = results.get(suite.name, Result("not run"))
+        if earlier.outcome == "passed":
+            continue
+        result = run_suite(suite, directory / f"{suite.name}.log", commit, deadline - time.monotonic())
+        # Only a pass clears a failure.
+        if earlier.outcome != "failed" or result.outcome in ("passed", "failed"):
+            results[suite.name] = result
+        print(f"      {suite.name}: {result.outcome}{result.note and ': '}{result.note}", flush=True)
+        file.with_suffix(".new").write_text(json.dumps({name: asdict(row) for name, row in results.items()}))
+        file.with_suffix(".new").replace(file)
+    return results
+
+
+def report(suites: Sequence[Suite], results: dict[str, Result]) -> int:
+    """Prints the table of results, and returns the exit code of the run."""
+    rows = {suite.name: results.get(suite.name, Result("not run")) for suite in suites}
+    print(f"\n{'suite':<16}{'result':<9}{'min:s':>7}  {'commit':<16}note")
+    for name, row in rows.items():
+        took = "" if row.seconds is None else "{}:{:02}".format(*divmod(round(row.seconds), 60))
+        print(f"{name:<16}{row.outcome:<9}{took:>7}  {row.commit:<16}{row.note}".rstrip())
+    outcomes = [row.outcome for row in rows.values()]
+    print(", ".join(f"{outcomes.count(kind)} {kind}" for kind in ("passed", "failed", "skipped", "not run")))
+    return int("failed" in outcomes)
+
+
+def set_binary_aside(binary: Path, directory: Path) -> str:
+    """Makes CAIRN_BIN a copy of the server, which no later build changes. Returns the copy's hash."""
+    copy = Path(shutil.copy(binary, directory / "cairn.new")).replace(directory / "cairn")
+    os.environ["CAIRN_BIN"] = str(copy)
+    with copy.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()[:12]
+
+
+def git(*arguments: str) -> str:
+    return subprocess.check_output(["git", "-C", REPOSITORY, *arguments], text=True).strip()
+
+
+def names(text: str) -> list[str]:
+    given, known = [name for name in text.split(",") if name], [suite.name for suite in SUITES]
+    if unknown := [name for name in given if name not in known]:
+        raise argparse.ArgumentTypeError(f"{unknown[0]} is none of {', '.join(known)}")
+    return given
+
+
+def main() -> int:
+    listed = "".join(f"\n  {suite.name:<16}{suite.command}" for suite in SUITES)
+    parser = argparse.ArgumentParser(
+        description=__doc__, epilog=f"suites:{listed}", formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--only", type=names, default=[], metavar="A,B", help="run only these suites")
+    parser.add_argument("--skip", type=names, default=[], metavar="A,B", help="do not run these suites")
+    parser.add_argument("--minutes", type=float, default=math.inf, help="stop after this time")
+    arguments = parser.parse_args()
+    if not BINARY.is_file():
+        parser.error(f"{BINARY} is missing: run `make build`, or set CAIRN_BIN")
+    # Like Ctrl-C, SIGTERM then ends the processes of the running suite.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    HOME.mkdir(parents=True, exist_ok=True)
+    with (HOME / "lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            sys.exit(f"another run uses {HOME}: wait until it has ended")
+        head = git("rev-parse", "--short=8", "HEAD")
+        commit = f"{head}+dirty" if git("status", "--porcelain") else head
+        directory = HOME / f"{head}-{set_binary_aside(BINARY, HOME)}"
+        print(f"logs: {directory}", flush=True)
+        chosen = [suite for suite in SUITES if suite.name in (arguments.only or [suite.name])]
+        chosen = [suite for suite in chosen if suite.name not in arguments.skip]
+        try:
+            return report(SUITES, run_suites(chosen, directory, commit, arguments.minutes))
+        except KeyboardInterrupt:
+            report(SUITES, run_suites([], directory, commit))
+            sys.exit("interrupted: the same command resumes the run")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
