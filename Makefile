@@ -28,7 +28,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
-.PHONY: check topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test
+.PHONY: check topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile vault-test targets-test console-test suites
 
 help: ## list the targets
@@ -153,6 +153,10 @@ deploy-test: package image ## run the commands of docs/operate/cluster.md: machi
 load-balancer-test: $(BUILD_UNLESS_GIVEN) ## test HAProxy and nginx in front of two gateways (ARGS=--help)
 	@.ci/setup load-balancer-test
 	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/deploy/load-balancers/run $(ARGS)
+
+manual-test: $(BUILD_UNLESS_GIVEN) ## run the shell examples of the manual's main pages (ARGS=page names)
+	@.ci/setup manual-test
+	$(TEST_AS_ROOT) tests/deploy/manual/run $(ARGS)
 
 upgrade-test: $(BUILD_UNLESS_GIVEN) ## restart a cluster under load, and upgrade one from the first release (ARGS=test name)
 	@.ci/setup upgrade-test

@@ -8,7 +8,6 @@ import os
 import re
 import shlex
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -18,31 +17,12 @@ from callers import Test, run_suite
 from container import IMAGE_NAME, Container, Image
 from docker_api import check_image_name
 from installation import Failure
-from paths import REPOSITORY
+from pages import DOCS, Block, code_blocks
 from replays import Check, Replay, S3Client, expect, has_buckets, http, image_health_check
 
-GUIDE = REPOSITORY / "docs/test/test-suites.md"
-FAULTS = REPOSITORY / "docs/test/faults.md"
+GUIDE = DOCS / "test/test-suites.md"
+FAULTS = DOCS / "test/faults.md"
 FILE_NAME_COMMENT = re.compile(r"(?:#|//|<!--) ([\w./-]+\.\w+)")
-
-
-@dataclass(frozen=True)
-class Block:
-    """Fenced code block of a page."""
-
-    language: str
-    text: str
-
-
-def code_blocks(page: Path, heading: str | None = None) -> list[Block]:
-    """Returns the code blocks of a page, or of the section with this second-level heading."""
-    text = page.read_text()
-    if heading is not None:
-        text = text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-    blocks = [Block(*match) for match in re.findall(r"^```(\w*)\n(.*?)^```$", text, re.DOTALL | re.MULTILINE)]
-    if not blocks:
-        raise Failure(f"{page.name} has no example under the heading {heading!r}")
-    return blocks
 
 
 def only_block(blocks: list[Block], language: str) -> str:
