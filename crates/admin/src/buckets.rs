@@ -18,8 +18,12 @@ use cairn_types::name::BucketName;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{IDENTITY_VERSION, Refusal, SettingsGuard};
 use cairn_types::settings::{BucketSettings, Document, InitialSettings, Quota, SettingChange};
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
+
+use crate::model::error::{ChangeError, Conflict, ProvisionError};
+use crate::principals::Principals;
 
 pub use canned_policy::CannedPolicy;
 use desired::{DesiredBucket, DesiredPolicy};
@@ -27,13 +31,8 @@ pub use spec::{
     BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec, VersioningSpec,
 };
 
-use crate::manage::ChangeError;
-use crate::provision::{Conflict, Principals, ProvisionError};
-use crate::quotas::LimitsEdit;
-use crate::status::{Size, table};
-
 /// Name by which files and tables refer to the root user, whose canonical id differs between clusters.
-const ROOT_NAME: &str = "root";
+pub const ROOT_NAME: &str = "root";
 
 /// Maximum number of buckets that one query lists.
 const PAGE_LEN: u32 = 1_000;
@@ -135,7 +134,7 @@ impl BucketAdmin {
     ///
     /// # Errors
     /// `ChangeError::Unavailable`.
-    pub async fn list(&self) -> Result<Vec<Bucket>, ChangeError> {
+    pub(crate) async fn list(&self) -> Result<Vec<Bucket>, ChangeError> {
         let entries = stream::iter(self.entries().await?);
         let mut described = entries
             .map(|entry| self.describe(Arc::new(entry)))
@@ -152,7 +151,7 @@ impl BucketAdmin {
     ///
     /// # Errors
     /// All kinds of `ChangeError`.
-    pub async fn edit_quota(&self, edit: &QuotaEdit) -> Result<Bucket, ChangeError> {
+    pub(crate) async fn edit_quota(&self, edit: &QuotaEdit) -> Result<Bucket, ChangeError> {
         let name = bucket_name(&edit.bucket)?;
         for _ in 0..ATTEMPTS {
             let current = self.require(&name).await?;
@@ -190,20 +189,22 @@ impl BucketAdmin {
     ///
     /// # Errors
     /// All kinds of `ChangeError`. Some buckets may have been deleted.
-    pub async fn purge_all(&self) -> Result<usize, ChangeError> {
-        let entries = self.entries().await?;
-        let count = entries.len();
-        let purges = stream::iter(entries)
-            .map(|entry| async move { self.buckets.purge(&entry.name).await })
-            .buffer_unordered(CONCURRENCY);
-        // All purges run to their end, so that one failure does not leave other buckets half deleted.
-        for result in purges.collect::<Vec<_>>().await {
-            match result {
-                Ok(()) | Err(MutateError::Refused(Refusal::NoSuchBucket)) => {}
-                Err(error) => return Err(error.into()),
+    pub fn purge_all(&self) -> BoxFuture<'_, Result<usize, ChangeError>> {
+        Box::pin(async move {
+            let entries = self.entries().await?;
+            let count = entries.len();
+            let purges = stream::iter(entries)
+                .map(|entry| async move { self.buckets.purge(&entry.name).await })
+                .buffer_unordered(CONCURRENCY);
+            // All purges run to their end, so that one failure does not leave other buckets half deleted.
+            for result in purges.collect::<Vec<_>>().await {
+                match result {
+                    Ok(()) | Err(MutateError::Refused(Refusal::NoSuchBucket)) => {}
+                    Err(error) => return Err(error.into()),
+                }
             }
-        }
-        Ok(count)
+            Ok(count)
+        })
     }
 
     /// Checks that `provision` would succeed if exactly these `users` existed. Changes nothing.
@@ -433,26 +434,6 @@ impl BucketAdmin {
     }
 }
 
-/// Returns the table for `cairn admin bucket list`.
-pub fn buckets_table(buckets: &[Bucket]) -> String {
-    let head = ["BUCKET", "OWNER", "OBJECTS", "SIZE", "STORED", "QUOTA"];
-    table(head, buckets, |bucket| {
-        let owner = if bucket.owned_by_root {
-            ROOT_NAME
-        } else {
-            &bucket.owner
-        };
-        [
-            bucket.name.clone(),
-            owner.to_owned(),
-            bucket.objects.to_string(),
-            Size(bucket.bytes).to_string(),
-            Size(bucket.stored_bytes).to_string(),
-            bucket.quota.to_string(),
-        ]
-    })
-}
-
 /// Converts the result of a query about one bucket. Returns `None` if the bucket does not exist.
 fn unless_missing<T>(result: Result<T, QueryError>) -> Result<Option<T>, ChangeError> {
     match result {
@@ -507,6 +488,29 @@ fn done(name: &BucketName, changed: bool, text: String) -> BucketChangeResult {
         bucket: name.to_string(),
         changed,
         done: text,
+    }
+}
+
+/// Changes of a quota. A limit that is `None` keeps its current value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LimitsEdit {
+    /// New limit on the stored bytes.
+    pub bytes: Option<Limit>,
+    /// New limit on the number of objects.
+    pub objects: Option<Limit>,
+    /// New limit on the rate of requests.
+    pub requests_per_second: Option<Limit<NonZeroU32>>,
+}
+
+impl LimitsEdit {
+    pub(crate) fn apply(self, quota: Quota) -> Quota {
+        Quota {
+            bytes: self.bytes.map_or(quota.bytes, |limit| limit.max),
+            objects: self.objects.map_or(quota.objects, |limit| limit.max),
+            requests_per_second: (self.requests_per_second)
+                .map_or(quota.requests_per_second, |limit| limit.max),
+        }
     }
 }
 

@@ -1,48 +1,39 @@
-//! Operator interface: health checks, metrics, the admin API, and its client for `cairn admin`.
+//! Operator interface: health checks, metrics and the admin API.
 //!
-//! The console listens on its own address. `/-/live`, `/-/ready`, `/-/writable` and `/metrics` need no
+//! The listener has its own address. `/-/live`, `/-/ready`, `/-/writable` and `/metrics` need no
 //! authentication; `/admin/v1/…` requires `SigV4` signatures with the root key for the service `cairn-admin`.
+//!
+//! No module imports one that is listed after it:
+//!
+//! 1. `model`: errors, the status and units.
+//! 2. `peer`, `master_key`, `principals`: signed requests, master keys, and the identities of a provisioning file.
+//! 3. `inspect`: queries the state of all nodes, and derives the findings.
+//! 4. `buckets`, `users`, `manage`, `monitor`: changes of buckets, users and nodes, and the periodic check.
+//! 5. `commands`: one module for each subject of the admin API.
+//! 6. `listener`, `gauges`: the HTTP server with its router, and the metrics of buckets, owners and feeds.
 
-pub mod accounts;
-pub mod activity;
-pub mod backup;
-pub mod bucket_metrics;
 pub mod buckets;
-pub mod census;
-pub mod cluster_file;
-pub mod collect;
-pub mod collector;
-pub mod command;
-pub mod console;
-pub mod convert;
-pub mod disks;
-pub mod drain;
-pub mod events;
-pub mod explain;
-pub mod feeds;
-pub mod iam;
-pub mod keys;
+mod commands;
+pub mod gauges;
+pub mod inspect;
+pub mod listener;
 pub mod manage;
 pub mod master_key;
-pub mod meta_scrub;
+mod model;
 mod monitor;
-pub mod move_group;
-pub mod placement;
-pub mod provision;
-pub mod quotas;
-pub mod rebalance;
-pub mod removal;
-pub mod repair;
-pub mod replication;
-pub mod scrub;
-pub mod status;
-pub mod storage_classes;
-pub mod usage;
+pub mod peer;
+mod principals;
 pub mod users;
 
-pub use console::{Admin, Console, MAX_CONNECTIONS, Outbound, Readiness};
+pub use commands::{
+    Admin, Authenticate, Outbound, accounts, activity, backup, census, convert, disks, drain,
+    events, explain, feeds, iam, keys, move_group, orphan_collector, placement, provision, quotas,
+    rebalance, removal, repair, replication, scrub, storage_classes, usage,
+};
+pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};
+pub use model::status::{self, ClusterStatus};
+pub use model::{ChangeResult, units};
 pub use monitor::Monitor;
-pub use status::ClusterStatus;
 
 /// Service name in the signatures of admin requests.
 pub const SERVICE: &str = "cairn-admin";

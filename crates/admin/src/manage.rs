@@ -8,6 +8,7 @@
 
 pub(crate) mod find;
 pub(crate) mod outlook;
+pub(crate) mod removal;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +18,15 @@ use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCac
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{MAINTENANCE_VERSION, MaintenanceMutation, Refusal, RootMutation};
-use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
-use crate::collect::metadata::{GroupView, MetadataReport};
-use crate::collect::{all_groups, chosen_voters, query_meta_nodes};
-use crate::removal::{NodesToRemove, nodes_to_remove};
+use crate::inspect::metadata::{GroupView, MetadataReport};
+use crate::inspect::{all_groups, chosen_voters, query_meta_nodes};
+use crate::model::ChangeResult;
+use crate::model::error::ChangeError;
+
 use find::{NodeRecord, find, find_group, find_meta};
-pub use outlook::{Move, moves_table};
+use removal::{NodesToRemove, nodes_to_remove};
 
 /// Timeout for a response of the root group.
 const ROOT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -49,53 +51,6 @@ pub struct ClusterManager {
     pub(crate) shards: ShardClient,
 }
 
-/// Result of a change, in the format of `cairn admin … --json`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChangeResult {
-    /// Name of the node that was added or removed, or that leads the group.
-    pub node: String,
-    /// Number of the group whose leadership was transferred; `None` if a node was added or removed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<u16>,
-    /// One line that describes the result for humans.
-    pub done: String,
-}
-
-/// Error of a cluster change. Each message is one line.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ChangeError {
-    /// No node, group, user or key matches the request, or several match.
-    #[error("{0}")]
-    NoSuch(String),
-    /// The change would cause damage or the cluster rejected it. Nothing was changed.
-    #[error("{0}")]
-    Refused(String),
-    /// A group that is needed for the change is unreachable. Nothing was changed.
-    #[error("{0}")]
-    Unavailable(String),
-    /// The change is not complete or its outcome is unknown. It may still be applied.
-    #[error("{0}")]
-    Incomplete(String),
-}
-
-impl From<MutateError> for ChangeError {
-    fn from(error: MutateError) -> Self {
-        match error {
-            MutateError::Refused(refusal) => Self::Refused(refusal.to_string()),
-            MutateError::Unavailable { .. }
-            | MutateError::Damaged { .. }
-            | MutateError::OtherGroup { .. } => Self::Unavailable(error.to_string()),
-            MutateError::Unknown { .. } => Self::Incomplete(error.to_string()),
-        }
-    }
-}
-
-impl From<QueryError> for ChangeError {
-    fn from(error: QueryError) -> Self {
-        Self::Unavailable(error.to_string())
-    }
-}
-
 impl ClusterManager {
     /// Creates a `ClusterManager` that uses these clients.
     pub fn new(meta: MetaClient, topology: TopologyCache, shards: ShardClient) -> Self {
@@ -112,7 +67,7 @@ impl ClusterManager {
     ///
     /// # Errors
     /// All kinds of `ChangeError`.
-    pub async fn add_node(&self, name: &str) -> Result<ChangeResult, ChangeError> {
+    pub(crate) async fn add_node(&self, name: &str) -> Result<ChangeResult, ChangeError> {
         let layout = self.layout().await?;
         // A storage node on the same machine often has the same name, but needs no adding.
         let mut meta_nodes = layout.topology().meta_nodes.iter();
@@ -163,7 +118,7 @@ impl ClusterManager {
     ///
     /// # Errors
     /// All kinds of `ChangeError`.
-    pub async fn remove_node(&self, name: &str) -> Result<ChangeResult, ChangeError> {
+    pub(crate) async fn remove_node(&self, name: &str) -> Result<ChangeResult, ChangeError> {
         let layout = self.layout().await?;
         match nodes_to_remove(&layout, name)? {
             NodesToRemove::Meta(node) => self.remove_meta(&layout, node).await,
@@ -205,7 +160,7 @@ impl ClusterManager {
     ///
     /// # Errors
     /// All kinds of `ChangeError`.
-    pub async fn transfer_leader(
+    pub(crate) async fn transfer_leader(
         &self,
         group: u16,
         to: Option<&str>,
@@ -302,14 +257,7 @@ impl ClusterManager {
                 Err(ChangeError::Refused(reason))
             }
             Err(error @ MutateError::Refused(_)) => Err(ChangeError::Refused(error.to_string())),
-            Err(
-                error @ (MutateError::Unavailable { .. }
-                | MutateError::Damaged { .. }
-                | MutateError::OtherGroup { .. }),
-            ) => Err(ChangeError::Unavailable(error.to_string())),
-            Err(error @ MutateError::Unknown { .. }) => {
-                Err(ChangeError::Incomplete(error.to_string()))
-            }
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -438,7 +386,7 @@ fn check_successor(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::collect::metadata::tests::{GROUP, replica, report};
+    use crate::inspect::metadata::tests::{GROUP, replica, report};
 
     fn three(states: [Option<&str>; 3]) -> MetadataReport {
         let nodes = (1..).zip(states).map(|(id, state)| {

@@ -18,15 +18,14 @@ mod unreadable;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_client::reports::Role;
+use cairn_client::reports::{ProcessList, ProcessReport, Role};
 use cairn_client::{Accounts, Identities, MetaClient, Reports};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_types::encryption::ClusterKey;
 use futures::future::BoxFuture;
 
-use crate::collect::settings::{reports_of, share_one_of};
-use crate::manage::ChangeError;
+use crate::model::error::ChangeError;
 
 pub(crate) use cluster_keys::master_keys_of;
 pub use cluster_keys::{ClusterKeyList, is_opened_by};
@@ -153,4 +152,16 @@ fn master_keys_in_use(
 fn access_keys(identities: &Identities) -> impl Iterator<Item = (&str, KeyId)> {
     let keys = identities.entries().iter().flat_map(|entry| &entry.keys);
     keys.filter_map(|key| Some((key.id.as_str(), sealed_under(key.secret.as_bytes())?)))
+}
+
+/// Returns the reports of the processes with a role.
+pub(crate) fn reports_of(list: &ProcessList, role: Role) -> Vec<ProcessReport> {
+    let processes = list.processes.iter().filter(|one| one.role == role);
+    processes.filter_map(|one| one.report.clone()).collect()
+}
+
+/// Whether all these processes have one of the master keys with the ids `keys`, and it is the same one.
+pub(crate) fn share_one_of(processes: &[ProcessReport], keys: &[u64]) -> bool {
+    let is_common = |id| processes.iter().all(|one| one.master_keys.contains(id));
+    keys.iter().any(is_common)
 }

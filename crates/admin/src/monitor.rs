@@ -1,6 +1,10 @@
 //! Checks the cluster periodically, to record when each problem began and to export problems as metrics. Also
 //! takes the samples of traffic and usage.
 
+pub(crate) mod history;
+pub(crate) mod traffic;
+pub(crate) mod trend;
+
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -11,13 +15,14 @@ use cairn_client::reports::ProcessReport;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SharedClock, millis, random};
 use cairn_types::cluster::DiskHealth;
+use futures::future::BoxFuture;
 
-use crate::Readiness;
-use crate::activity::TrafficRecorder;
-use crate::collect::{Collector, KeyChecks};
-use crate::manage::{ChangeError, ChangeResult};
-use crate::status::{ClusterStatus, Finding, FindingKind, NodeStatus};
-use crate::usage::history;
+use crate::inspect::{Inspector, KeyChecks};
+use crate::model::ChangeResult;
+use crate::model::error::ChangeError;
+use crate::model::status::{ClusterStatus, Finding, FindingKind, NodeStatus, Readiness};
+
+use traffic::TrafficRecorder;
 
 /// Pause between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -34,7 +39,7 @@ const LOGGED_KINDS: [FindingKind; 2] = [FindingKind::MasterKey, FindingKind::Roo
 /// Source of the cluster's status. It records when each finding first appeared; clones share these times.
 #[derive(Clone)]
 pub struct Monitor {
-    collector: Collector,
+    inspector: Inspector,
     clock: SharedClock,
     metrics: Metrics,
     /// Time at which each current finding first appeared, in milliseconds since 1970, keyed by kind and
@@ -56,10 +61,10 @@ struct Check {
 
 impl Monitor {
     /// Creates a monitor. Until `run` is called, it checks the cluster only on request.
-    pub fn new(collector: Collector, clock: SharedClock, metrics: Metrics) -> Self {
+    pub fn new(inspector: Inspector, clock: SharedClock, metrics: Metrics) -> Self {
         Self {
             traffic: Arc::new(TrafficRecorder::new(metrics.clone(), Arc::clone(&clock))),
-            collector,
+            inspector,
             clock,
             metrics,
             since: Arc::default(),
@@ -69,8 +74,10 @@ impl Monitor {
     }
 
     /// Checks the cluster periodically, until the future is dropped.
-    pub async fn run(self) {
-        futures::join!(self.keep_checking(), Box::pin(self.keep_history()));
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            futures::join!(self.keep_checking(), self.keep_history());
+        })
     }
 
     /// Returns the result of the last check without waiting; `None` before the first check has ended.
@@ -97,12 +104,12 @@ impl Monitor {
 
     /// Returns the name and the keys of this process.
     pub(crate) fn keys(&self) -> &KeyChecks {
-        &self.collector.keys
+        &self.inspector.keys
     }
 
     /// Checks the cluster now, and updates the metrics.
     pub(crate) async fn status(&self) -> ClusterStatus {
-        let mut status = Box::pin(self.collector.status()).await;
+        let mut status = Box::pin(self.inspector.status()).await;
         self.add_times(&mut status.findings);
         self.update_metrics(&status);
         *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Check {
@@ -114,22 +121,22 @@ impl Monitor {
 
     /// Returns the surveyor that all counts of this process share.
     pub(crate) fn surveyor(&self) -> &Surveyor {
-        &self.collector.surveyor
+        &self.inspector.surveyor
     }
 
     /// Returns the reports of the running metadata nodes; none if no node responds.
     pub(crate) async fn meta_reports(&self) -> Vec<ProcessReport> {
-        self.collector.meta_reports().await
+        self.inspector.meta_reports().await
     }
 
     /// Checks whether the cluster accepts writes.
     pub(crate) async fn writable(&self) -> Readiness {
-        self.collector.writable().await
+        self.inspector.writable().await
     }
 
     /// Lets the next metadata format become active although the storage node with this name or id is down.
     pub(crate) async fn upgrade_without(&self, name: &str) -> Result<ChangeResult, ChangeError> {
-        self.collector.upgrade_without(name).await
+        self.inspector.upgrade_without(name).await
     }
 
     async fn keep_checking(&self) {
@@ -154,8 +161,8 @@ impl Monitor {
             }
             looked_ms = now;
             let status = self.recent().await;
-            if self.collector.is_root_leader(&status)
-                && let Err(error) = history::record(&self.collector.meta, &status.disks).await
+            if self.inspector.is_root_leader(&status)
+                && let Err(error) = history::record(&self.inspector.meta, &status.disks).await
             {
                 tracing::info!(%error, "postponed a sample of usage");
             }

@@ -12,23 +12,24 @@ use std::sync::Arc;
 
 use cairn_client::Identities;
 use cairn_crypto::{KeyRing, OpenError, Purpose};
-use cairn_identity::{Directory, IdentityError, IdentityService, UserKind};
+use cairn_identity::{Directory, IdentityService, UserKind};
 use cairn_runtime::{Secret, random};
 use cairn_types::account::{
     AccessKeyId, Account, CanonicalId, EmailAddress, IssuedKey, SealedSecret,
 };
 use cairn_types::namespace::AccountMutation;
+use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use forecast::UserForecast;
-pub use listing::{Key, User, users_table};
-pub(crate) use listing::{key_ids, state};
-pub use subject::Subject;
-
 use crate::buckets::QuotaLimits;
-use crate::manage::ChangeError;
 use crate::master_key::{ClusterKeyList, MasterKeys};
+use crate::model::error::{ChangeError, Conflict};
+
+pub(crate) use forecast::UserForecast;
+pub use listing::{Key, User};
+pub use subject::Subject;
 
 /// Description of a user or an account to create or provision. `Debug` omits the secret.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,7 +127,7 @@ impl Users {
     }
 
     /// Returns the service that holds all identities of the process.
-    pub const fn service(&self) -> &IdentityService {
+    pub(crate) const fn service(&self) -> &IdentityService {
         &self.service
     }
 
@@ -139,8 +140,10 @@ impl Users {
     }
 
     /// Waits until all earlier changes hold for the next request on every gateway.
-    pub async fn barrier(&self) {
-        self.service.barrier().await;
+    pub fn barrier(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.service.barrier().await;
+        })
     }
 
     /// Returns the standalone users, sorted by id, and then the IAM users of each account.
@@ -274,8 +277,8 @@ impl Users {
     ///
     /// # Errors
     /// `ChangeError::Unavailable`.
-    pub async fn has_key(&self, access_key: &str) -> Result<bool, ChangeError> {
-        Ok(self.directory().await?.key(access_key).is_some())
+    pub fn has_key<'a>(&'a self, access_key: &'a str) -> BoxFuture<'a, Result<bool, ChangeError>> {
+        Box::pin(async move { Ok(self.directory().await?.key(access_key).is_some()) })
     }
 
     /// Adds an access key to a user. Missing values are generated. Nothing is changed if the key is in use.
@@ -435,17 +438,6 @@ impl Users {
     }
 }
 
-impl From<IdentityError> for ChangeError {
-    fn from(error: IdentityError) -> Self {
-        match error {
-            IdentityError::Key(error) => error.into(),
-            IdentityError::Metadata(error) => error.into(),
-            IdentityError::Contended => Self::Unavailable(error.to_string()),
-            _ => Self::Refused(error.to_string()),
-        }
-    }
-}
-
 impl UserSpec {
     /// Checks an entry of a provisioning file, as far as possible without a cluster.
     ///
@@ -569,6 +561,20 @@ fn key_in_use(key: &AccessKeyId) -> ChangeError {
 
 fn refused(reason: String) -> ChangeError {
     ChangeError::Refused(reason)
+}
+
+pub(crate) fn check_owns_none(
+    subject: Subject,
+    id: &str,
+    buckets: &[BucketEntry],
+) -> Result<(), Conflict> {
+    match buckets.iter().find(|bucket| bucket.owner == id) {
+        Some(BucketEntry { name, .. }) => {
+            let reason = format!("the {subject} owns bucket {name}: delete the bucket first");
+            Err(Conflict::of("absent", reason))
+        }
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]

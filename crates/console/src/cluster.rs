@@ -11,7 +11,7 @@ mod placement;
 mod problems;
 
 use cairn_admin::ClusterStatus;
-use cairn_admin::console::api::STATUS;
+use cairn_admin::listener::api::STATUS;
 
 use crate::{Context, PageError, Response, Route, response, routes, text};
 

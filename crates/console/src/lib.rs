@@ -42,8 +42,9 @@ mod text {
     include!(concat!(env!("OUT_DIR"), "/texts.rs"));
 }
 
+use cairn_admin::listener::BaseUrl;
 use command::Command;
-pub use config::{BaseUrl, Config, UrlError};
+pub use config::Config;
 use context::Context;
 use document::{Document, Members, documents, pointer};
 use error::PageError;

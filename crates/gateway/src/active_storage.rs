@@ -23,6 +23,7 @@ use std::net::SocketAddr;
 
 use cairn_compute::Operation;
 use cairn_s3::encryption::CustomerKey;
+use cairn_s3::endpoint::Endpoint;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use tracing::Instrument;
@@ -39,7 +40,6 @@ use crate::request_id::HttpRequestId;
 use crate::request_log::note;
 use crate::response_body::ResponseBody;
 use document::Document;
-pub use endpoint::Endpoint;
 use endpoint::OwnEndpoints;
 use error::ActiveStorageError;
 use object_url::ObjectUrl;

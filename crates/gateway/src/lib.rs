@@ -77,7 +77,7 @@ use cairn_s3::route::Addressing;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-pub use active_storage::{ActiveStorageConfig, Endpoint};
+pub use active_storage::ActiveStorageConfig;
 pub use api_error::{ApiError, UnavailableReason};
 use authorize::Authorizer;
 pub use authorize::{BucketRights, explain};

@@ -150,6 +150,23 @@ impl HttpClient {
         })
     }
 
+    /// Like [`Self::send`], on a connection of its own: never repeats the request, and has no timeout.
+    ///
+    /// # Errors
+    /// See [`Self::send`].
+    pub fn send_unpooled(
+        &self,
+        mut request: Request<Bytes>,
+        response_limit: usize,
+    ) -> BoxFuture<'_, io::Result<Response<Bytes>>> {
+        request.headers_mut().insert(header::HOST, self.host());
+        Box::pin(async move {
+            let mut connection = self.connect().await?;
+            let response = connection.send(request.map(whole_body)).await?;
+            connection.collect(response, response_limit).await
+        })
+    }
+
     /// Like [`Self::send`], but never repeats the request. It needs the headers `Host` and `Content-Length`.
     pub(crate) async fn send_once(
         &self,

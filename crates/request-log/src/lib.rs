@@ -17,4 +17,4 @@ pub use access::{
 };
 pub use audit::{AuditConfig, AuditLog};
 pub use failures::{FailedRequest, FailureCause, RecentFailures};
-pub use record::{ObjectRecord, RequestRecord};
+pub use record::{LOGGED_PARAMETERS, ObjectRecord, RequestRecord};

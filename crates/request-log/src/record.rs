@@ -9,6 +9,33 @@ use cairn_types::time::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+/// Parameters of IAM, STS and SNS that are logged. Each names a resource or a state, and none can hold a secret.
+pub const LOGGED_PARAMETERS: [&str; 23] = [
+    "AccessKeyId",
+    "AttributeName",
+    "ClientID",
+    "DurationSeconds",
+    "GroupName",
+    "LDAPUsername",
+    "Name",
+    "NewGroupName",
+    "NewPath",
+    "NewUserName",
+    "OpenIDConnectProviderArn",
+    "Path",
+    "PermissionsBoundary",
+    "PolicyArn",
+    "PolicyName",
+    "RoleArn",
+    "RoleName",
+    "RoleSessionName",
+    "SourceIdentity",
+    "Status",
+    "TopicArn",
+    "UserName",
+    "VersionId",
+];
+
 /// Request with its result. `path`, `query`, `referer` and `key` may contain secrets, which the logs remove.
 #[derive(Clone, Default)]
 pub struct RequestRecord {

@@ -19,6 +19,7 @@ pub mod cors;
 pub mod date;
 pub mod dialect;
 pub mod encryption;
+pub mod endpoint;
 pub mod error;
 pub mod form;
 pub mod input;

@@ -6,10 +6,11 @@ mod directory;
 use std::sync::Arc;
 
 use anyhow::Result;
+use cairn_config::{BackupLocation, BackupSection};
 use cairn_meta::{BackupConfig, BackupStore};
 
-use crate::config::{BackupLocation, BackupSection};
 use crate::remotes;
+
 use bucket::BucketStore;
 use directory::DirectoryStore;
 

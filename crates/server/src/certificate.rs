@@ -5,6 +5,7 @@ mod watch;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use cairn_config::S3Section;
 use cairn_gateway::Tls;
 use cairn_rpc::tls::Validity;
 use cairn_runtime::metrics::gauge_value;
@@ -12,7 +13,6 @@ use cairn_runtime::{Metrics, Tasks};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 
-use crate::config::S3Section;
 pub(crate) use watch::PemFiles;
 
 /// Loads the certificate for HTTPS listeners; `None` if none is configured. A task in `tasks` reloads the

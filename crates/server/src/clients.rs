@@ -7,24 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::buckets::{BucketAdmin, BucketOptions};
-use cairn_admin::manage::ClusterManager;
 use cairn_admin::master_key::ClusterKeyList;
-use cairn_admin::users::Users;
-use cairn_admin::{Admin, Monitor};
 use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_config::{BUDGET_BYTES_MIN, Config, RootCredentials};
 use cairn_engine::{Dependencies, Engine};
-use cairn_identity::IdentityService;
-use cairn_keys::Keys;
 use cairn_policy::SecretKey;
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, process};
 use cairn_types::cluster::Profile;
 use cairn_workers::{Coordinator, IsResponsible, Planner, UploadExpiry, Workers, WorkersConfig};
 use tokio::net::TcpListener;
-
-use crate::config::{BUDGET_BYTES_MIN, Config, RootCredentials};
-use crate::explain::explainer;
-use crate::master_key::Secrets;
 
 /// Timeout for background tasks to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -157,46 +148,6 @@ impl Clients {
             cell_len,
         };
         tasks.spawn_essential("planner", planner.run());
-    }
-
-    /// Creates the admin API.
-    pub(crate) fn admin(
-        &self,
-        config: &Config,
-        secrets: &Secrets,
-        (identities, keys): (IdentityService, Keys),
-        monitor: Monitor,
-    ) -> Admin {
-        let bucket_options = BucketOptions {
-            root_id: identities.config().root.identity.id.clone(),
-            dialect: config.s3.dialect.into(),
-            blocks_public_access: config.s3.block_public_access,
-            is_reserved_name: if config.is_drop_in {
-                cairn_gateway::is_reserved_bucket_name
-            } else {
-                |_| false
-            },
-        };
-        let users = Users::new(
-            identities.clone(),
-            self.master_keys(config, secrets),
-            self.cluster_keys.clone(),
-        );
-        Admin {
-            authenticate: self.root_check(config, identities.clone()),
-            explainer: explainer(self.meta.clone(), identities, config.s3.clone()),
-            monitor,
-            manager: ClusterManager::new(
-                self.meta.clone(),
-                self.topology.clone(),
-                self.shards.clone(),
-            ),
-            users,
-            buckets: BucketAdmin::new(Buckets::new(self.meta.clone()), bucket_options),
-            keys,
-            master_keys: self.master_keys(config, secrets),
-            outbound: Arc::default(),
-        }
     }
 }
 

@@ -9,10 +9,11 @@ use cairn_admin::Admin;
 use cairn_census::planning::ensure_pool;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{MetaClient, Peers, TopologyCache};
+use cairn_config::Config;
 use cairn_engine::Engine;
 use cairn_federation::Federation;
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
-use cairn_rpc::in_process::{Listener, Services, in_process};
+use cairn_rpc::in_process::{Listener, in_process};
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::Tasks;
 use cairn_storage::{Compute, Repair, Storage, StorageConfig};
@@ -22,13 +23,13 @@ use cairn_types::namespace::RootMutation;
 use tonic::service::interceptor::InterceptedService;
 
 use crate::clients::{self, Clients, ProcessContext};
-use crate::config::Config;
 use crate::directories::Directories;
 use crate::master_key::Secrets;
 use crate::monitoring::DEV;
 use crate::remotes::Remotes;
 use crate::replicas::Replicas;
 use crate::roles::wait_for_class_support;
+use crate::services::Services;
 
 /// Id of the process's storage node, the only one of the cluster.
 const NODE: NodeId = NodeId::new(1);
@@ -105,7 +106,7 @@ impl Roles {
         })
     }
 
-    /// Checks and stores the master key, and creates the admin API.
+    /// Checks and stores the master key, and creates the shared services and the admin API.
     pub(crate) async fn open_admin(
         &self,
         config: &Config,
@@ -113,17 +114,15 @@ impl Roles {
         remotes: &Remotes,
         federation: &Federation,
         context: &ProcessContext,
-    ) -> Result<Admin> {
+    ) -> Result<(Services, Admin)> {
         let clients = &self.clients;
-        let keys = clients.keys(config, secrets, remotes, &context.metrics);
-        let identities = clients.identities(
-            config,
-            secrets,
-            self.cluster,
-            keys.clone(),
-            Some(federation),
-        );
-        let directory = identities.latest().await.context("read the access keys")?;
+        let realm = (self.cluster, Some(federation));
+        let services = Services::new(clients, config, secrets, remotes, &context.metrics, realm);
+        let directory = services
+            .identities
+            .latest()
+            .await
+            .context("read the access keys")?;
         // An application's environment may hold a user's keys under the name of an alias.
         let root = &secrets.root.primary;
         if let Some(alias) = root.alias()
@@ -144,27 +143,29 @@ impl Roles {
         secrets.store_master_key()?;
         let monitor = DEV.monitor(clients, config, secrets, context);
         if replaces_lost {
-            clients.renew_lost_keys(&keys, secrets).await;
+            clients.renew_lost_keys(&services.keys, secrets).await;
         }
-        Ok(clients.admin(config, secrets, (identities, keys), monitor))
+        let admin = services.admin(config, monitor);
+        Ok((services, admin))
     }
 
     /// Loads the access keys, and starts the tasks that keep them and the master keys up to date and that
     /// monitor the cluster.
     pub(crate) async fn start_watching(
         &self,
+        services: &Services,
         admin: &Admin,
         secrets: &Secrets,
         context: &ProcessContext,
     ) -> Result<()> {
         let (clients, tasks) = (&self.clients, &self.client_tasks);
-        let identities = admin.users.service();
+        let identities = &services.identities;
         identities.latest().await.context("read the access keys")?;
         identities.watch(tasks);
         if let Some(loaded) = &secrets.master_key {
             loaded.watch(clients.meta.clone(), tasks);
         }
-        if let Some(keys) = admin.master_keys.clone() {
+        if let Some(keys) = services.master_keys.clone() {
             tasks.spawn_essential("reseal secrets", keys.keep_resealing());
         }
         DEV.start_monitor(admin.monitor.clone(), clients, &context.metrics, tasks);
@@ -216,7 +217,7 @@ fn serve_storage(
     let compute = storage.compute_service(compute);
     // The workers share the gateway's connections, and so its role.
     let repair = InterceptedService::new(storage.repair_service(repair), check(STORAGE_CALLERS));
-    let services = Services::new(&context.metrics)
+    let services = cairn_rpc::in_process::Services::new(&context.metrics)
         .add_service(repair)
         .add_service(InterceptedService::new(
             storage.service(),

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_client::Buckets;
+use cairn_config::Config;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
 use cairn_lifecycle::Day;
 use cairn_runtime::{CpuPool, Metrics, Tasks};
 use cairn_workers::{Converter, IsResponsible, Lifecycle, Transfers};
 
 use crate::clients::{Clients, ProcessContext};
-use crate::config::Config;
 use crate::remotes::Remotes;
 
 /// Memory for the few blobs that a metadata node re-encodes or transfers at a time.

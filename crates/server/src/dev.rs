@@ -1,10 +1,8 @@
 //! `cairn dev`: a complete cluster in one process.
 
 mod banner;
-mod configure;
 mod ellipsis;
 mod init_directory;
-mod local_server;
 mod ports;
 mod reaper;
 mod serve;
@@ -14,17 +12,17 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use cairn_cli::arguments::DevArguments;
+use cairn_cli::configure;
+use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_storage::memory::{Memory, MemoryDirectory};
 use rustix::fs::Access;
 
-use crate::arguments::DevArguments;
 use crate::clients;
-use crate::config::{Aliases, Config, Environment, RootKeys};
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
-use setup::Setup;
 
-pub(crate) use local_server::LocalServer;
+use setup::Setup;
 
 /// Timeout for ending the remaining tasks, whose results are no longer needed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);

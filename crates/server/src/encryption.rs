@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use cairn_admin::master_key::{MasterKeys, is_opened_by};
 use cairn_client::{Buckets, Reports};
+use cairn_config::Config;
 use cairn_keys::{IDENTITY_KEY, Keys, KeysConfig};
 use cairn_runtime::Metrics;
 use cairn_types::namespace::IDENTITY_VERSION;
 
 use crate::clients::Clients;
-use crate::config::Config;
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
 

@@ -7,9 +7,10 @@ mod sign_on;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use cairn_admin::ChangeError;
 use cairn_admin::explain::{Explainer, Explanation, Question, Statement};
-use cairn_admin::manage::ChangeError;
 use cairn_client::{Buckets, MetaClient};
+use cairn_config::S3Section;
 use cairn_identity::{Directory, IdentityService, ManagedPolicy, Topic};
 use cairn_identity_api::{ApiAction, sts};
 use cairn_policy::authorization::{Decision, TrustCaller};
@@ -18,7 +19,6 @@ use cairn_policy::{Action, Arn, Identity, Resource};
 use cairn_s3::code::Code;
 use cairn_types::name::{BucketName, ObjectKey};
 
-use crate::config::S3Section;
 use caller::Caller;
 
 /// Actions of signed requests that the trust policy of a role decides.

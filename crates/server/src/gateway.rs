@@ -5,31 +5,39 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin::listener::AdminListener;
 use cairn_admin::{Admin, Outbound};
+use cairn_config::{Config, S3Section, Switch};
 use cairn_console::Pages;
 use cairn_engine::Engine;
 use cairn_events::Notifier;
 use cairn_federation::Federation;
 use cairn_feed::{Handler, Runner};
-use cairn_gateway::{DevOptions, Gateway, GatewayConfig, Services};
+use cairn_gateway::{
+    ActiveStorageConfig, ConsoleOrigins, DevOptions, Gateway, GatewayConfig, Signatures,
+    TrustedProxies,
+};
 use cairn_replication::{Dependencies, Replication};
 use cairn_request_log::AuditLog;
 use cairn_runtime::Tasks;
+use cairn_s3::dialect::Dialect;
 use cairn_types::namespace::feed::ConsumerKind;
 
-use crate::clients::{Clients, ProcessContext};
-use crate::config::Config;
+use crate::clients::ProcessContext;
 use crate::remotes::Remotes;
 use crate::root_iam::RootIam;
+use crate::services::Services;
 use crate::web_pages::WebPages;
 
 /// Parts of a process on which its gateway builds.
 pub(crate) struct GatewayParts<'a> {
     pub(crate) config: &'a Config,
     pub(crate) context: &'a ProcessContext,
-    pub(crate) clients: &'a Clients,
+    pub(crate) services: &'a Services,
     pub(crate) engine: &'a Engine,
+    /// Admin API, which the gateway completes and then opens on `listener`.
     pub(crate) admin: &'a Admin,
+    pub(crate) listener: &'a AdminListener,
     pub(crate) remotes: &'a Remotes,
     pub(crate) audit: &'a AuditLog,
     /// `None` if the pages are off.
@@ -50,41 +58,30 @@ impl GatewayParts<'_> {
         tasks: &Tasks,
     ) -> Arc<Gateway> {
         let (config, metrics) = (self.config, &self.context.metrics);
-        let identities = self.admin.users.service();
+        let identities = &self.services.identities;
         let notifier_config = config.notifier(self.remotes.targets.clone());
-        let meta = self.clients.meta.clone();
+        let meta = self.services.clients.meta.clone();
         let notifier = Notifier::new(notifier_config, meta, identities.clone(), metrics.clone());
         let with_api = || {
-            self.clients
+            self.services
+                .clients
                 .gateway_identities(config, identities.clone(), federation.clone())
         };
-        let services = Services {
+        let services = cairn_gateway::Services {
             identities: with_api(),
-            keys: self.admin.keys.clone(),
+            keys: self.services.keys.clone(),
             remotes: self.remotes.replication.clone(),
             notifier: notifier.clone(),
         };
         let s3_port = s3_addresses.last().unwrap_or(&config.s3.address).port();
-        let gateway_config = GatewayConfig {
-            region: config.s3.region.clone(),
-            dialect: config.s3.dialect.into(),
-            domains: config.s3.domains.clone(),
-            block_public_access: config.s3.block_public_access,
-            signatures: config.s3.signatures(),
-            idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),
-            drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
-            active_storage: config.active_storage.for_gateway(s3_addresses),
-            lifecycle_day: config.lifecycle.day(),
-            console: config.console.origins(),
-            dev,
-        };
+        let gateway_config = gateway_config(config, s3_addresses, dev);
         let (engine, clock) = (self.engine.clone(), Arc::clone(&self.context.clock));
         let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone());
         let gateway =
             Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
         gateway.watch_limits(tasks);
         let replication = self.start_consumers(&gateway, notifier, tasks);
-        self.admin.outbound.get_or_init(|| Outbound {
+        let outbound = Outbound {
             targets: self.remotes.targets.clone(),
             replication,
             failures: gateway.recent_failures(),
@@ -92,9 +89,14 @@ impl GatewayParts<'_> {
                 identities: with_api(),
                 clock: Arc::clone(&self.context.clock),
             }),
-        });
+        };
+        let admin = Admin {
+            outbound: Some(Arc::new(outbound)),
+            ..self.admin.clone()
+        };
+        self.listener.open(admin.clone());
         if let Some(pages) = self.pages {
-            pages.open(self.create_pages(&gateway, s3_port, federation));
+            pages.open(self.create_pages(&gateway, admin, s3_port, federation));
         }
         gateway
     }
@@ -102,6 +104,7 @@ impl GatewayParts<'_> {
     fn create_pages(
         &self,
         gateway: &Arc<Gateway>,
+        admin: Admin,
         s3_port: u16,
         federation: Federation,
     ) -> Arc<Pages> {
@@ -113,6 +116,7 @@ impl GatewayParts<'_> {
             s3_has_tls: !s3.tls_certificate_file.as_os_str().is_empty(),
             region: s3.region.clone(),
             cluster_id: self
+                .services
                 .clients
                 .topology
                 .current()
@@ -122,12 +126,12 @@ impl GatewayParts<'_> {
         };
         let services = cairn_console::Services {
             gateway: Arc::clone(gateway),
-            admin: self.admin.clone(),
+            admin,
             audit: self.audit.clone(),
-            identities: self.admin.users.service().clone(),
+            identities: self.services.identities.clone(),
             federation,
             buckets: self.engine.buckets().clone(),
-            meta: self.clients.meta.clone(),
+            meta: self.services.clients.meta.clone(),
             clock: Arc::clone(&self.context.clock),
         };
         Pages::new(config, services)
@@ -139,10 +143,10 @@ impl GatewayParts<'_> {
         notifier: Notifier,
         tasks: &Tasks,
     ) -> Replication {
-        let root = &self.admin.users.service().config().root;
+        let root = &self.services.identities.config().root;
         let replication = Replication::new(Dependencies {
             engine: self.engine.clone(),
-            keys: self.admin.keys.clone(),
+            keys: self.services.keys.clone(),
             remotes: self.remotes.replication.clone(),
             local: Arc::<Gateway>::clone(gateway),
             root_owner: root.identity.id.to_string(),
@@ -157,10 +161,47 @@ impl GatewayParts<'_> {
             (ConsumerKind::AccessLog, logs),
         ];
         let runner = Runner {
-            meta: self.clients.meta.clone(),
+            meta: self.services.clients.meta.clone(),
             handlers: BTreeMap::from(handlers),
         };
         cairn_feed::start(runner, tasks);
         replication
     }
+}
+
+fn gateway_config(
+    config: &Config,
+    s3_addresses: Vec<SocketAddr>,
+    dev: Option<DevOptions>,
+) -> GatewayConfig {
+    GatewayConfig {
+        region: config.s3.region.clone(),
+        dialect: config.s3.dialect.into(),
+        domains: config.s3.domains.clone(),
+        block_public_access: config.s3.block_public_access,
+        signatures: Signatures {
+            accepts_version_two: config.s3.signature_v2 != Switch::Off,
+            expires_code: Dialect::from(config.s3.dialect).presigned_expiry_out_of_range(),
+        },
+        idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),
+        drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
+        active_storage: ActiveStorageConfig {
+            allows_basic_without_tls: config.active_storage.allow_basic_without_tls,
+            s3_addresses,
+            endpoints: config.active_storage.endpoints(),
+        },
+        lifecycle_day: config.lifecycle.day(),
+        console: config.console.pages.then(|| ConsoleOrigins {
+            public: config
+                .console
+                .public_url()
+                .map(|url| url.origin().to_owned()),
+        }),
+        dev,
+    }
+}
+
+/// Returns the proxies whose statements about their clients are accepted.
+pub(crate) fn trusted_proxies(s3: &S3Section) -> TrustedProxies {
+    TrustedProxies::new(s3.proxy_networks(), s3.proxy_protocol)
 }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use cairn_admin::console::Authenticate;
+use cairn_admin::Authenticate;
+use cairn_config::Config;
 use cairn_federation::Federation;
 use cairn_gateway::Identities;
 use cairn_identity::{IdentityConfig, IdentityService};
@@ -10,13 +11,13 @@ use cairn_identity_api::IdentityApi;
 use cairn_identity_api::sts::Sts;
 use cairn_keys::Keys;
 use cairn_policy::{CanonicalId, Credential, Identity};
+use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Authenticator, Caller};
 use cairn_s3::dialect::Dialect;
 use cairn_s3::query::Query;
 use cairn_types::id::ClusterId;
 
 use crate::clients::{Clients, key_pair};
-use crate::config::Config;
 use crate::master_key::Secrets;
 
 impl Clients {
@@ -56,29 +57,6 @@ impl Clients {
         let api = IdentityApi::new(service.clone(), sts, config.s3.dialect.into());
         Identities { service, api }
     }
-
-    /// Creates the check that an admin request is signed with a configured root key. No stored key and no session
-    /// passes it, whatever their policies.
-    pub(crate) fn root_check(&self, config: &Config, identities: IdentityService) -> Authenticate {
-        let clock = Arc::clone(self.meta.clock());
-        let authenticator =
-            Authenticator::new(config.s3.region.clone(), true).of_service(cairn_admin::SERVICE);
-        Arc::new(move |parts| {
-            let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
-            let verified = authenticator
-                .verify(parts, &query, clock.now(), |key: &str| {
-                    root_credential(&identities, key)
-                })
-                .map_err(|error| error.to_string())?;
-            // Presigned URLs are refused: a leaked URL must not grant admin access.
-            match verified.caller() {
-                Caller::Signed(_, identity) if identity.is_root => Ok(()),
-                Caller::Signed(..) | Caller::Presigned(..) | Caller::Anonymous => Err(
-                    "AccessDenied: sign with the root key, in the Authorization header".to_owned(),
-                ),
-            }
-        })
-    }
 }
 
 /// Returns the canonical id of a cluster's root user.
@@ -87,7 +65,11 @@ pub(crate) fn root_id(cluster: ClusterId) -> CanonicalId {
     CanonicalId::parse(&id).expect("a cluster id has 32 hexadecimal digits")
 }
 
-fn root_credential(identities: &IdentityService, access_key: &str) -> Option<Credential> {
+/// Finds a configured root key. No stored key and no session counts, whatever their policies.
+pub(crate) fn root_credential(
+    identities: &IdentityService,
+    access_key: &str,
+) -> Option<Credential> {
     let config = identities.config();
     if access_key == config.root_key {
         return Some(config.root.clone());
@@ -101,5 +83,26 @@ fn root_credential(identities: &IdentityService, access_key: &str) -> Option<Cre
     is_free.then(|| Credential {
         secret: secret.clone(),
         identity: Arc::clone(&config.root.identity),
+    })
+}
+
+/// Creates the check that an admin request is signed with a key that `root_credential` finds.
+pub(crate) fn root_check(
+    region: &str,
+    clock: SharedClock,
+    root_credential: impl Fn(&str) -> Option<Credential> + Send + Sync + 'static,
+) -> Authenticate {
+    let authenticator =
+        Authenticator::new(region.to_owned(), true).of_service(cairn_admin::SERVICE);
+    Arc::new(move |parts| {
+        let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
+        let verified = authenticator.verify(parts, &query, clock.now(), &root_credential);
+        // Presigned URLs are refused: a leaked URL must not grant admin access.
+        match verified.map_err(|error| error.to_string())?.caller() {
+            Caller::Signed(_, identity) if identity.is_root => Ok(()),
+            Caller::Signed(..) | Caller::Presigned(..) | Caller::Anonymous => {
+                Err("AccessDenied: sign with the root key, in the Authorization header".to_owned())
+            }
+        }
     })
 }

@@ -1,48 +1,52 @@
 //! `cairn`: an S3-compatible distributed object store.
 
-mod arguments;
-mod atomic_file;
 mod backup;
-mod ca;
 mod certificate;
 mod clients;
 mod composition;
-mod config;
 mod converter;
 mod dev;
 mod directories;
-mod document;
 mod encryption;
 mod explain;
 mod gateway;
 mod identity;
-mod manual;
 mod master_key;
 mod monitoring;
 mod open_files;
-mod operator;
 mod provisioning;
 mod remotes;
 mod replicas;
+mod restore;
 mod roles;
 mod root_iam;
 mod salvage;
+mod services;
 mod signals;
 mod testing;
-mod toml_file;
 mod web_pages;
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Result;
-
-use arguments::{Arguments, Command};
-use roles::Role;
+use cairn_cli::arguments::{Arguments, Command};
+use cairn_cli::manual;
+use cairn_cli::operator::{self, ServerCommands};
+use cairn_config::Role;
 
 /// Also replaces `malloc` for RocksDB.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const SERVER_COMMANDS: ServerCommands = ServerCommands {
+    restore_metadata: restore::run,
+    read_faults: |file| {
+        let rules = testing::read_faults(file)?;
+        Ok(testing::rules_to_json(rules.iter().map(|rule| (rule, 0))))
+    },
+    faults_text: testing::faults_text,
+};
 
 fn main() -> ExitCode {
     let arguments = Arguments::of_process();
@@ -53,7 +57,7 @@ fn main() -> ExitCode {
         Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
         Command::Salvage(salvage) => exit(salvage::run(salvage)),
         Command::Healthcheck(console) => operator::healthcheck(console),
-        Command::Admin(admin) => operator::admin(admin),
+        Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
         Command::Completions { shell } => manual::print_completions(*shell),
         Command::Manpage { directory } => manual::write_pages(directory),
         Command::ParquetHead => Ok(cairn_console::decode_parquet()),
@@ -78,4 +82,16 @@ fn print_error(error: &anyhow::Error) -> u8 {
     // If stderr is a closed pipe, the exit code is the only report.
     let _ = writeln!(std::io::stderr(), "cairn: {error:#}");
     1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn command_that_the_console_starts_exists() {
+        let words = vec!["cairn".into(), cairn_console::PARQUET_COMMAND.into()];
+        let command = Arguments::of_words(words, false).unwrap().command;
+        assert!(matches!(command, Command::ParquetHead));
+    }
 }

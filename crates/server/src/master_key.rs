@@ -11,12 +11,11 @@ use std::path::{Path, PathBuf};
 
 use cairn_admin::master_key::UnreadableKeys;
 use cairn_client::Identities;
+use cairn_config::{Config, Environment, RootKeys, atomic_file};
 use cairn_crypto::{KeyRing, KeyRingError, MasterKey, parse_keys};
 use cairn_runtime::text;
 use cairn_types::encryption::ClusterKey;
 
-use crate::atomic_file;
-use crate::config::{Config, Environment, RootKeys};
 use crate::directories::Directories;
 
 /// File name of the key in a directory of `cairn dev`.
@@ -246,7 +245,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::config::Aliases;
+    use cairn_config::Aliases;
 
     fn secrets(
         config: &Config,

@@ -3,20 +3,19 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::collect::{Collector, KeyChecks};
-use cairn_admin::command::Keys;
-use cairn_admin::{Monitor, bucket_metrics, feeds};
+use cairn_admin::inspect::{Inspector, KeyChecks};
+use cairn_admin::peer::Signer;
+use cairn_admin::{Monitor, gauges};
 use cairn_client::reports::ProcessReport;
 use cairn_client::{Buckets, IdentityCache};
+use cairn_config::{Config, Role};
 use cairn_policy::SecretKey;
 use cairn_request_log::{AuditConfig, AuditLog};
 use cairn_runtime::{Metrics, Tasks};
 
 use crate::clients::{Clients, ProcessContext};
-use crate::config::Config;
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
-use crate::roles::Role;
 
 /// Name and role of a process in metrics and in the status.
 #[derive(Debug, Clone, Copy)]
@@ -104,13 +103,13 @@ impl<'a> MonitoredProcess<'a> {
             master_key: secrets.ring().cloned(),
             identities: IdentityCache::new(clients.meta.clone()),
             cluster_keys: clients.cluster_keys.clone(),
-            root: Keys {
+            root: Signer {
                 access_key: secrets.root.primary.access_key.clone(),
                 secret_key: SecretKey::new(secrets.root.primary.secret_key.expose()),
+                region: config.s3.region.clone(),
             },
-            region: config.s3.region.clone(),
         };
-        let collector = Collector::new(
+        let inspector = Inspector::new(
             clients.meta.clone(),
             clients.topology.clone(),
             clients.shards.clone(),
@@ -118,7 +117,7 @@ impl<'a> MonitoredProcess<'a> {
             self.report(config),
         );
         Monitor::new(
-            collector,
+            inspector,
             Arc::clone(&context.clock),
             context.metrics.clone(),
         )
@@ -135,9 +134,7 @@ impl<'a> MonitoredProcess<'a> {
         tasks.spawn_essential("monitor", monitor.run());
         if self.serves_s3 {
             let buckets = Buckets::new(clients.meta.clone());
-            let exporting = bucket_metrics::run(buckets.clone(), metrics.clone());
-            tasks.spawn_essential("bucket metrics", exporting);
-            feeds::metrics::start(buckets, metrics.clone(), tasks);
+            gauges::start(buckets, metrics.clone(), tasks);
         }
     }
 }

@@ -15,7 +15,7 @@ const PER_DISK: u64 = 192;
 const PER_REPLICA: u64 = 288;
 
 /// Other open files of the process: standard streams, pollers, listeners, and connections to the console.
-const PER_PROCESS: u64 = 64 + cairn_admin::MAX_CONNECTIONS as u64;
+const PER_PROCESS: u64 = 64 + cairn_admin::listener::MAX_CONNECTIONS as u64;
 
 /// Minimum number of connections for a usable server.
 const CONNECTIONS_MIN: u64 = 64;

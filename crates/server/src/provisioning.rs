@@ -1,23 +1,8 @@
-//! Provisioning: accounts, users and buckets that must exist, read from TOML or YAML files.
-//!
-//! ```toml
-//! [[user]]
-//! id = "alice"
-//! access_key = "0555b35654ad1656d804"
-//! secret_key = "…"
-//!
-//! [[bucket]]
-//! name = "photos"
-//! owner = "alice"
-//! quota = "1GiB"
-//! ```
+//! Applies provisioning files to the cluster.
 //!
 //! `cairn dev`, gateways and `cairn admin provision` create what is missing and update what differs.
 //! Everything that the files do not mention stays as it is, so applying the same files again changes nothing.
 
-mod bucket;
-mod plan;
-mod user;
 mod watch;
 
 use std::path::PathBuf;
@@ -25,15 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::Admin;
-use cairn_admin::buckets::CannedPolicy;
-use cairn_admin::manage::ChangeError;
+use cairn_admin::{Admin, ChangeError};
+use cairn_config::provisioning::{DefaultBucket, Plan};
 use cairn_s3::dialect::Dialect;
-use cairn_types::name::BucketName;
 use tokio::sync::{Mutex, MutexGuard};
 
-pub(crate) use bucket::{quota_limit, rate_limit};
-pub(crate) use plan::Plan;
 pub(crate) use watch::WatchedFile;
 
 /// Interval between attempts while the metadata nodes are unavailable.
@@ -42,14 +23,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of attempts for each step of a reload or a reset. They must give up at some point, because
 /// each of them blocks the next one.
 const ATTEMPTS_WHILE_RUNNING: u32 = 5;
-
-/// Bucket that a variable or a setting names. It is created if it is missing, and otherwise left as it is.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct DefaultBucket {
-    pub(crate) name: BucketName,
-    /// Policy that the bucket gets when it is created.
-    pub(crate) policy: CannedPolicy,
-}
 
 /// Applies the provisioning files and the default buckets of `cairn dev`. Clones share their state.
 #[derive(Clone)]
@@ -209,6 +182,3 @@ where
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
-
-#[cfg(test)]
-mod tests;

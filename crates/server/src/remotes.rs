@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
+use cairn_config::{Config, RemoteBucket, Role};
 use cairn_keys::VaultConfig;
 use cairn_policy::SecretKey;
 use cairn_remote::{Bucket, BucketConfig, HttpClient};
@@ -14,9 +15,6 @@ use cairn_replication::Remote;
 use cairn_runtime::{SystemClock, text};
 use cairn_targets::Targets;
 use http::Uri;
-
-use crate::config::{Config, RemoteBucket};
-use crate::roles::Role;
 
 /// Maximum length of a file with a secret key in bytes.
 const SECRET_FILE_LEN_MAX: u64 = 4096;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use cairn_config::{Config, values};
 use cairn_meta::{ClusterIdentity, Frontiers, GroupStatus, Meta};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::in_process::InProcess;
@@ -26,8 +27,8 @@ use futures::StreamExt;
 use futures::future::join_all;
 
 use crate::clients::ProcessContext;
-use crate::config::{Config, values};
 use crate::directories::{Directories, Inventory};
+
 use opener::{Connectors, Opener};
 use unusable::Unusable;
 

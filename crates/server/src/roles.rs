@@ -21,13 +21,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_admin::console::Probe;
-use cairn_admin::{Admin, Console, Readiness};
+use cairn_admin::Admin;
+use cairn_admin::listener::{AdminListener, Probe};
+use cairn_admin::status::Readiness;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{MetaClient, Peers};
+use cairn_config::{Config, Environment, Role, RootKeys};
 use cairn_federation::Federation;
-use cairn_identity::IdentityService;
-use cairn_keys::Keys;
 use cairn_request_log::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
@@ -35,12 +35,13 @@ use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::id::{ClusterId, NodeId};
 
 use crate::clients::{self, Clients, ProcessContext};
-use crate::config::{Config, Environment, RootKeys};
 use crate::master_key::Secrets;
 use crate::monitoring::MonitoredProcess;
 use crate::remotes::Remotes;
+use crate::services::Services;
 use crate::signals::Signals;
 use crate::web_pages::WebPages;
+
 use discovery::DiscoveredCluster;
 pub(crate) use registration::wait_for_class_support;
 pub(crate) use restore::check_nobody_runs;
@@ -50,21 +51,13 @@ use transport::Transport;
 /// Timeout for ending the remaining tasks, whose results are no longer needed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Role of a process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
-    Gateway,
-    Meta,
-    Storage,
-}
-
 /// Resources that every role has when it starts.
 struct Process {
     config: Config,
     secrets: Secrets,
     remotes: Remotes,
     context: ProcessContext,
-    console: Arc<Console>,
+    console: Arc<AdminListener>,
     audit: AuditLog,
     readiness: SharedProbe,
     transport: Transport,
@@ -106,9 +99,9 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
     let console_listener = clients::bind(config.console.address, "console.address").await?;
     let readiness = SharedProbe::starting();
     let stop = Stop::new(Arc::clone(&context.clock));
-    let console = Console::new(context.metrics.clone(), readiness.probe(stop.clone()));
+    let console = AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone()));
     let clock = Arc::clone(&context.clock);
-    let authenticate = stopping::root_check(&secrets.root.primary, &config.s3.region, clock);
+    let authenticate = stopping::stop_check(&secrets.root.primary, &config.s3.region, clock);
     console.open_stop(authenticate, Arc::new(stop.clone()));
     let (audit, audit_tasks) =
         MonitoredProcess::new(role, &config).start_audit(&config, &remotes, &context)?;
@@ -195,36 +188,31 @@ impl Process {
         Clients::new(meta, topology, peers, &self.context, tasks)
     }
 
-    /// Creates the identity service and the providers of keys, without any request.
-    fn identities(
+    /// Creates the shared services, without any request.
+    fn services(
         &self,
         cluster: ClusterId,
         clients: &Clients,
         federation: Option<&Federation>,
-    ) -> (IdentityService, Keys) {
-        let (config, secrets) = (&self.config, &self.secrets);
-        let keys = clients.keys(config, secrets, &self.remotes, &self.context.metrics);
-        (
-            clients.identities(config, secrets, cluster, keys.clone(), federation),
-            keys,
+    ) -> Services {
+        let (remotes, metrics) = (&self.remotes, &self.context.metrics);
+        Services::new(
+            clients,
+            &self.config,
+            &self.secrets,
+            remotes,
+            metrics,
+            (cluster, federation),
         )
     }
 
-    /// Starts the monitor, and the admin API on the console.
-    fn open_admin(
-        &self,
-        role: Role,
-        services: (IdentityService, Keys),
-        clients: &Clients,
-        tasks: &Tasks,
-    ) -> Admin {
-        let (config, secrets) = (&self.config, &self.secrets);
+    /// Starts the monitor, and creates the admin API.
+    fn start_admin(&self, role: Role, services: &Services, tasks: &Tasks) -> Admin {
+        let (config, clients) = (&self.config, &services.clients);
         let process = MonitoredProcess::new(role, config);
-        let monitor = process.monitor(clients, config, secrets, &self.context);
+        let monitor = process.monitor(clients, config, &self.secrets, &self.context);
         process.start_monitor(monitor.clone(), clients, &self.context.metrics, tasks);
-        let admin = clients.admin(config, secrets, services, monitor);
-        self.console.open(admin.clone());
-        admin
+        services.admin(config, monitor)
     }
 
     /// Returns the address of the console for the registration of this node.

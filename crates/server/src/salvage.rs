@@ -1,26 +1,11 @@
 //! `cairn salvage`: rebuilds damaged metadata that no other copy can replace.
 
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, bail};
+use cairn_cli::arguments::SalvageArguments;
 use cairn_meta::{Salvage, SalvageReport};
-use clap::Args;
-
-/// Arguments of `cairn salvage`.
-#[derive(Debug, Args)]
-pub(crate) struct SalvageArguments {
-    /// Metadata directory of a stopped server: `meta` in a directory of `cairn dev`, or `meta.directory`.
-    #[arg(value_name = "DIR")]
-    directory: PathBuf,
-    /// Continue even if the newest changes cannot be recovered. Objects written by those changes are lost.
-    #[arg(long)]
-    accept_loss: bool,
-    /// Turn one of several metadata copies into the only copy. It may lack the newest changes, and the other
-    /// copies must never be started again.
-    #[arg(long)]
-    only_copy: bool,
-}
 
 /// Rebuilds the metadata and installs the result. Requires `--accept-loss` if changes would be lost, and
 /// `--only-copy` if the node was one of several voters.

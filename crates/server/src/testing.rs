@@ -9,9 +9,9 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use cairn_admin::Admin;
-use cairn_admin::console::{FAULTS_PATH, RESET_PATH, signed_query, status_of};
-use cairn_admin::manage::ChangeError;
+use cairn_admin::listener::{FAULTS_PATH, RESET_PATH, status_of};
+use cairn_admin::peer::signed_query;
+use cairn_admin::{Admin, ChangeError};
 use cairn_gateway::ControlHandler;
 use cairn_gateway::faults::{Faults, Rule};
 use cairn_policy::SecretKey;
@@ -22,9 +22,9 @@ use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
 use tokio::sync::oneshot;
 
-pub(crate) use faults::{faults_text, read_faults, rules_to_json};
-
 use crate::provisioning::Provisioner;
+
+pub(crate) use faults::{faults_text, read_faults, rules_to_json};
 
 const DISABLED: &str = "the test controls are disabled, because they can delete all data: to enable them, set \
                         dev.test_controls to on (CAIRN_DEV_TEST_CONTROLS=on)";

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use cairn_admin::Console;
-use cairn_admin::console::{self, Peer, Transport};
+use cairn_admin::listener::{self, AdminListener, Peer, Transport};
+use cairn_config::Config;
 use cairn_console::Pages;
 use cairn_gateway::{Browser, Tls, TrustedProxies};
 use futures::future::BoxFuture;
@@ -14,7 +14,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use tokio::net::TcpStream;
 
-use crate::config::Config;
+use crate::gateway::trusted_proxies;
 use crate::open_files;
 
 /// Web pages of a gateway or of `cairn dev`. They respond with 503 until `open`.
@@ -27,10 +27,10 @@ pub(crate) struct WebPages {
 
 impl WebPages {
     /// Adds the pages to `console`. Returns `None` if they are off.
-    pub(crate) fn mount(config: &Config, console: &Console) -> Option<Arc<Self>> {
+    pub(crate) fn mount(config: &Config, console: &AdminListener) -> Option<Arc<Self>> {
         config.console.pages.then(|| {
             let pages = Arc::new(Self {
-                proxies: config.s3.proxies(),
+                proxies: trusted_proxies(&config.s3),
                 has_public_url: config.console.public_url().is_some(),
                 tls: OnceLock::new(),
                 pages: OnceLock::new(),
@@ -64,7 +64,7 @@ impl WebPages {
     }
 }
 
-impl console::Pages for WebPages {
+impl listener::Pages for WebPages {
     fn respond(
         &self,
         request: Request<Incoming>,
@@ -75,13 +75,13 @@ impl console::Pages for WebPages {
                 .proxies
                 .browser(peer.address, peer.tls_version, request.headers());
             if let Some(location) = self.secure_location(&browser, request.uri()) {
-                let mut response = console::text(StatusCode::SEE_OTHER, "use HTTPS\n");
+                let mut response = listener::text(StatusCode::SEE_OTHER, "use HTTPS\n");
                 response.headers_mut().insert(header::LOCATION, location);
                 return response;
             }
             let Some(pages) = self.pages.get() else {
                 let reason = "The server is starting, or waits for its cluster. /-/ready shows the reason.\n";
-                return console::text(StatusCode::SERVICE_UNAVAILABLE, reason);
+                return listener::text(StatusCode::SERVICE_UNAVAILABLE, reason);
             };
             Arc::clone(pages)
                 .respond(request, browser)

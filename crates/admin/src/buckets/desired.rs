@@ -10,7 +10,7 @@ use cairn_types::settings::{
 use cairn_types::version::Versioning;
 
 use super::VersioningSpec;
-use crate::provision::Conflict;
+use crate::model::error::Conflict;
 
 /// Validated form of a `BucketSpec`. A setting that is `None` is left as it is.
 #[derive(Clone)]

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use super::CannedPolicy;
 use super::desired::{DesiredBucket, DesiredLock, DesiredPolicy};
-use crate::provision::Conflict;
+use crate::model::error::Conflict;
 
 /// Bucket that must exist. A setting that is `None` is left as it is.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -304,4 +304,24 @@ fn with_details(error: &S3Error) -> String {
         write!(text, "; {name} is {value:?}").expect("writing to a string cannot fail");
     }
     text
+}
+
+impl From<Quota> for QuotaLimits {
+    fn from(quota: Quota) -> Self {
+        Self {
+            bytes: quota.bytes,
+            objects: quota.objects,
+            requests_per_second: quota.requests_per_second,
+        }
+    }
+}
+
+impl From<QuotaLimits> for Quota {
+    fn from(limits: QuotaLimits) -> Self {
+        Self {
+            bytes: limits.bytes,
+            objects: limits.objects,
+            requests_per_second: limits.requests_per_second,
+        }
+    }
 }

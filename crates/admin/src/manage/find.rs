@@ -7,9 +7,10 @@ use cairn_types::cluster::{MetaNode, StorageNode, Topology};
 use cairn_types::id::{DiskId, GroupId, NodeId};
 use tokio::time::timeout;
 
-use super::{ChangeError, ClusterManager, NODE_TIMEOUT};
-use crate::collect::all_groups;
-use crate::collect::metadata::{MetaNodeReport, MetadataReport};
+use super::{ClusterManager, NODE_TIMEOUT};
+use crate::inspect::all_groups;
+use crate::inspect::metadata::{MetaNodeReport, MetadataReport};
+use crate::model::error::ChangeError;
 
 /// Fewest digits that stand for the id of a disk.
 const PREFIX_LEN_MIN: usize = 4;
@@ -228,7 +229,7 @@ mod tests {
     use cairn_types::id::{ClusterId, Epoch, PoolId};
 
     use super::*;
-    use crate::collect::metadata::tests::report;
+    use crate::inspect::metadata::tests::report;
 
     fn topology() -> Topology {
         let meta = |id, name: &str| MetaNode {

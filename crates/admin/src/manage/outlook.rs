@@ -13,8 +13,8 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::{ChangeError, ClusterManager, NODE_TIMEOUT};
-use crate::status::{Size, table};
+use super::{ClusterManager, NODE_TIMEOUT};
+use crate::model::error::ChangeError;
 
 /// Topology with the use of space and the coordinator's last report.
 pub(crate) struct Outlook {
@@ -41,33 +41,6 @@ pub struct Move {
     pub to_node: String,
     /// Estimated size of the member.
     pub bytes: u64,
-}
-
-/// Formats moves as a table; empty if there are none.
-pub fn moves_table(moves: &[Move]) -> String {
-    if moves.is_empty() {
-        return String::new();
-    }
-    let head = [
-        "PLACEMENT-GROUP",
-        "SHARD",
-        "FROM",
-        "DISK",
-        "TO",
-        "DISK",
-        "SIZE",
-    ];
-    table(head, moves, |one| {
-        [
-            one.placement_group.to_string(),
-            one.shard.to_string(),
-            one.from_node.clone(),
-            one.from_disk.clone(),
-            one.to_node.clone(),
-            one.to_disk.clone(),
-            Size(one.bytes).to_string(),
-        ]
-    })
 }
 
 impl ClusterManager {

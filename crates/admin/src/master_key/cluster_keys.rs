@@ -7,6 +7,7 @@ use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_keys::{ClusterKeys, KeyError};
 use cairn_types::encryption::ClusterKey;
+use futures::future::BoxFuture;
 
 /// List of all cluster keys, which is kept for checks that cannot wait for the root group. Clones share it.
 #[derive(Clone)]
@@ -28,13 +29,15 @@ impl ClusterKeyList {
     ///
     /// # Errors
     /// When the root group does not reply.
-    pub async fn refresh(&self) -> Result<Arc<[ClusterKey]>, KeyError> {
-        let keys = Arc::from(self.source.list().await?);
-        *self
-            .last_known
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Arc::clone(&keys);
-        Ok(keys)
+    pub fn refresh(&self) -> BoxFuture<'_, Result<Arc<[ClusterKey]>, KeyError>> {
+        Box::pin(async move {
+            let keys = Arc::from(self.source.list().await?);
+            *self
+                .last_known
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = Arc::clone(&keys);
+            Ok(keys)
+        })
     }
 
     /// Returns the result of the last successful refresh.

@@ -4,7 +4,7 @@ use cairn_client::reports::{ListedProcess, ProcessList, Role};
 use cairn_crypto::KeyId;
 
 use super::SecretCounts;
-use crate::status::{MasterKeyState, MasterKeyStatus};
+use crate::model::status::{MasterKeyState, MasterKeyStatus};
 
 /// Metadata format that secrets can be sealed again with.
 const RESEALING_FORMAT: u32 = 4;

@@ -10,6 +10,7 @@ use cairn_crypto::{KeyRing, MasterKey, Purpose};
 use cairn_keys::ClusterKeys;
 use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
 use cairn_types::namespace::{AccountMutation, ResealedKey};
+use futures::future::BoxFuture;
 
 use super::MasterKeys;
 
@@ -20,45 +21,51 @@ const BATCH_INTERVAL: Duration = Duration::from_secs(2);
 impl MasterKeys {
     /// Seals stored secrets again whenever all processes have the same key first. Every gateway runs this,
     /// and one of them does the work. Makes no requests while the process has only one key. Runs forever.
-    pub async fn keep_resealing(self) {
-        let meta = self.meta.clone();
-        let cluster_keys = ClusterKeys::new(meta.clone(), Some(Arc::new(self.clone())), false);
-        let (accounts, cache) = (Accounts::new(meta.clone()), IdentityCache::new(meta));
-        let mut damaged = HashSet::new();
-        loop {
-            tokio::time::sleep(BATCH_INTERVAL).await;
-            if self.ring.ids().len() == 1 {
-                continue;
-            }
-            let target = self.holders().await.resealing_key();
-            let Some(target) = target.and_then(|id| self.ring.get(id)) else {
-                continue;
-            };
-            let key = target.id();
-            match cluster_keys.reseal(&target).await {
-                Ok(0) => {}
-                Ok(count) => {
-                    tracing::info!(count, %key, "sealed cluster keys with the new master key");
-                }
-                Err(error) => tracing::warn!(%error, "failed to seal cluster keys again; retrying"),
-            }
-            let identities = match cache.refresh().await {
-                Ok(identities) => identities,
-                Err(error) => {
-                    tracing::warn!(%error, "failed to read the secrets to seal them again; retrying");
+    pub fn keep_resealing(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let meta = self.meta.clone();
+            let cluster_keys = ClusterKeys::new(meta.clone(), Some(Arc::new(self.clone())), false);
+            let (accounts, cache) = (Accounts::new(meta.clone()), IdentityCache::new(meta));
+            let mut damaged = HashSet::new();
+            loop {
+                tokio::time::sleep(BATCH_INTERVAL).await;
+                if self.ring.ids().len() == 1 {
                     continue;
                 }
-            };
-            let keys = next_batch(&self.ring, &target, identities.entries(), &mut damaged);
-            let secrets = keys.len();
-            if secrets == 0 {
-                continue;
+                let target = self.holders().await.resealing_key();
+                let Some(target) = target.and_then(|id| self.ring.get(id)) else {
+                    continue;
+                };
+                let key = target.id();
+                match cluster_keys.reseal(&target).await {
+                    Ok(0) => {}
+                    Ok(count) => {
+                        tracing::info!(count, %key, "sealed cluster keys with the new master key");
+                    }
+                    Err(error) => {
+                        tracing::warn!(%error, "failed to seal cluster keys again; retrying")
+                    }
+                }
+                let identities = match cache.refresh().await {
+                    Ok(identities) => identities,
+                    Err(error) => {
+                        tracing::warn!(%error, "failed to read the secrets to seal them again; retrying");
+                        continue;
+                    }
+                };
+                let keys = next_batch(&self.ring, &target, identities.entries(), &mut damaged);
+                let secrets = keys.len();
+                if secrets == 0 {
+                    continue;
+                }
+                match accounts.change(AccountMutation::ResealKeys { keys }).await {
+                    Ok(()) => {
+                        tracing::info!(secrets, %key, "sealed secrets with the new master key")
+                    }
+                    Err(error) => tracing::warn!(%error, "failed to seal secrets again; retrying"),
+                }
             }
-            match accounts.change(AccountMutation::ResealKeys { keys }).await {
-                Ok(()) => tracing::info!(secrets, %key, "sealed secrets with the new master key"),
-                Err(error) => tracing::warn!(%error, "failed to seal secrets again; retrying"),
-            }
-        }
+        })
     }
 }
 

@@ -8,7 +8,7 @@ use cairn_keys::IDENTITY_KEY;
 use cairn_types::encryption::ClusterKey;
 
 use super::{access_keys, master_keys_in_use, master_keys_of};
-use crate::status::counted;
+use crate::model::units::counted;
 
 /// Maximum number of keys of one kind that a message names.
 const NAMED_KEYS_MAX: usize = 3;

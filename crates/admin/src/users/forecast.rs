@@ -9,8 +9,9 @@ use cairn_types::namespace::root::BucketEntry;
 
 use super::iam::is_iam;
 use super::subject::check_distinct;
-use super::{Subject, UserSpec, Users, key_in_use, parse_id};
-use crate::provision::{Conflict, Principals, ProvisionError, check_owns_none};
+use super::{Subject, UserSpec, Users, check_owns_none, key_in_use, parse_id};
+use crate::model::error::{Conflict, ProvisionError};
+use crate::principals::Principals;
 
 /// Users and accounts as they will be after the entries that have been checked so far.
 pub(crate) struct UserForecast<'a> {

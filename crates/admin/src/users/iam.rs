@@ -6,9 +6,10 @@ use cairn_identity::{
 use cairn_policy::{CanonicalId, SecretKey};
 use cairn_runtime::Secret;
 use cairn_types::account::AccessKeyId;
+use futures::future::BoxFuture;
 
 use super::{Subject, UserChangeResult, UserEdit, Users, refused};
-use crate::manage::ChangeError;
+use crate::model::error::ChangeError;
 
 impl Users {
     /// Deletes all that the IAM API has stored, in all accounts. Standalone users and the roots of accounts stay,
@@ -16,22 +17,24 @@ impl Users {
     ///
     /// # Errors
     /// All kinds of `ChangeError`. Some entities may have been deleted.
-    pub async fn purge_iam(&self) -> Result<bool, ChangeError> {
-        let directory = self.directory().await?;
-        let stored = directory
-            .accounts()
-            .entries()
-            .iter()
-            .map(|entry| &entry.account.id);
-        // The records of standalone users go first, because they refer to groups and policies of the root user.
-        let owners = stored.chain([&self.service.config().root.identity.id]);
-        let owners: Vec<_> = owners
-            .filter(|owner| directory.has_records(owner))
-            .collect();
-        for owner in &owners {
-            self.service.delete_records(owner).await?;
-        }
-        Ok(!owners.is_empty())
+    pub fn purge_iam(&self) -> BoxFuture<'_, Result<bool, ChangeError>> {
+        Box::pin(async move {
+            let directory = self.directory().await?;
+            let stored = directory
+                .accounts()
+                .entries()
+                .iter()
+                .map(|entry| &entry.account.id);
+            // The records of standalone users go first, because they refer to groups and policies of the root user.
+            let owners = stored.chain([&self.service.config().root.identity.id]);
+            let owners: Vec<_> = owners
+                .filter(|owner| directory.has_records(owner))
+                .collect();
+            for owner in &owners {
+                self.service.delete_records(owner).await?;
+            }
+            Ok(!owners.is_empty())
+        })
     }
 
     /// Finds an IAM user by its ARN, or by its name in the default account. A standalone user with this id takes

@@ -4,8 +4,6 @@ use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_types::account::{AccountEntry, EmailAddress};
 use serde::{Deserialize, Serialize};
 
-use crate::status::table;
-
 /// User, without secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
@@ -85,30 +83,4 @@ impl From<&AccountEntry> for User {
             account: None,
         }
     }
-}
-
-/// Returns the table for `cairn admin user list`.
-pub fn users_table(users: &[User]) -> String {
-    let head = ["USER", "NAME", "E-MAIL", "TENANT", "STATE", "KEYS"];
-    table(head, users, |user| {
-        [
-            user.id.clone(),
-            user.display_name.clone(),
-            user.email.clone(),
-            user.tenant.clone(),
-            state(user.suspended),
-            key_ids(&user.keys),
-        ]
-    })
-}
-
-/// Returns the text of the column `STATE`.
-pub(crate) fn state(is_suspended: bool) -> String {
-    if is_suspended { "suspended" } else { "active" }.to_owned()
-}
-
-/// Returns the text of the column `KEYS`.
-pub(crate) fn key_ids(keys: &[Key]) -> String {
-    let ids: Vec<&str> = keys.iter().map(|key| key.access_key.as_str()).collect();
-    ids.join(",")
 }

@@ -11,7 +11,7 @@ use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{UserSpec, parse_email, parse_id, random_id, refused};
-use crate::manage::ChangeError;
+use crate::model::error::ChangeError;
 
 /// Kind of identity that a command or an entry of a provisioning file is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

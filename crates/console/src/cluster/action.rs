@@ -1,6 +1,6 @@
 //! Changes of a cluster that the pages offer, each with its call of the admin API and its command line.
 
-use cairn_admin::console::api;
+use cairn_admin::listener::api;
 use cairn_admin::{disks, drain, rebalance, removal, repair, scrub};
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_admin::console::LocalCall;
+use cairn_admin::listener::LocalCall;
 use cairn_gateway::{CallError, ORIGIN_PARAMETER};
 use cairn_identity_api::Service;
 use cairn_request_log::RequestRecord;

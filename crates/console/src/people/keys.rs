@@ -1,7 +1,7 @@
 //! Access keys of a user. An empty name stands for the person who is signed in.
 
 use askama::Template;
-use cairn_admin::console::users::{ADD_KEY, REMOVE_KEY};
+use cairn_admin::listener::users::{ADD_KEY, REMOVE_KEY};
 use cairn_admin::users::{User, UserChangeResult};
 use cairn_types::time::Timestamp;
 use serde_json::json;

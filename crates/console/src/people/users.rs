@@ -1,6 +1,6 @@
 //! Users as operators manage them through the admin API, which also reaches other accounts.
 
-use cairn_admin::console::users::{ADD_USER, EDIT_USER, REMOVE_USER, USERS};
+use cairn_admin::listener::users::{ADD_USER, EDIT_USER, REMOVE_USER, USERS};
 use cairn_admin::users::{User, UserChangeResult};
 use cairn_identity::DEFAULT_ACCOUNT;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use cairn_admin::buckets::{Bucket, Limit, QuotaEdit};
-use cairn_admin::console::api::EDIT_QUOTA;
+use cairn_admin::listener::api::EDIT_QUOTA;
 use cairn_types::settings::Quota;
 use serde::Deserialize;
 use serde_json::{Value, json};

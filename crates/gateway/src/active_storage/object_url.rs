@@ -3,13 +3,14 @@
 //! The path is read as S3 reads it, not as a browser does: dot segments, backslashes and spaces are
 //! characters of the key. A parser that normalizes URLs would name another object.
 
+use cairn_s3::endpoint::Endpoint;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_s3::route::{Addressing, Route, decode_path};
 use cairn_types::name::ObjectKey;
 use cairn_types::version::NamedVersion;
 
-use super::endpoint::{Endpoint, OwnEndpoints};
+use super::endpoint::OwnEndpoints;
 use super::error::ActiveStorageError;
 
 /// Object that a request names.

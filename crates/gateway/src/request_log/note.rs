@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_identity_api::{ApiAction, Params, QueryError};
-use cairn_request_log::{FailureCause, ObjectRecord};
+use cairn_request_log::{FailureCause, LOGGED_PARAMETERS, ObjectRecord};
 use cairn_s3::auth::Verified;
 use cairn_s3::input::CopySource;
 use cairn_s3::output::DeletedEntry;
@@ -17,32 +17,6 @@ use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::BucketAccess;
 use crate::origin::Origin;
 use crate::request_id::HttpRequestId;
-
-/// Parameters of IAM, STS and SNS that are logged. Each names a resource or a state, and none can hold a secret.
-const LOGGED_PARAMETERS: [&str; 22] = [
-    "AccessKeyId",
-    "AttributeName",
-    "ClientID",
-    "DurationSeconds",
-    "GroupName",
-    "LDAPUsername",
-    "Name",
-    "NewGroupName",
-    "NewPath",
-    "NewUserName",
-    "OpenIDConnectProviderArn",
-    "Path",
-    "PermissionsBoundary",
-    "PolicyArn",
-    "PolicyName",
-    "RoleArn",
-    "RoleName",
-    "RoleSessionName",
-    "SourceIdentity",
-    "Status",
-    "TopicArn",
-    "UserName",
-];
 
 /// Maximum logged length of a value from a request's body, in bytes.
 const VALUE_LEN_MAX: usize = 1024;

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_config::atomic_file;
 use cairn_meta::BackupStore;
 use tokio::sync::Semaphore;
-
-use crate::atomic_file;
 
 /// Time after which a call gives up, so that a network file system that hangs shows as a failure.
 const OPERATION_TIMEOUT: Duration = Duration::from_mins(1);

@@ -4,8 +4,8 @@ use std::fs;
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 
-use super::ports::local_address;
-use crate::config::{Config, LogFormatName};
+use cairn_cli::local_server::local_address;
+use cairn_config::{Config, LogFormatName};
 
 /// Line that the MinIO module of Testcontainers for Java waits for, including its spaces.
 const STATUS: &str = "Status:         1 Online, 0 Offline.";

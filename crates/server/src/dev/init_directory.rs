@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
+use cairn_config::{Config, LogOutputName, RootCredentials};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
-
-use crate::config::{Config, LogOutputName, RootCredentials};
 
 /// Maximum length in bytes of the `#!` line of a script. Linux has the same limit.
 const FIRST_LINE_LEN_MAX: u64 = 256;

@@ -5,14 +5,14 @@
 //! detects a port that is in use before any file is created.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 
 use anyhow::Result;
+use cairn_config::Config;
 use cairn_gateway::listen::ListenerKind;
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::clients::cannot_listen;
-use crate::config::Config;
 
 /// Maximum number of connections that wait to be accepted.
 const BACKLOG: u32 = 1024;
@@ -78,19 +78,6 @@ impl ReservedPort {
             })
         });
         reserved.map_err(|error| cannot_listen(error, &address.to_string(), setting))
-    }
-}
-
-/// Returns the address at which a program on this machine reaches a listener.
-pub(super) fn local_address(listener: SocketAddr) -> SocketAddr {
-    match listener {
-        SocketAddr::V4(address) if address.ip().is_unspecified() => {
-            (Ipv4Addr::LOCALHOST, address.port()).into()
-        }
-        SocketAddr::V6(address) if address.ip().is_unspecified() => {
-            (Ipv6Addr::LOCALHOST, address.port()).into()
-        }
-        _ => listener,
     }
 }
 

@@ -6,8 +6,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use cairn_admin::console::Probe;
-use cairn_admin::{Admin, Console, Readiness};
+use cairn_admin::Admin;
+use cairn_admin::listener::{AdminListener, Probe};
+use cairn_admin::status::Readiness;
+use cairn_cli::local_server::local_address;
+use cairn_config::Config;
 use cairn_federation::Federation;
 use cairn_gateway::faults::Faults;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener};
@@ -17,16 +20,16 @@ use cairn_runtime::{SystemClock, Tasks};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::init_directory::ScriptTarget;
-use super::ports::{ReservedPort, local_address};
+use super::ports::ReservedPort;
 use super::setup::Setup;
 use super::{Plan, banner, reaper};
 use crate::clients::{self, ProcessContext};
 use crate::composition::Roles;
-use crate::config::Config;
 use crate::directories::Directories;
-use crate::gateway::GatewayParts;
+use crate::gateway::{GatewayParts, trusted_proxies};
 use crate::open_files::{self, ReservedFiles};
 use crate::replicas::Replicas;
+use crate::services::Services;
 use crate::signals::Signals;
 use crate::web_pages::WebPages;
 use crate::{certificate, monitoring, testing};
@@ -41,7 +44,7 @@ const CONSOLE_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 struct Frontend {
     s3_address: SocketAddr,
     console_address: SocketAddr,
-    console: Arc<Console>,
+    console: Arc<AdminListener>,
     pages: Option<Arc<WebPages>>,
     probe: Probe,
     /// Metadata replicas that the probe checks. They are set when the start is complete.
@@ -91,16 +94,17 @@ async fn serve_until_stopped(
     };
     plan.secrets = plan.secrets.with_stored_key(&directories)?;
     let slots = connection_limit(&plan.config, &directories, extra_ports.len())?;
-    let Some((roles, admin)) =
+    let Some((roles, services, admin)) =
         start_unless_stopped(&mut plan, &directories, &federation, context, &mut signals).await?
     else {
         return Ok(());
     };
 
     let opening = async {
-        let gateway = frontend.create_gateway(&plan, &roles, &admin, federation, context);
+        let gateway =
+            frontend.create_gateway(&plan, &roles, (&services, &admin), federation, context);
         for port in [main_port].into_iter().chain(extra_ports) {
-            let (proxies, kind) = (plan.config.s3.proxies(), port.kind);
+            let (proxies, kind) = (trusted_proxies(&plan.config.s3), port.kind);
             let listener = Listener::new(port.listen()?, tls.clone());
             let listener = listener.with_proxies(proxies).with_kind(kind);
             let tasks = frontend.s3_tasks.clone();
@@ -150,7 +154,7 @@ impl Frontend {
         let (s3_tasks, console_tasks) = (context.tasks.child(), context.tasks.child());
         let replicas = Arc::new(OnceLock::new());
         let probe = readiness_probe(Arc::clone(&replicas), s3_tasks.clone());
-        let console = Console::for_dev(
+        let console = AdminListener::for_dev(
             context.metrics.clone(),
             Arc::clone(&probe),
             s3_address.port(),
@@ -177,7 +181,7 @@ impl Frontend {
         &self,
         plan: &Plan,
         roles: &Roles,
-        admin: &Admin,
+        (services, admin): (&Services, &Admin),
         federation: Federation,
         context: &ProcessContext,
     ) -> Arc<Gateway> {
@@ -196,7 +200,7 @@ impl Frontend {
             initial_faults: setup.faults.clone(),
             tasks: self.console_tasks.clone(),
         });
-        self.console.open(admin.clone());
+
         self.console.open_controls(Arc::clone(&controls));
         let probe = Arc::clone(&self.probe);
         let options = DevOptions {
@@ -214,7 +218,8 @@ impl Frontend {
         let parts = GatewayParts {
             config,
             context,
-            clients: &roles.clients,
+            services,
+            listener: &self.console,
             engine: &roles.engine,
             admin,
             remotes: &plan.remotes,
@@ -313,7 +318,7 @@ async fn start_unless_stopped(
     federation: &Federation,
     context: &ProcessContext,
     signals: &mut Signals,
-) -> Result<Option<(Roles, Admin)>> {
+) -> Result<Option<(Roles, Services, Admin)>> {
     let mut starting = Box::pin(start(plan, directories, federation, context));
     let stop = tokio::select! {
         started = &mut starting => return started.map(Some),
@@ -324,7 +329,7 @@ async fn start_unless_stopped(
     }
     // Stopping the tasks closes all open replicas, so that startup fails quickly instead of waiting for them.
     context.tasks.stop();
-    if let Ok(Ok((roles, _))) = tokio::time::timeout(DRAIN_TIMEOUT, starting).await {
+    if let Ok(Ok((roles, ..))) = tokio::time::timeout(DRAIN_TIMEOUT, starting).await {
         roles.stop().await;
     }
     stop?;
@@ -338,11 +343,11 @@ async fn start(
     directories: &Directories,
     federation: &Federation,
     context: &ProcessContext,
-) -> Result<(Roles, Admin)> {
+) -> Result<(Roles, Services, Admin)> {
     let roles = Roles::start(&plan.config, directories, &plan.remotes, context).await?;
     plan.config.s3.region = roles.replicas.region(&plan.config);
     let opening = async {
-        let admin = roles
+        let (services, admin) = roles
             .open_admin(
                 &plan.config,
                 &plan.secrets,
@@ -353,8 +358,10 @@ async fn start(
             .await?;
         plan.setup.provisioner.apply(&admin).await?;
         // The gateway must accept the keys of provisioned users from its first request on.
-        roles.start_watching(&admin, &plan.secrets, context).await?;
-        anyhow::Ok(admin)
+        roles
+            .start_watching(&services, &admin, &plan.secrets, context)
+            .await?;
+        anyhow::Ok((services, admin))
     };
     let opened = tokio::select! {
         opened = opening => opened,
@@ -362,7 +369,7 @@ async fn start(
         () = context.tasks.stopped() => Err(anyhow!("the start was interrupted")),
     };
     match opened {
-        Ok(admin) => Ok((roles, admin)),
+        Ok((services, admin)) => Ok((roles, services, admin)),
         Err(error) => {
             roles.stop().await;
             Err(error)
@@ -388,7 +395,7 @@ fn readiness_probe(replicas: Arc<OnceLock<Replicas>>, s3_tasks: Tasks) -> Probe 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Environment;
+    use cairn_config::Environment;
 
     async fn start_and_stop(config: &Config, directories: &Directories) {
         let context = ProcessContext {

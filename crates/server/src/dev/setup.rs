@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use cairn_config::provisioning::DefaultBucket;
+use cairn_config::{Config, values};
 use cairn_gateway::faults::Rule;
 use cairn_gateway::is_reserved_bucket_name;
 
 use super::init_directory::InitDirectory;
-use crate::config::{Config, values};
 use crate::directories::foreign_empty_directories;
-use crate::provisioning::{DefaultBucket, Provisioner};
+use crate::provisioning::Provisioner;
 use crate::testing;
 
 /// Users, buckets, scripts and fault rules that a server applies before it reports that it is ready.

@@ -1,6 +1,6 @@
 //! Finds the caller that the argument `USER` names.
 
-use cairn_admin::manage::ChangeError;
+use cairn_admin::ChangeError;
 use cairn_admin::users::Subject;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService, Role, User};
 use cairn_policy::{Arn, ArnKind, Identity};

@@ -2,14 +2,14 @@
 
 use std::net::IpAddr;
 
+use cairn_admin::ChangeError;
 use cairn_admin::explain::ConditionKeys;
-use cairn_admin::manage::ChangeError;
+use cairn_config::S3Section;
 use cairn_policy::Action;
 use cairn_policy::context::Context;
 use cairn_types::time::Timestamp;
 
 use super::{is_of_s3, refused};
-use crate::config::S3Section;
 
 /// Adds the keys that every ordinary request has, unless `keys` has them already.
 pub(super) fn complete(

@@ -1,6 +1,6 @@
 //! Callers who sign on with a web token or a password.
 
-use cairn_admin::manage::ChangeError;
+use cairn_admin::ChangeError;
 use cairn_policy::{Action, Arn, ArnKind, Provider, WebIdentity};
 
 use super::refused;

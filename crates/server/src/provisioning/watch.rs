@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::Admin;
+use cairn_config::provisioning::Plan;
+use cairn_config::toml_file::LEN_MAX;
 use cairn_runtime::metrics::Gauge;
 use cairn_runtime::{Metrics, SharedClock, random, text};
 use cairn_s3::dialect::Dialect;
 
-use super::{Plan, apply, check, log_warnings};
-use crate::toml_file::LEN_MAX;
+use super::{apply, check, log_warnings};
 
 /// Interval at which the file is checked. The check compares the content, because the modification time may
 /// stay the same when Kubernetes replaces the file by swapping symbolic links.

@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use cairn_config::Config;
 use cairn_meta::{Dial, Frontiers, Meta, MetaConfig, OpenError};
 use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_runtime::Tasks;
@@ -13,7 +14,6 @@ use cairn_types::id::NodeId;
 
 use super::{DATA_GROUPS, Replica, new_node};
 use crate::clients::ProcessContext;
-use crate::config::Config;
 use crate::directories::Directories;
 
 /// Bytes of log that each replica keeps. Less than in a cluster: all replicas start and stop together, so

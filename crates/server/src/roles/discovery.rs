@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cairn_client::MetaClient;
+use cairn_config::Member;
 use cairn_meta::ClusterIdentity;
 use cairn_meta::bootstrap::{self, Identity};
 use cairn_rpc::channel::Channel;
@@ -14,8 +15,6 @@ use cairn_rpc::socket::Dialer;
 use cairn_rpc::tls::NodeName;
 use cairn_types::id::{ClusterId, NodeId};
 use futures::future::join_all;
-
-use crate::config::Member;
 
 /// Timeout for a metadata node to identify itself.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);

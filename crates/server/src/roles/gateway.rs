@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::{Admin, Readiness};
+use cairn_admin::Admin;
+use cairn_admin::status::Readiness;
 use cairn_gateway::Gateway;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_identity::IdentityService;
@@ -17,7 +18,7 @@ use super::stopping::Work;
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::certificate;
 use crate::clients::{self, Clients};
-use crate::gateway::GatewayParts;
+use crate::gateway::{GatewayParts, trusted_proxies};
 use crate::master_key::Secrets;
 use crate::open_files::{self, ReservedFiles, TooFewFiles};
 use crate::provisioning::WatchedFile;
@@ -69,7 +70,9 @@ pub(super) async fn serve(
     }
     let listeners = sockets.into_iter().map(|(socket, kind)| {
         let listener = Listener::new(socket, tls.clone());
-        listener.with_proxies(config.s3.proxies()).with_kind(kind)
+        listener
+            .with_proxies(trusted_proxies(&config.s3))
+            .with_kind(kind)
     });
     let listeners: Vec<Listener> = listeners.collect();
     let opening = async {
@@ -133,7 +136,8 @@ async fn open(
     limit.client_connections(clients.connection_count())?;
     let adjusting = limit.clone().follow(clients.clone());
     tasks.spawn_essential("share out connections", adjusting);
-    let (identities, keys) = process.identities(cluster, &clients, Some(&federation));
+    let services = process.services(cluster, &clients, Some(&federation));
+    let identities = services.identities.clone();
     load_keys(&clients, &identities).await;
     clients.wait_for_format().await;
     let replaces_lost = process.config.cluster.replace_lost_master_key;
@@ -141,17 +145,20 @@ async fn open(
     identities.watch(tasks);
     cairn_client::outages::watch_metadata_nodes(&clients.meta, &clients.topology, tasks);
     let engine = clients.engine(&process.config, context, tasks)?;
-    let services = (identities.clone(), keys.clone());
-    let admin = process.open_admin(super::Role::Gateway, services, &clients, tasks);
+
+    let admin = process.start_admin(super::Role::Gateway, &services, tasks);
     if replaces_lost {
-        clients.renew_lost_keys(&keys, &process.secrets).await;
+        clients
+            .renew_lost_keys(&services.keys, &process.secrets)
+            .await;
     }
     let parts = GatewayParts {
         config: &process.config,
         context,
-        clients: &clients,
+        services: &services,
         engine: &engine,
         admin: &admin,
+        listener: &process.console,
         remotes: &process.remotes,
         audit: &process.audit,
         pages,

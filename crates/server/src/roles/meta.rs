@@ -8,8 +8,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::Readiness;
+use cairn_admin::status::Readiness;
 use cairn_client::{MetaClient, MutateError, TopologyCache};
+use cairn_config::{Config, Member};
 use cairn_meta::{ClusterIdentity, Dial, GenesisError, Meta, MetaConfig, bootstrap};
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, ClusterCell, RAFT_CALLERS, Role};
 use cairn_rpc::socket::{Dialer, Incoming};
@@ -26,7 +27,6 @@ use super::discovery::{self, Backoff, DiscoveredCluster, MemberResponse};
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, registration, reporting, unless_stopped};
 use crate::clients::{self, Clients};
-use crate::config::{Config, Member};
 use crate::open_files::{self, ReservedFiles};
 use crate::signals::Signals;
 
@@ -140,8 +140,9 @@ async fn join(
         meta.is_some_and(|meta| meta.leads(group))
     });
     start_workers(process, &clients, is_responsible, tasks)?;
-    let services = process.identities(cluster, &clients, None);
-    process.open_admin(super::Role::Meta, services, &clients, tasks);
+    let services = process.services(cluster, &clients, None);
+    let admin = process.start_admin(super::Role::Meta, &services, tasks);
+    process.console.open(admin);
     turns.set_in_service();
     let voters = Neighborhood::Voters(clients.meta);
     let neighbors = Neighbors::new(
@@ -593,7 +594,7 @@ mod tests {
     use std::net::SocketAddr;
     use std::path::Path;
 
-    use cairn_admin::Console;
+    use cairn_admin::listener::AdminListener;
     use cairn_rpc::socket::listen;
     use cairn_runtime::{Metrics, SystemClock};
     use futures::future::{join_all, try_join_all};
@@ -601,8 +602,8 @@ mod tests {
     use super::super::{SharedProbe, Stop, Transport};
     use super::*;
     use crate::clients::ProcessContext;
-    use crate::config::{Aliases, Environment, RootKeys};
     use crate::master_key::Secrets;
+    use cairn_config::{Aliases, Environment, RootKeys};
 
     /// Running metadata node that has not joined a cluster.
     struct Node {
@@ -620,7 +621,7 @@ mod tests {
                 metrics: Metrics::new(),
                 tasks: Tasks::new(),
             };
-            let role = crate::roles::Role::Meta;
+            let role = cairn_config::Role::Meta;
             let transport = Transport::load(&config, role, &context.metrics, &context.tasks)
                 .await
                 .unwrap();
@@ -643,7 +644,7 @@ mod tests {
                 },
                 remotes: crate::remotes::Remotes::default(),
                 audit: cairn_request_log::AuditLog::default(),
-                console: Console::new(context.metrics.clone(), readiness.probe(stop.clone())),
+                console: AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone())),
                 context,
                 readiness,
                 transport,

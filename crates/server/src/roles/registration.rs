@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cairn_client::{MetaClient, MutateError, Peers, TopologyCache};
+use cairn_config::DiskClasses;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_types::cluster::{Disk, MetaNode, StorageNode};
@@ -11,7 +12,6 @@ use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal, RootMutation};
 
 use super::discovery::{self, Backoff};
-use crate::config::DiskClasses;
 
 /// Interval at which roles check the topology for changes that concern them.
 pub(super) const TOPOLOGY_CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,15 +5,16 @@ mod own_address;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::Readiness;
 use cairn_admin::master_key::MasterKeys;
+use cairn_admin::status::Readiness;
 use cairn_client::reports::ProcessReport;
 use cairn_client::{MetaClient, Reports};
+use cairn_config::Role;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_runtime::Tasks;
 use cairn_types::namespace::APPLY_VERSION;
 
-use super::{Process, Role, SharedProbe};
+use super::{Process, SharedProbe};
 use crate::monitoring::MonitoredProcess;
 
 /// Pause between two reports. The metadata nodes forget a process after ten seconds.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cairn_client::TopologyCache;
+use cairn_config::{Config, Member, Role};
 use cairn_rpc::identity::{self, CallerCheck, claimed_node, claimed_role};
 use cairn_rpc::status::refused;
 use cairn_runtime::{Metrics, Tasks};
@@ -12,9 +13,8 @@ use tokio::net::TcpStream;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+use super::discovery;
 use super::transport::Transport;
-use super::{Role, discovery};
-use crate::config::{Config, Member};
 
 /// Timeout for finding out whether a process listens at an address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -12,16 +12,16 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::console::{Authenticate, StopControl, StopState, StopStatus};
+use cairn_admin::Authenticate;
+use cairn_admin::listener::stop::{StopControl, StopState, StopStatus};
+use cairn_config::RootCredentials;
 use cairn_policy::{CanonicalId, Credential, Identity};
 use cairn_runtime::SharedClock;
-use cairn_s3::auth::{Authenticator, Caller};
-use cairn_s3::query::Query;
 use cairn_types::time::Timestamp;
 use tokio::sync::watch;
 
 use crate::clients;
-use crate::config::RootCredentials;
+use crate::identity::root_check;
 
 pub(super) use neighbors::{Neighborhood, Neighbors};
 pub(super) use service::TurnsService;
@@ -260,22 +260,12 @@ async fn watch_neighbors(neighbors: Option<&mut Neighbors>) -> Infallible {
 }
 
 /// Creates the check of signatures for requests to stop. It needs no cluster, so it works during the start.
-pub(super) fn root_check(root: &RootCredentials, region: &str, clock: SharedClock) -> Authenticate {
-    let authenticator =
-        Authenticator::new(region.to_owned(), true).of_service(cairn_admin::SERVICE);
+pub(super) fn stop_check(root: &RootCredentials, region: &str, clock: SharedClock) -> Authenticate {
     let (access_key, secret) = clients::key_pair(root);
     let id = CanonicalId::parse("root").expect("a word is a valid id");
     let identity = Arc::new(Identity::root(id));
     let credential = Credential { secret, identity };
-    Arc::new(move |parts| {
-        let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
-        let look_up = |key: &str| (key == access_key).then(|| credential.clone());
-        let verified = authenticator.verify(parts, &query, clock.now(), look_up);
-        match verified.map_err(|error| error.to_string())?.caller() {
-            Caller::Signed(..) => Ok(()),
-            Caller::Presigned(..) | Caller::Anonymous => {
-                Err("AccessDenied: sign with the root key, in the Authorization header".to_owned())
-            }
-        }
+    root_check(region, clock, move |key| {
+        (key == access_key).then(|| credential.clone())
     })
 }

@@ -5,9 +5,11 @@ mod directories;
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::directories::{DirectoryContents, RegisteredDisks};
 use anyhow::{Context, Result, bail};
-use cairn_admin::Readiness;
+use cairn_admin::status::Readiness;
 use cairn_client::{MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_config::DiskClasses;
 use cairn_rpc::identity::{
     COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
 };
@@ -18,11 +20,9 @@ use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use tonic::service::interceptor::InterceptedService;
 
-use self::directories::{DirectoryContents, RegisteredDisks};
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::clients;
-use crate::config::DiskClasses;
 use crate::open_files::{self, ReservedFiles};
 use crate::signals::Signals;
 
@@ -352,9 +352,9 @@ mod tests {
 
     use super::*;
     use crate::clients::ProcessContext;
-    use crate::config::Config;
     use crate::directories::Directories;
     use crate::replicas::Replicas;
+    use cairn_config::Config;
 
     fn row(id: u64, name: &str, incarnation: u64) -> StorageNode {
         StorageNode {

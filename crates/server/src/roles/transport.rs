@@ -5,15 +5,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use cairn_config::{Config, Role};
 use cairn_rpc::identity;
 use cairn_rpc::socket::{self, Dialer, Incoming};
 use cairn_rpc::tls::{Credentials, Tls};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 
-use super::Role;
 use crate::certificate::PemFiles;
-use crate::config::Config;
 
 /// Interval at which the remaining lifetime of the certificate is checked.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);

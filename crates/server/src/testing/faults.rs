@@ -4,14 +4,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
+use cairn_config::document::{
+    self, Document, Field, Fields, Mistake, Schema, Section, is_same_name,
+};
+use cairn_config::toml_file;
+use cairn_config::values::{self, Parsed};
 use cairn_gateway::faults::{Action, RULES_MAX, Rule, Selectors};
 use cairn_s3::code::Code;
 use cairn_s3::operations::Operation;
 use serde_json::{Value, json};
-
-use crate::config::values::{self, Parsed};
-use crate::document::{self, Document, Field, Fields, Mistake, Schema, Section, is_same_name};
-use crate::toml_file;
 
 const SECTION: Section = Section {
     singular: "fault",

@@ -93,8 +93,13 @@ const ABSENCES: &[Absence] = &[
     },
     Absence {
         names: &[Name::Segments(&["std", "env"])],
-        place: Place::Outside(&["crates/runtime/", "crates/server/"]),
-        reason: "configuration is read and checked in server, and passed on as values",
+        place: Place::Outside(&[
+            "crates/runtime/",
+            "crates/config/",
+            "crates/cli/",
+            "crates/server/",
+        ]),
+        reason: "configuration is read and checked in config, and passed on as values",
     },
     Absence {
         names: &[
@@ -373,7 +378,7 @@ mod tests {
                 "crates/runtime/src/clock.rs",
                 "Instant::now(); tokio::spawn(f); rand::random()",
             ),
-            ("crates/server/src/config.rs", "use std::env;"),
+            ("crates/config/src/environment.rs", "use std::env;"),
             ("crates/rpc/src/convert.rs", "crate::proto::Put"),
             (
                 "crates/catalog/src/record/bucket.rs",

@@ -1,0 +1,90 @@
+//! Commands of the admin API. Each module has the paths, the JSON types and the handlers of one subject.
+
+pub mod accounts;
+pub mod activity;
+pub mod backup;
+pub mod census;
+pub mod convert;
+pub mod disks;
+pub mod drain;
+pub mod events;
+pub mod explain;
+pub mod feeds;
+pub mod iam;
+pub mod keys;
+pub mod move_group;
+pub mod orphan_collector;
+pub mod placement;
+pub mod provision;
+pub mod quotas;
+pub mod rebalance;
+pub mod removal;
+pub mod repair;
+pub mod replication;
+pub mod scrub;
+pub mod storage_classes;
+pub mod usage;
+
+use std::sync::Arc;
+
+use cairn_keys::Keys;
+use cairn_replication::Replication;
+use cairn_request_log::RecentFailures;
+use cairn_targets::Targets;
+
+use crate::buckets::BucketAdmin;
+use crate::manage::ClusterManager;
+use crate::master_key::MasterKeys;
+use crate::model::error::{ChangeError, NEEDS_GATEWAY};
+use crate::monitor::Monitor;
+use crate::users::Users;
+
+use explain::Explainer;
+use iam::IamHandler;
+
+/// Function that verifies the signature of an admin request. The error text is the response body.
+pub type Authenticate =
+    Arc<dyn Fn(&http::request::Parts) -> Result<(), String> + Send + Sync + 'static>;
+
+/// Components that implement the admin API.
+#[derive(Clone)]
+pub struct Admin {
+    /// Verifies the signatures of requests.
+    pub authenticate: Authenticate,
+    /// Reports the state of the cluster.
+    pub monitor: Monitor,
+    /// Changes nodes and leaders.
+    pub manager: ClusterManager,
+    /// Manages users and access keys.
+    pub users: Users,
+    /// Decides requests as a gateway does.
+    pub explainer: Explainer,
+    /// Manages buckets and their quotas.
+    pub buckets: BucketAdmin,
+    /// Manages the cluster keys, and reseals data keys.
+    pub keys: Keys,
+    /// Master keys of this process, if it has any.
+    pub master_keys: Option<MasterKeys>,
+    /// `None` in a process without a gateway.
+    pub outbound: Option<Arc<Outbound>>,
+}
+
+/// A gateway's clients of the receivers of events and replicas, its failed requests, and its IAM API.
+pub struct Outbound {
+    /// Targets of events.
+    pub targets: Targets,
+    /// Access to the destinations of replication.
+    pub replication: Replication,
+    /// Latest failed requests.
+    pub failures: RecentFailures,
+    /// Runs the actions of IAM.
+    pub iam: Box<dyn IamHandler>,
+}
+
+impl Admin {
+    /// Returns the gateway's clients. The error lets `cairn admin` try its next console.
+    pub(crate) fn outbound(&self) -> Result<&Outbound, ChangeError> {
+        let unavailable = || ChangeError::Unavailable(NEEDS_GATEWAY.to_owned());
+        self.outbound.as_deref().ok_or_else(unavailable)
+    }
+}

@@ -1,0 +1,77 @@
+//! `cairn admin backup`: shows the backup of the metadata, and requests snapshots and trial restores.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Admin;
+pub use crate::inspect::backup::Backup;
+use crate::inspect::backup::writer;
+use crate::inspect::query_meta_nodes;
+use crate::manage::ClusterManager;
+use crate::model::error::ChangeError;
+
+/// Path of the endpoint that returns a [`Backup`].
+pub const STATUS_PATH: &str = "/admin/v1/backup";
+
+/// Path of the endpoint that takes a [`BackupRequest`] and returns a [`Backup`] at once.
+pub const REQUEST_PATH: &str = "/admin/v1/request-backup";
+
+/// Time for which a request is repeated. After a start or an election, no node writes the backup for a moment.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Pause before a request is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Request for a new snapshot, or for a trial restore alone.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BackupRequest {
+    /// Whether no new snapshot is taken before the trial restore.
+    pub is_verify_only: bool,
+}
+
+/// Returns the state of the backup. Needs no leader.
+pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
+    let manager = &admin.manager;
+    let metadata = query_meta_nodes(&manager.meta, &manager.topology.current()).await;
+    Ok(Backup::of(&metadata))
+}
+
+/// Passes a request to the node that writes the backup.
+pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup, ChangeError> {
+    let clock = admin.manager.meta.clock();
+    let deadline = clock.monotonic() + REQUEST_TIMEOUT;
+    loop {
+        match try_request(&admin.manager, body).await {
+            Err(ChangeError::Unavailable(_)) if clock.monotonic() < deadline => {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Backup, ChangeError> {
+    let metadata = query_meta_nodes(&manager.meta, &*manager.layout().await?).await;
+    if metadata.nodes().iter().all(|node| node.backup.is_none()) {
+        let reason = "no backup is configured: set backup.url on all metadata nodes";
+        return Err(ChangeError::Refused(reason.to_owned()));
+    }
+    let node = writer(&metadata).and_then(|(index, _)| metadata.nodes().get(index));
+    let reason = "no metadata node writes the backup at present: see `cairn admin backup`";
+    let node = node.ok_or_else(|| ChangeError::Unavailable(reason.to_owned()))?;
+    let requested = manager
+        .meta
+        .request_backup(node.id, body.is_verify_only)
+        .await;
+    let requested_ms = requested.map_err(|error| ChangeError::Unavailable(error.to_string()))?;
+    Ok(Backup {
+        requested_ms: Some(requested_ms),
+        is_requested: true,
+        request_error: None,
+        // The request causes a new attempt.
+        log_error: None,
+        ..Backup::of(&metadata)
+    })
+}

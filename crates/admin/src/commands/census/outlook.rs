@@ -1,0 +1,140 @@
+//! Effects of an assumed loss on writes, metadata and placement. Its effects on data are found by a count.
+
+use std::collections::BTreeMap;
+
+use cairn_census::placement::drain_plan;
+use cairn_client::topology::Layout;
+use cairn_types::cluster::MetaNode;
+use cairn_types::id::{DiskId, NodeId};
+use cairn_types::storage_class::StorageClass;
+use serde::{Deserialize, Serialize};
+
+use crate::commands::Admin;
+use crate::inspect::writes;
+use crate::manage::ClusterManager;
+use crate::model::error::ChangeError;
+use crate::model::status::{ClusterStatus, GroupStatus, NodeRole, NodeState, Writes};
+
+/// Path of the endpoint that returns the [`Outlook`] for a list of names. It changes nothing.
+pub const PATH: &str = "/admin/v1/what-if";
+
+/// Effects of a loss, together with what is unavailable already.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outlook {
+    /// Ids of the disks that are assumed to be lost.
+    pub lost_disks: Vec<String>,
+    /// Names of the metadata nodes that are assumed to be lost.
+    pub lost_meta_nodes: Vec<String>,
+    /// Numbers of the metadata groups that would have no majority.
+    pub groups_without_majority: Vec<u16>,
+    /// Redundancy of new objects.
+    pub writes: Writes,
+    /// Redundancy of new objects of each storage class that is mapped to a pool.
+    #[serde(default)]
+    pub class_writes: BTreeMap<String, Writes>,
+    /// Reason why some member would get no new disk, with what to add; `None` if all would get one.
+    pub no_place: Option<String>,
+    /// Last measured rate of repair; `None` if none was measured.
+    pub repair_bytes_per_second: Option<u64>,
+}
+
+/// Disks and metadata nodes that are assumed to be lost.
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    pub(super) disks: Vec<DiskId>,
+    meta_nodes: Vec<MetaNode>,
+}
+
+/// Returns the effects of losing the disks, nodes and zones with these names.
+pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook, ChangeError> {
+    let manager = &admin.manager;
+    let (present, status) = futures::join!(manager.outlook(), admin.monitor.status());
+    let present = present?;
+    let layout = &present.layout;
+    let lost = resolve(manager, layout, &names).await?;
+    let remains = |disk| present.usage.disks.contains_key(&disk) && !lost.disks.contains(&disk);
+    let mut usage = present.usage.clone();
+    usage.disks.retain(|disk, _| remains(*disk));
+    let disks = layout.topology().disks.iter().map(|disk| disk.id);
+    let leaving: Vec<DiskId> = disks.filter(|disk| !remains(*disk)).collect();
+    let plan = drain_plan(layout, &usage, &leaving, |disk| present.is_usable(disk));
+
+    let lost_meta_nodes: Vec<String> = lost
+        .meta_nodes
+        .iter()
+        .map(|node| node.name.clone())
+        .collect();
+    let groups = status.groups.iter();
+    let groups_without_majority: Vec<u16> = groups
+        .filter(|group| !keeps_majority(&status, group, &lost_meta_nodes))
+        .map(|group| group.group)
+        .collect();
+    let is_live = |disk| {
+        groups_without_majority.is_empty() && remains(disk) && manager.shards.is_writable(disk)
+    };
+    let predict = |class| writes::predict(layout, class, is_live);
+    let classes = StorageClass::ALL.into_iter();
+    let class_writes = classes
+        .filter(|class| layout.mapped_pool(*class).is_some())
+        .map(|class| (class.name().to_owned(), predict(class)))
+        .collect();
+    let writes = predict(StorageClass::Standard);
+    Ok(Outlook {
+        lost_disks: lost.disks.iter().map(DiskId::to_string).collect(),
+        lost_meta_nodes,
+        groups_without_majority,
+        writes,
+        class_writes,
+        no_place: plan.err().map(|no_place| no_place.to_string()),
+        repair_bytes_per_second: Some(present.report.bytes_per_second).filter(|rate| *rate > 0),
+    })
+}
+
+/// Finds the disks and metadata nodes for the names. A name stands for all nodes and zones that have it.
+pub(super) async fn resolve(
+    manager: &ClusterManager,
+    layout: &Layout,
+    names: &[String],
+) -> Result<Losses, ChangeError> {
+    let topology = layout.topology();
+    let mut lost = Losses::default();
+    for name in names {
+        let is_named = |own: &str, id: NodeId| own == name || name.parse() == Ok(id.get());
+        let meta_nodes = topology.meta_nodes.iter();
+        let meta_nodes: Vec<_> = meta_nodes
+            .filter(|node| is_named(&node.name, node.id))
+            .collect();
+        let is_in_zone = |disk: &DiskId| {
+            let zone = layout.node_of(*disk).map(|node| &node.location.zone);
+            !name.is_empty() && zone == Some(name)
+        };
+        let disks = topology.disks.iter().map(|disk| disk.id);
+        let in_zone: Vec<DiskId> = disks.filter(is_in_zone).collect();
+        match manager.find_disks(layout, name).await {
+            Ok(disks) => lost.disks.extend(disks),
+            Err(error) if meta_nodes.is_empty() && in_zone.is_empty() => {
+                let reason = format!("no zone or metadata node is named {name}, and: {error}");
+                return Err(ChangeError::NoSuch(reason));
+            }
+            Err(_) => {}
+        }
+        lost.disks.extend(in_zone);
+        lost.meta_nodes.extend(meta_nodes.into_iter().cloned());
+    }
+    lost.disks.sort_unstable();
+    lost.disks.dedup();
+    lost.meta_nodes.sort_by_key(|node| node.id);
+    lost.meta_nodes.dedup();
+    Ok(lost)
+}
+
+fn keeps_majority(status: &ClusterStatus, group: &GroupStatus, lost: &[String]) -> bool {
+    let remains = |voter: &&String| {
+        let mut nodes = status.nodes.iter();
+        let is_up = nodes.any(|node| {
+            node.role == NodeRole::Meta && node.name == **voter && node.state == NodeState::Up
+        });
+        is_up && !lost.contains(voter)
+    };
+    2 * group.voters.iter().filter(remains).count() > group.voters.len()
+}

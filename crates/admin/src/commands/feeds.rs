@@ -1,0 +1,54 @@
+//! State of the consumers of all feeds. It is read from the metadata, so it does not depend on any gateway.
+
+pub mod cursor;
+pub mod limits;
+
+use cairn_types::id::GroupId;
+use cairn_types::namespace::FEED_VERSION;
+use cairn_types::namespace::feed::Consumer;
+use serde::{Deserialize, Serialize};
+
+use super::Admin;
+use crate::buckets::bucket_name;
+pub use crate::inspect::feeds::ConsumerStatus;
+use crate::inspect::feeds::all;
+use crate::model::error::ChangeError;
+
+/// Path of the endpoint that takes a [`Selection`] and returns a list of [`ConsumerStatus`].
+pub const CONSUMERS_PATH: &str = "/admin/v1/consumers";
+
+/// One bucket, or all.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Selection {
+    /// Name of the bucket; `None` for all.
+    pub bucket: Option<String>,
+}
+
+pub(crate) async fn list(
+    admin: &Admin,
+    selection: Selection,
+) -> Result<Vec<ConsumerStatus>, ChangeError> {
+    let consumers = select(admin, selection.bucket.as_deref()).await?;
+    let now = admin.manager.meta.clock().now();
+    Ok(consumers
+        .iter()
+        .map(|(_, consumer)| ConsumerStatus::new(consumer, now))
+        .collect())
+}
+
+/// Returns the consumers of the buckets that have or had a name, or those of all buckets.
+pub(crate) async fn select(
+    admin: &Admin,
+    bucket: Option<&str>,
+) -> Result<Vec<(GroupId, Consumer)>, ChangeError> {
+    admin.manager.require_format(FEED_VERSION).await?;
+    let mut consumers = all(admin.buckets.client()).await?;
+    if let Some(name) = bucket.map(bucket_name).transpose()? {
+        consumers.retain(|(_, consumer)| consumer.bucket_name == name);
+        if consumers.is_empty() {
+            admin.buckets.require(&name).await?;
+        }
+    }
+    Ok(consumers)
+}

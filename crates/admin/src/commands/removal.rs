@@ -1,0 +1,98 @@
+//! `cairn admin remove-disk`, and the storage side of `remove-node`.
+//!
+//! A disk is marked as draining before its removal. The root group keeps that mark, so a removed disk that
+//! registers again takes no data until an operator cancels the drain.
+
+use cairn_types::namespace::MaintenanceMutation;
+use serde::{Deserialize, Serialize};
+
+use super::Admin;
+use crate::inspect::query_meta_nodes;
+use crate::manage::check_majority_without;
+use crate::manage::find::disks_of;
+pub use crate::manage::removal::Removal;
+use crate::manage::removal::{NodesToRemove, check_unused, nodes_to_remove};
+use crate::model::error::ChangeError;
+use crate::model::units::counted;
+
+/// Path of the endpoint that takes a [`DiskRemoval`] and returns a [`Removal`].
+pub const REMOVE_DISK_PATH: &str = "/admin/v1/remove-disk";
+
+/// Path of the endpoint that takes a [`NodeRemovalCheck`] and returns a [`Removal`]. It changes nothing.
+pub const CHECK_NODE_PATH: &str = "/admin/v1/check-remove-node";
+
+/// Request to remove disks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DiskRemoval {
+    /// Disks as the operator has entered them.
+    pub disks: Vec<String>,
+    /// Whether to check only.
+    pub is_dry_run: bool,
+    /// Whether a dry run accepts disks that are in use, because the caller drains them first.
+    pub drains_first: bool,
+}
+
+/// Request to check the removal of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NodeRemovalCheck {
+    /// Name or id of the node.
+    pub node: String,
+    /// Whether to accept disks that are in use, because the caller drains them first.
+    pub drains_first: bool,
+}
+
+pub(crate) async fn remove_disks(
+    admin: &Admin,
+    request: DiskRemoval,
+) -> Result<Removal, ChangeError> {
+    let manager = &admin.manager;
+    manager.require_maintenance().await?;
+    let layout = manager.layout().await?;
+    let mut disks = Vec::new();
+    for text in &request.disks {
+        match manager.find_disk(&layout, text).await {
+            Ok(disk) if !disks.contains(&disk) => disks.push(disk),
+            Ok(_) => {}
+            // A whole id that is unknown was removed before.
+            Err(_) if text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let subject = counted(disks.len() as u64, "disk");
+    let accepts_used = request.is_dry_run && request.drains_first;
+    let mut removal = check_unused(&layout, &disks, &subject, accepts_used)?;
+    if disks.is_empty() {
+        "the cluster has no such disk: nothing to remove".clone_into(&mut removal.done);
+    } else if !request.is_dry_run {
+        manager.set_draining(&disks, true).await?;
+        for &disk in &disks {
+            manager
+                .maintain(MaintenanceMutation::RetireDisk { disk })
+                .await?;
+        }
+        tracing::info!(?disks, "removed disks");
+        removal.done = format!(
+            "removed {subject} from the cluster: take the directories out of storage.directories"
+        );
+    }
+    Ok(removal)
+}
+
+pub(crate) async fn check_node(
+    admin: &Admin,
+    request: NodeRemovalCheck,
+) -> Result<Removal, ChangeError> {
+    let (manager, name) = (&admin.manager, &request.node);
+    let layout = manager.layout().await?;
+    let nodes = match nodes_to_remove(&layout, name)? {
+        NodesToRemove::Storage(nodes) => nodes,
+        NodesToRemove::Meta(node) => {
+            check_majority_without(node, &query_meta_nodes(&manager.meta, &layout).await)?;
+            Vec::new()
+        }
+    };
+    let disks = disks_of(layout.topology(), &nodes);
+    check_unused(&layout, &disks, name, request.drains_first)
+}

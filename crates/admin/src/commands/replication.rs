@@ -1,0 +1,120 @@
+//! State, resync and comparison of replicated buckets, for operators.
+
+use std::collections::BTreeSet;
+
+use cairn_client::Buckets;
+use cairn_replication::{ComparePage, CompareRequest, DestinationStatus, ReplicationError};
+use cairn_types::id::GroupId;
+use cairn_types::name::BucketName;
+use cairn_types::namespace::FEED_VERSION;
+use cairn_types::namespace::feed::{Consumer, ConsumerKind};
+use futures::{StreamExt, TryStreamExt, stream};
+use serde::{Deserialize, Serialize};
+
+use super::Admin;
+use super::feeds::{self, Selection};
+use crate::buckets::bucket_name;
+use crate::model::error::ChangeError;
+use crate::model::units::printable;
+
+/// Path of the endpoint that takes a [`Selection`] and returns a list of [`BucketDestination`].
+pub const STATUS_PATH: &str = "/admin/v1/replication";
+
+/// Path of the endpoint that takes a [`Resync`] and returns the names of the destinations.
+pub const RESYNC_PATH: &str = "/admin/v1/resync-replication";
+
+/// Path of a gateway's endpoint that takes a [`CompareRequest`] and returns a [`ComparePage`].
+pub const COMPARE_PATH: &str = "/admin/v1/compare-replication";
+
+/// Maximum number of buckets whose state is read at the same time.
+const CONCURRENCY: usize = 8;
+
+/// Destination of a bucket, in the format of `cairn admin replication status --json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BucketDestination {
+    /// Name of the source bucket.
+    pub bucket: String,
+    /// Backlog and errors.
+    #[serde(flatten)]
+    pub status: DestinationStatus,
+}
+
+/// Request to check all versions of a bucket.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Resync {
+    /// Name of the source bucket.
+    pub bucket: String,
+    /// One destination; `None` for all.
+    pub destination: Option<String>,
+    /// Whether versions that are replicas are copied too.
+    #[serde(default)]
+    pub replicas: bool,
+}
+
+impl From<ReplicationError> for ChangeError {
+    fn from(error: ReplicationError) -> Self {
+        match error {
+            ReplicationError::NotFound(text) => Self::NoSuch(printable(&text)),
+            ReplicationError::Invalid(text) => Self::Refused(printable(&text)),
+            ReplicationError::Unavailable(text) => Self::Unavailable(printable(&text)),
+        }
+    }
+}
+
+pub(crate) async fn status(
+    admin: &Admin,
+    selection: Selection,
+) -> Result<Vec<BucketDestination>, ChangeError> {
+    let consumers = feeds::select(admin, selection.bucket.as_deref()).await?;
+    let reads =
+        stream::iter(sources(&consumers)).map(|name| destinations(admin.buckets.client(), name));
+    reads.buffered(CONCURRENCY).try_concat().await
+}
+
+pub(crate) async fn resync(admin: &Admin, request: Resync) -> Result<Vec<String>, ChangeError> {
+    admin.manager.require_format(FEED_VERSION).await?;
+    let (name, destination) = (
+        bucket_name(&request.bucket)?,
+        request.destination.as_deref(),
+    );
+    let started =
+        cairn_replication::resync(admin.buckets.client(), &name, destination, request.replicas)
+            .await?;
+    tracing::info!(bucket = request.bucket, destination, "started a resync");
+    Ok(started)
+}
+
+pub(crate) async fn compare(
+    admin: &Admin,
+    request: CompareRequest,
+) -> Result<ComparePage, ChangeError> {
+    admin.manager.require_format(FEED_VERSION).await?;
+    Ok(admin.outbound()?.replication.compare(&request).await?)
+}
+
+/// Returns the names of the buckets that are replicated.
+pub(crate) fn sources(consumers: &[(GroupId, Consumer)]) -> BTreeSet<BucketName> {
+    let replicating = consumers
+        .iter()
+        .filter(|(_, one)| one.id.kind == ConsumerKind::Replication);
+    replicating
+        .map(|(_, one)| one.bucket_name.clone())
+        .collect()
+}
+
+/// Returns the destinations of a bucket; none if the bucket or its rules were just removed.
+pub(crate) async fn destinations(
+    buckets: &Buckets,
+    name: BucketName,
+) -> Result<Vec<BucketDestination>, ChangeError> {
+    let all = match cairn_replication::status(buckets, &name).await {
+        Err(ReplicationError::NotFound(_)) => Vec::new(),
+        result => result?,
+    };
+    let with_bucket = |status| BucketDestination {
+        bucket: name.to_string(),
+        status,
+    };
+    Ok(all.into_iter().map(with_bucket).collect())
+}

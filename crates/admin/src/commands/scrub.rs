@@ -1,0 +1,214 @@
+//! `scrub`: progress of the verification of disks and metadata, and its controls.
+
+use cairn_client::shards::DiskSummary;
+use cairn_types::cluster::{DiskHealth, StorageNode};
+use cairn_types::id::DiskId;
+use cairn_types::namespace::{Control, MaintenanceMutation};
+use cairn_types::time::Timestamp;
+use futures::future::{join, join_all};
+use serde::{Deserialize, Serialize};
+
+use super::Admin;
+use crate::inspect::meta_scrub;
+pub use crate::inspect::meta_scrub::MetaScrub;
+use crate::model::error::ChangeError;
+
+/// Path of the endpoint that returns the [`ScrubStatus`].
+pub const STATUS_PATH: &str = "/admin/v1/scrub";
+
+/// Path of the endpoint that takes a [`ScrubChange`], and returns the [`ScrubStatus`] after it.
+pub const CHANGE_PATH: &str = "/admin/v1/change-scrub";
+
+/// Shortest period in milliseconds.
+const PERIOD_MIN_MS: u64 = 1000;
+
+/// Change to the scrub of the whole cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ScrubChange {
+    /// Begins a pass everywhere.
+    Start {},
+    /// Sets the period.
+    Period {
+        /// Milliseconds; `None` means each node's own setting.
+        period_ms: Option<u64>,
+    },
+}
+
+/// State of the scrub, in the format of `cairn admin scrub --json`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ScrubStatus {
+    /// Period that was set for the whole cluster; `None` if each node's own setting applies.
+    pub period_ms: Option<u64>,
+    /// Time of the latest request for a pass, since 1970.
+    pub requested_ms: Option<u64>,
+    /// All registered disks.
+    pub disks: Vec<DiskScrub>,
+    /// All metadata nodes.
+    pub metadata: Vec<MetaScrub>,
+}
+
+/// Activity of the scrub on one disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ScrubActivity {
+    /// A pass has begun and not finished.
+    Running,
+    /// The next pass has not begun.
+    Idle,
+    /// The disk is in memory, or its node has an earlier release.
+    Off,
+    /// The disk has failed or is gone, or its node does not reply.
+    Unreachable,
+}
+
+/// State of the scrub of one disk.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct DiskScrub {
+    /// Id of the disk.
+    pub disk: String,
+    /// Name of its node.
+    pub node: String,
+    /// Directory of the disk; empty if it is unknown.
+    pub path: String,
+    /// Whether a pass is running on this disk.
+    pub state: ScrubActivity,
+    /// Period that applies to the disk.
+    pub period_ms: Option<u64>,
+    /// Bytes that the running or the last pass has verified.
+    pub done_bytes: u64,
+    /// Bytes of all live shards.
+    pub total_bytes: u64,
+    /// Damaged cells that the running or the last pass has found.
+    pub found: u64,
+    /// Cells that are known to be damaged and are not repaired yet.
+    pub damaged_cells: u64,
+    /// End of the last complete pass, since 1970.
+    pub last_finished_ms: Option<u64>,
+    /// Latest request when the last complete pass began; 0 if there was none.
+    pub served_request_ms: u64,
+}
+
+impl ScrubStatus {
+    /// Returns the bytes that are left and the bytes in all, until every reachable disk and metadata node has
+    /// finished a pass that began after the request at `requested_ms`. Returns `None` once all have.
+    pub fn remaining(&self, requested_ms: u64) -> Option<(u64, u64)> {
+        let is_scrubbed =
+            |disk: &&DiskScrub| matches!(disk.state, ScrubActivity::Running | ScrubActivity::Idle);
+        let disks = self.disks.iter().filter(is_scrubbed).map(|disk| {
+            let done_bytes = if disk.state == ScrubActivity::Running {
+                disk.done_bytes
+            } else {
+                0
+            };
+            (
+                disk.served_request_ms >= requested_ms,
+                done_bytes,
+                disk.total_bytes,
+            )
+        });
+        let nodes = self
+            .metadata
+            .iter()
+            .filter(|node| node.is_reachable)
+            .map(|node| {
+                let done_bytes = if node.is_running { node.done_bytes } else { 0 };
+                (
+                    node.has_served(Timestamp::from_millis(requested_ms)),
+                    done_bytes,
+                    node.total_bytes,
+                )
+            });
+        let (mut is_pending, mut left, mut total) = (false, 0, 0);
+        for (has_served, done_bytes, total_bytes) in disks.chain(nodes) {
+            total += total_bytes;
+            if !has_served {
+                is_pending = true;
+                left += total_bytes.saturating_sub(done_bytes);
+            }
+        }
+        is_pending.then_some((left, total))
+    }
+
+    /// Returns whether any damage is not repaired yet, or anything cannot be scrubbed.
+    pub fn has_problems(&self) -> bool {
+        let (mut disks, mut nodes) = (self.disks.iter(), self.metadata.iter());
+        disks.any(|disk| disk.damaged_cells > 0 || disk.state == ScrubActivity::Unreachable)
+            || nodes.any(|node| node.damage.is_some() || !node.is_reachable)
+    }
+
+    /// Returns whether the pass that was requested in the state `before` has found damage, repaired or not.
+    pub fn has_found_damage(&self, before: &Self) -> bool {
+        let found = |status: &Self| status.metadata.iter().map(|node| node.found).sum::<u64>();
+        self.disks.iter().any(|disk| disk.found > 0) || found(self) > found(before)
+    }
+}
+
+pub(crate) async fn show(admin: &Admin) -> Result<ScrubStatus, ChangeError> {
+    let manager = &admin.manager;
+    let layout = manager.layout().await?;
+    let topology = layout.topology();
+    let nodes = topology.nodes.iter().map(|node| async move {
+        let reported = manager.shards.describe(node).await.unwrap_or_default();
+        let own = topology.disks.iter().filter(|disk| disk.node == node.id);
+        let rows = own.map(|disk| {
+            let summary = reported.iter().find(|summary| summary.disk == disk.id);
+            disk_scrub(node, disk.id, summary)
+        });
+        rows.collect::<Vec<_>>()
+    });
+    let (disks, metadata) = join(join_all(nodes), meta_scrub::query(&manager.meta, &layout)).await;
+    let mut disks = disks.concat();
+    disks.sort_by(|one, other| (&one.node, &one.path).cmp(&(&other.node, &other.path)));
+    let controls = layout.controls();
+    Ok(ScrubStatus {
+        period_ms: controls.scrub_period_ms,
+        requested_ms: controls.scrub_requested.map(Timestamp::as_millis),
+        disks,
+        metadata,
+    })
+}
+
+pub(crate) async fn change(admin: &Admin, change: ScrubChange) -> Result<ScrubStatus, ChangeError> {
+    let control = match change {
+        ScrubChange::Start {} => Control::RequestScrub,
+        ScrubChange::Period {
+            period_ms: Some(..PERIOD_MIN_MS),
+        } => {
+            let reason = "the period must be at least 1s";
+            return Err(ChangeError::Refused(reason.to_owned()));
+        }
+        ScrubChange::Period { period_ms } => Control::ScrubPeriod(period_ms),
+    };
+    admin.manager.require_maintenance().await?;
+    admin
+        .manager
+        .maintain(MaintenanceMutation::SetControl(control))
+        .await?;
+    show(admin).await
+}
+
+fn disk_scrub(node: &StorageNode, disk: DiskId, summary: Option<&DiskSummary>) -> DiskScrub {
+    let scrub = summary.map(|summary| summary.scrub).unwrap_or_default();
+    let state = match summary.map(|summary| summary.health) {
+        None | Some(DiskHealth::Failed | DiskHealth::Gone) => ScrubActivity::Unreachable,
+        Some(_) if scrub.period.is_none() => ScrubActivity::Off,
+        Some(_) if scrub.is_running => ScrubActivity::Running,
+        Some(_) => ScrubActivity::Idle,
+    };
+    DiskScrub {
+        disk: disk.to_string(),
+        node: node.name.clone(),
+        path: summary.map_or_else(String::new, |summary| summary.path.clone()),
+        state,
+        period_ms: scrub
+            .period
+            .and_then(|period| period.as_millis().try_into().ok()),
+        done_bytes: scrub.verified_bytes,
+        total_bytes: summary.map_or(0, |summary| summary.live_bytes),
+        found: scrub.damaged_cells,
+        damaged_cells: summary.map_or(0, |summary| summary.damaged_cells),
+        last_finished_ms: scrub.finished.map(Timestamp::as_millis),
+        served_request_ms: scrub.served_request.map_or(0, Timestamp::as_millis),
+    }
+}

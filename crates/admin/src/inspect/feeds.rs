@@ -1,0 +1,243 @@
+//! Consumers in the status of the cluster.
+//!
+//! All findings are warnings: a receiver that is away, which any user can configure, must not stop scripts that wait
+//! for a healthy cluster.
+
+use cairn_client::{Buckets, QueryError};
+use cairn_types::id::GroupId;
+use cairn_types::namespace::FEED_VERSION;
+use cairn_types::namespace::feed::{Consumer, ConsumerKind};
+use cairn_types::time::Timestamp;
+use futures::future::try_join_all;
+use serde::{Deserialize, Serialize};
+
+use crate::model::status::{FeedsSummary, Finding, FindingKind};
+use crate::model::units::{Seconds, counted, printable};
+
+/// Lag from which a consumer without an error is reported. AWS promises this time for replication.
+const LAG_SECONDS_MAX: u64 = 15 * 60;
+
+/// Maximum number of findings of one kind.
+const FINDINGS_MAX: usize = 100;
+
+/// Returns the totals and the warnings.
+pub(crate) fn check<'a>(
+    consumers: impl Iterator<Item = &'a Consumer>,
+    now: Timestamp,
+) -> (FeedsSummary, Vec<Finding>) {
+    let (mut summary, mut findings) = (FeedsSummary::default(), Vec::<Finding>::new());
+    for consumer in consumers {
+        let status = ConsumerStatus::new(consumer, now);
+        summary.consumers += 1;
+        summary.failing += u64::from(status.error.is_some());
+        if is_prompt(consumer) {
+            summary.pending_changes += status.pending_changes;
+            summary.seconds_behind = summary.seconds_behind.max(status.seconds_behind);
+        }
+        for (kind, text) in [delay(consumer, &status), loss(consumer, &status)]
+            .into_iter()
+            .flatten()
+        {
+            if findings
+                .iter()
+                .filter(|one| one.kind == kind.name())
+                .count()
+                < FINDINGS_MAX
+            {
+                let subject = status.subject();
+                findings.push(kind.about(&subject, format!("{subject} {text}")));
+            }
+        }
+    }
+    (summary, findings)
+}
+
+/// Whether a consumer handles entries at once. Logs wait for their roll time.
+fn is_prompt(consumer: &Consumer) -> bool {
+    matches!(
+        consumer.id.kind,
+        ConsumerKind::Notification | ConsumerKind::Replication
+    )
+}
+
+fn delay(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, String)> {
+    if let Some(error) = &status.error {
+        let text = format!("fails and is retried: {}", printable(error));
+        return Some((FindingKind::ConsumerFailing, text));
+    }
+    (is_prompt(consumer) && status.seconds_behind > LAG_SECONDS_MAX).then(|| {
+        let limit = Seconds(LAG_SECONDS_MAX);
+        let text = format!(
+            "is more than {limit} behind: check that a gateway runs, and that the receiver keeps up"
+        );
+        (FindingKind::ConsumerLagging, text)
+    })
+}
+
+fn loss(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, String)> {
+    let bucket = &status.bucket;
+    // Replication makes up for missed changes by itself.
+    if consumer.id.kind == ConsumerKind::Replication {
+        let refused = cairn_replication::failed_versions(consumer);
+        let text = format!(
+            "has failed for {}: see `cairn admin replication status {bucket}`, remove the cause, and resync",
+            counted(refused, "version")
+        );
+        return (refused > 0).then_some((FindingKind::ReplicationRefused, text));
+    }
+    let text = format!(
+        "has missed {} that the feed no longer has: inform the receiver, then run `cairn admin events acknowledge {bucket}`",
+        counted(status.missed, "change")
+    );
+    (status.missed > 0).then_some((FindingKind::ConsumerMissed, text))
+}
+
+/// Consumer, in the format of `cairn admin events status --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConsumerStatus {
+    /// Name that the bucket has or had.
+    pub bucket: String,
+    /// `notification`, `replication`, `journal` or `access-log`.
+    pub kind: String,
+    /// Target, topic or destination.
+    pub name: String,
+    /// Sequence number up to which all entries are handled.
+    pub cursor: u64,
+    /// Sequence number of the oldest entry that the feed has; above `newest` if it has none.
+    pub oldest: u64,
+    /// Sequence number of the newest entry.
+    pub newest: u64,
+    /// Number of stored entries after the cursor, including those that no rule selects.
+    pub pending_changes: u64,
+    /// Size of the objects that these entries have created, or of their log lines.
+    pub pending_bytes: u64,
+    /// Age of the oldest of these entries.
+    pub seconds_behind: u64,
+    /// Number of entries that the feed has removed before they were handled.
+    pub missed: u64,
+    /// Current obstacle.
+    pub error: Option<String>,
+    /// Time of the first of the consecutive failures, in milliseconds since 1970.
+    pub failing_since_ms: Option<u64>,
+    /// Whether there is work besides the entries, such as a resync.
+    pub is_busy: bool,
+    /// Whether the configuration or the bucket is gone, so that the consumer ends after its pending entries.
+    pub is_draining: bool,
+}
+
+impl ConsumerStatus {
+    pub(crate) fn new(consumer: &Consumer, now: Timestamp) -> Self {
+        let (progress, head) = (&consumer.progress, consumer.head);
+        let start = consumer.tail.min(head).max(progress.cursor);
+        let age_ms = |time: Timestamp| now.as_millis().saturating_sub(time.as_millis());
+        let kind = match consumer.id.kind {
+            ConsumerKind::Notification => "notification",
+            ConsumerKind::Replication => "replication",
+            ConsumerKind::Journal => "journal",
+            ConsumerKind::AccessLog => "access-log",
+        };
+        Self {
+            bucket: consumer.bucket_name.to_string(),
+            kind: kind.to_owned(),
+            name: consumer.id.name.clone(),
+            cursor: progress.cursor.sequence,
+            oldest: consumer.tail.sequence + 1,
+            newest: head.sequence,
+            pending_changes: head.sequence.saturating_sub(start.sequence),
+            pending_bytes: head.bytes.wrapping_sub(start.bytes),
+            seconds_behind: consumer.oldest_pending.map_or(0, age_ms) / 1000,
+            // The saved count lacks the entries that were removed since the consumer last ran.
+            missed: progress.missed + (start.sequence - progress.cursor.sequence),
+            error: progress
+                .failure
+                .as_ref()
+                .map(|failure| failure.message.clone()),
+            failing_since_ms: progress
+                .failure
+                .as_ref()
+                .map(|failure| failure.since.as_millis()),
+            is_busy: progress.is_busy,
+            is_draining: consumer.is_draining,
+        }
+    }
+
+    /// Returns a description for the start of a message.
+    pub fn subject(&self) -> String {
+        format!(
+            "{} of bucket {} to {}",
+            self.kind,
+            self.bucket,
+            printable(&self.name)
+        )
+    }
+}
+
+/// Returns all consumers with their groups, by bucket name. There are none before their format is active.
+pub(crate) async fn all(buckets: &Buckets) -> Result<Vec<(GroupId, Consumer)>, QueryError> {
+    let cluster = buckets.cluster().await?;
+    let Some(cluster) = cluster.filter(|cluster| cluster.apply_version >= FEED_VERSION) else {
+        return Ok(Vec::new());
+    };
+    let feeds = buckets.feeds();
+    let groups = (1..=cluster.data_group_count).map(GroupId::new);
+    let reads = groups
+        .clone()
+        .map(|group| feeds.consumers(group, None, false));
+    let pages = try_join_all(reads).await?;
+    let mut consumers = Vec::new();
+    for (group, page) in groups.zip(pages) {
+        consumers.extend(page.consumers.into_iter().map(|consumer| (group, consumer)));
+    }
+    consumers.sort_by(|(_, a), (_, b)| a.bucket_name.cmp(&b.bucket_name));
+    Ok(consumers)
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::id::BucketId;
+    use cairn_types::name::BucketName;
+    use cairn_types::namespace::feed::{ConsumerId, Position, Progress};
+
+    use super::*;
+
+    #[test]
+    fn consumers_that_no_gateway_runs_are_reported_unless_their_state_is_harmless() {
+        let at = |sequence| Position { sequence, bytes: 0 };
+        for (kind, expected) in [
+            (
+                ConsumerKind::Notification,
+                &["consumer-lagging", "consumer-missed-changes"][..],
+            ),
+            (ConsumerKind::Replication, &["consumer-lagging"]),
+            (ConsumerKind::Journal, &["consumer-missed-changes"]),
+        ] {
+            let consumer = Consumer {
+                id: ConsumerId {
+                    bucket: BucketId::new(1),
+                    kind,
+                    name: "a\x1b[2J".to_owned(),
+                },
+                bucket_name: BucketName::parse("photos").unwrap(),
+                revision: 1,
+                progress: Progress::default(),
+                head: at(10),
+                tail: at(3),
+                oldest_pending: Some(Timestamp::from_millis(0)),
+                is_draining: false,
+            };
+            let now = Timestamp::from_millis(3_600_000);
+            let status = ConsumerStatus::new(&consumer, now);
+            assert_eq!((status.missed, status.pending_changes), (3, 7));
+            let (_, findings) = check(std::iter::once(&consumer), now);
+            assert!(
+                findings.iter().map(|one| &one.kind).eq(expected),
+                "{findings:?}"
+            );
+            assert!(
+                findings
+                    .iter()
+                    .all(|one| one.warning && !one.message.contains('\x1b'))
+            );
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Checks that this process has the same master key and root keys as the rest of its cluster.
+
+use std::net::SocketAddr;
+
+use cairn_client::reports::ProcessList;
+use cairn_client::{Identities, IdentityCache};
+use cairn_crypto::{KeyId, KeyRing};
+use cairn_s3::code::Code;
+use cairn_types::encryption::ClusterKey;
+use cairn_types::time::Timestamp;
+use futures::future::join_all;
+use tokio::net::lookup_host;
+use tokio::time::timeout;
+
+use super::STATUS_TIMEOUT;
+use super::metadata::MetadataReport;
+use crate::master_key::{
+    ClusterKeyList, KeyHolders, UnreadableKeys, master_keys_of, secret_counts,
+};
+use crate::model::status::{Finding, FindingKind, MasterKeyStatus, NodeRole};
+use crate::peer::{self, CommandError, PING, RESPONSE_TIMEOUT, Signer};
+
+/// The master key and root keys of a process, and the data needed to check them against the cluster.
+#[derive(Clone)]
+pub struct KeyChecks {
+    /// Name of the process in messages.
+    pub process: String,
+    /// Whether the process authenticates users. Other processes need no master key.
+    pub serves_s3: bool,
+    /// `None` if no master key is configured.
+    pub master_key: Option<KeyRing>,
+    /// Stored access keys, which the master key must decrypt.
+    pub identities: IdentityCache,
+    /// Stored cluster keys, which the master key must decrypt.
+    pub cluster_keys: ClusterKeyList,
+    /// Keys of the root user.
+    pub root: Signer,
+}
+
+impl KeyChecks {
+    /// Returns the role under which the status of a cluster lists this process.
+    pub(crate) fn role(&self) -> NodeRole {
+        if self.serves_s3 {
+            NodeRole::Gateway
+        } else {
+            NodeRole::Meta
+        }
+    }
+
+    /// Returns the state of the cluster's master keys, and reports stored keys that this process cannot
+    /// decrypt. `list` is `None` if this process runs all roles.
+    pub(super) async fn check_master_keys(
+        &self,
+        list: Option<&ProcessList>,
+    ) -> (Vec<MasterKeyStatus>, Vec<Finding>) {
+        let (identities, cluster_keys) = futures::join!(
+            timeout(STATUS_TIMEOUT, self.identities.refresh()),
+            timeout(STATUS_TIMEOUT, self.cluster_keys.refresh()),
+        );
+        let identities = identities.ok().and_then(Result::ok);
+        let cluster_keys = cluster_keys.ok().and_then(Result::ok);
+        let is_current = identities.is_some() && cluster_keys.is_some();
+        let identities = identities.unwrap_or_else(|| self.identities.last_known());
+        let cluster_keys = cluster_keys.unwrap_or_else(|| self.cluster_keys.last_known());
+        let holders = list.map_or_else(|| KeyHolders::alone(self.own_ids()), KeyHolders::listed);
+        let counts = secret_counts(&identities, &cluster_keys);
+        let ids = counts.keys().copied();
+        let unheld: Vec<KeyId> = ids.filter(|id| !holders.is_held(*id)).collect();
+        let mut findings = Vec::new();
+        if self.master_key.is_some() || self.serves_s3 {
+            findings.extend(self.check_readable(&identities, &cluster_keys, &unheld));
+            findings.extend(
+                unheld
+                    .iter()
+                    .filter_map(|id| self.check_lost(*id, &cluster_keys)),
+            );
+        }
+        (holders.statuses(&counts, is_current), findings)
+    }
+
+    /// Returns the ids of this process's master keys, newest first.
+    pub(super) fn own_ids(&self) -> Vec<KeyId> {
+        self.master_key.iter().flat_map(KeyRing::ids).collect()
+    }
+
+    /// Warns if objects may need a master key that no listed process has. This is not a problem, because versions
+    /// of cluster keys are never removed, so the cluster would never be healthy again.
+    fn check_lost(&self, id: KeyId, cluster_keys: &[ClusterKey]) -> Option<Finding> {
+        let mut needed = cluster_keys.iter().flat_map(master_keys_of);
+        (needed.any(|other| other == id) && !self.own_ids().contains(&id)).then(|| {
+            let message = format!(
+                "objects that were written under master key {id} cannot be read: if you find that key, add it to the key file \
+                 as the last line"
+            );
+            FindingKind::MasterKeyLost.about(id, message)
+        })
+    }
+
+    fn check_readable(
+        &self,
+        identities: &Identities,
+        cluster_keys: &[ClusterKey],
+        lost: &[KeyId],
+    ) -> Option<Finding> {
+        let ring = self.master_key.as_ref();
+        let unreadable = UnreadableKeys::find(ring, identities, cluster_keys, lost)?;
+        let message = format!(
+            "{} {unreadable}: restart it with that master key; if the key is lost, {}",
+            self.process,
+            unreadable.remedy()
+        );
+        Some(FindingKind::MasterKey.about(&self.process, message))
+    }
+
+    /// Reports the metadata nodes that reject the root keys of this process. The metadata holds no root keys
+    /// to compare with, so the check sends a signed request to the console of each node.
+    pub(super) async fn check_root_keys(
+        &self,
+        metadata: &MetadataReport,
+        now: Timestamp,
+    ) -> Option<Finding> {
+        let reachable = metadata.nodes().iter().filter(|node| node.replicas.is_ok());
+        let checks = reachable.map(|node| async move {
+            let asking = async {
+                let row = node.row.as_ref()?;
+                let console = console_of(&row.admin_address, &row.address).await?;
+let response = self.root.send(console, peer::get(PING), now, RESPONSE_TIMEOUT).await;
+// Other failures, such as clock skew, prove nothing about the keys.
+let codes = [Code::InvalidAccessKeyId, Code::SignatureDoesNotMatch];
+let is_about_keys = |text: &str| codes.iter().any(|code| text.starts_with(code.name()));
+Some(matches!(response, Err(CommandError::Refused { text, .. }) if is_about_keys(&text)))
+            };
+            let is_rejected = timeout(STATUS_TIMEOUT, asking).await;
+            is_rejected.ok()??.then(|| node.name())
+        });
+        let mut others: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
+        if others.is_empty() {
+            return None;
+        }
+        others.sort_by_key(|name| super::name_order(name));
+        let message = format!(
+            "the root keys of {} differ from those of {}: start all processes with the same CAIRN_ROOT_ACCESS_KEY and \
+             CAIRN_ROOT_SECRET_KEY",
+            self.process,
+            others.join(", ")
+        );
+        Some(FindingKind::RootKeysDiffer.about(&self.process, message))
+    }
+}
+
+/// Resolves the console address of a node. Returns `None` if the console listens on loopback and the node may
+/// be on another machine, because the address would then lead to a port of this machine.
+pub(crate) async fn console_of(console: &str, address: &str) -> Option<SocketAddr> {
+    let console = lookup_host(console).await.ok()?.next()?;
+    if console.ip().is_loopback() || console.ip().is_unspecified() {
+        let address = lookup_host(address).await.ok()?.next()?;
+        return address.ip().is_loopback().then_some(console);
+    }
+    Some(console)
+}

@@ -1,0 +1,89 @@
+//! Progress and results of the metadata nodes' scrub.
+
+use cairn_client::MetaClient;
+use cairn_client::topology::Layout;
+use cairn_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::metadata::{MetaNodeReport, MetadataReport};
+use super::query_meta_nodes;
+use crate::model::status::{Finding, FindingKind};
+
+/// Scrub of one metadata node, as part of `cairn admin scrub --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MetaScrub {
+    /// Name of the node.
+    pub node: String,
+    /// Whether the node responded. If not, the other fields are empty.
+    pub is_reachable: bool,
+    /// Whether a pass is in progress.
+    pub is_running: bool,
+    /// Bytes of the files that this pass has verified.
+    pub done_bytes: u64,
+    /// Bytes of all files of this pass.
+    pub total_bytes: u64,
+    /// End of the last whole pass, in milliseconds since 1970.
+    pub last_finished_ms: Option<u64>,
+    /// Time of the last request for a scrub before that pass began; 0 if there was none.
+    pub served_request_ms: u64,
+    /// Number of damaged files that were ever found in the node's directory.
+    pub found: u64,
+    /// Damage with which the node keeps running, because too few other copies were available.
+    pub damage: Option<String>,
+}
+
+impl MetaScrub {
+    /// Whether a whole pass has ended that began after this request.
+    pub fn has_served(&self, requested: Timestamp) -> bool {
+        self.served_request_ms >= requested.as_millis()
+    }
+
+    /// Returns `None` for a node that responds but does not scrub, such as one that keeps its data in memory.
+    fn of(node: &MetaNodeReport) -> Option<Self> {
+        let is_reachable = node.replicas.is_ok();
+        let status = node
+            .scrub
+            .clone()
+            .or_else(|| (!is_reachable).then(Default::default))?;
+        Some(Self {
+            node: node.name(),
+            is_reachable,
+            is_running: status.is_running,
+            done_bytes: if status.is_running {
+                status.done_bytes
+            } else {
+                0
+            },
+            total_bytes: if status.is_running {
+                status.total_bytes
+            } else {
+                0
+            },
+            last_finished_ms: (status.finished_ms > 0).then_some(status.finished_ms),
+            served_request_ms: status.served_request_ms,
+            found: status.found,
+            damage: (!status.damage.is_empty()).then_some(status.damage),
+        })
+    }
+}
+
+/// Returns the scrub of each metadata node that has files or does not respond. Takes 1.5 seconds at most.
+pub(crate) async fn query(meta: &MetaClient, layout: &Layout) -> Vec<MetaScrub> {
+    let metadata = query_meta_nodes(meta, layout).await;
+    metadata.nodes().iter().filter_map(MetaScrub::of).collect()
+}
+
+/// Returns a finding for each node that runs with damaged files.
+pub(crate) fn findings(metadata: &MetadataReport) -> Vec<Finding> {
+    let scrubs = metadata.nodes().iter().filter_map(MetaScrub::of);
+    let damaged = scrubs.filter_map(|scrub| Some((scrub.node, scrub.damage?)));
+    damaged
+        .map(|(name, damage)| {
+            let message = format!(
+                "{name} runs with damaged metadata ({damage}): restart it while the other metadata nodes run; \
+                 without other copies, see `cairn salvage --help`"
+            );
+            FindingKind::MetadataDamaged.about(name, message)
+        })
+        .collect()
+}

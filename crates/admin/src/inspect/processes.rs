@@ -1,0 +1,74 @@
+//! Gateways, releases and the metadata format, from the reports of the running processes. Does no I/O.
+
+use cairn_client::reports::{ListedProcess, ProcessList, Role};
+use cairn_types::namespace::APPLY_VERSION;
+
+use super::name_order;
+use crate::model::status::{Finding, FindingKind, FormatStatus, NodeRole, NodeState, NodeStatus};
+
+/// Adds their releases to the nodes that are up. `list` is `None` if this process runs all roles.
+pub(super) fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>) {
+    for node in nodes.iter_mut().filter(|node| node.state == NodeState::Up) {
+        let Some(list) = list else {
+            node.release = Some(env!("CARGO_PKG_VERSION").to_owned());
+            node.format = Some(APPLY_VERSION);
+            continue;
+        };
+        let mut processes = list.processes.iter();
+        let process = processes.find(|process| process.node.get() == node.id);
+        let report = process.and_then(|process| process.report.as_ref());
+        node.release = report.map(|report| report.release.clone());
+        node.format = report.map(|report| report.apply_version);
+    }
+}
+
+/// Returns the gateways, ordered by name.
+pub(super) fn gateways(list: Option<&ProcessList>) -> Vec<NodeStatus> {
+    let processes = list.iter().flat_map(|list| &list.processes);
+    let gateways = processes.filter(|process| process.role == Role::Gateway);
+    let mut gateways: Vec<NodeStatus> = gateways.map(gateway).collect();
+    gateways.sort_by_key(|gateway| name_order(&gateway.name));
+    gateways
+}
+
+/// Returns the state of the metadata format, of which `active` is in use.
+pub(super) fn format(active: u32, list: Option<&ProcessList>) -> FormatStatus {
+    let waiting_for = match list {
+        Some(list) if list.is_from_leader => list.waiting_for.clone(),
+        Some(_) if active < APPLY_VERSION => {
+            vec!["the leader of group 0 runs an older release or does not respond".to_owned()]
+        }
+        _ => Vec::new(),
+    };
+    FormatStatus {
+        active,
+        supported: APPLY_VERSION,
+        waiting_for,
+    }
+}
+
+/// Warns if the next format is held back.
+pub(super) fn check_format(format: &FormatStatus) -> Option<Finding> {
+    if format.waiting_for.is_empty() {
+        return None;
+    }
+    let (next, reasons) = (format.active + 1, format.waiting_for.join("; "));
+    let message = format!("metadata format {next} is not active yet: {reasons}");
+    Some(FindingKind::UpgradeWaiting.about("", message))
+}
+
+fn gateway(process: &ListedProcess) -> NodeStatus {
+    let report = process.report.as_ref();
+    NodeStatus {
+        name: process.name(),
+        role: NodeRole::Gateway,
+        id: process.node.get(),
+        address: report.map_or_else(String::new, |report| report.address.clone()),
+        admin: report.map_or_else(String::new, |report| report.admin_address.clone()),
+        zone: String::new(),
+        state: NodeState::Up,
+        replaced: false,
+        release: report.map(|report| report.release.clone()),
+        format: report.map(|report| report.apply_version),
+    }
+}

@@ -1,0 +1,262 @@
+//! State and problems of the data's redundancy: the last census, repair and moves. Does no I/O.
+
+use std::time::Duration;
+
+use cairn_census::conversion::{self, Conversion};
+use cairn_census::{Census, RepairReport};
+use cairn_client::topology::Layout;
+use cairn_types::cluster::DiskHealth;
+use cairn_types::time::Timestamp;
+
+use crate::model::status::{CensusStatus, ClusterStatus, Finding, FindingKind, RepairStatus};
+use crate::model::units::counted;
+
+/// Time after the start of a process in which it does not report that there is no census yet.
+const FIRST_CENSUS_GRACE: Duration = Duration::from_mins(1);
+
+/// Age above which a census no longer vouches for the data: one day.
+const MAX_CENSUS_AGE_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// Results that the coordinator has published.
+#[derive(Debug)]
+pub(super) struct Records {
+    pub(super) census: Option<Census>,
+    pub(super) repair: Option<RepairReport>,
+    pub(super) conversions: Vec<Conversion>,
+}
+
+/// Adds the finding that the records could not be read, unless the status has a problem already.
+pub(super) fn add_unknown(status: &mut ClusterStatus) {
+    if !has_problems(status) {
+        let message =
+            "the last census could not be read: repeat the command, and check the metadata nodes";
+        status
+            .findings
+            .push(FindingKind::CensusOutdated.about("", message));
+    }
+}
+
+/// Adds the census, the repair and their findings to a status that has all other findings.
+pub(super) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records, now: Timestamp) {
+    if let (Some(census), []) = (&records.census, records.conversions.as_slice()) {
+        status.hints.extend(conversion::offer(layout, census));
+    }
+    status.conversions = records.conversions;
+    let is_behind = predates_dead_disk(layout, records.census.as_ref());
+    let has_losses = has_known_losses(status);
+    let census = records.census.map(|census| CensusStatus {
+        is_outdated: is_behind || (has_losses && census.counts.is_whole()),
+        age_ms: now.as_millis().saturating_sub(census.finished_ms),
+        started_ms: census.started_ms,
+        finished_ms: census.finished_ms,
+        counts: census.counts,
+    });
+    let repair = repair_status(layout, records.repair.unwrap_or_default());
+    let short = census.as_ref().filter(|census| !census.counts.is_whole());
+    if let Some(census) = short {
+        status.findings.extend(check_census(census, &repair));
+    } else if is_behind && !has_problems(status) {
+        let message = "a disk was lost after the last census began: wait for the next census, or run `cairn admin census`";
+        status
+            .findings
+            .push(FindingKind::CensusOutdated.about("", message));
+    }
+    status.findings.extend(check_controls(layout, &repair));
+    (status.census, status.repair) = (census, Some(repair));
+}
+
+/// Warns if the disks hold data that no recent census has counted. `uptime` is that of this process.
+pub(super) fn check_age(status: &ClusterStatus, uptime: Duration) -> Option<Finding> {
+    let is_missing = match &status.census {
+        Some(census) => census.age_ms > MAX_CENSUS_AGE_MS,
+        None => status.repair.is_some() && uptime > FIRST_CENSUS_GRACE,
+    };
+    let has_data = status.disks.iter().any(|disk| disk.live_bytes > 0);
+    let message = "no census has counted the data within a day, so losses may be unknown: run `cairn admin census`";
+    (is_missing && has_data).then(|| FindingKind::CensusMissing.about("", message))
+}
+
+fn has_problems(status: &ClusterStatus) -> bool {
+    status.findings.iter().any(|finding| !finding.warning)
+}
+
+/// Returns whether a disk has failed or gone since the census began.
+fn predates_dead_disk(layout: &Layout, census: Option<&Census>) -> bool {
+    let topology = layout.topology();
+    // With equal epochs, the census has seen every condition, whatever the clocks show.
+    if census.is_some_and(|census| census.topology_epoch >= topology.epoch.get()) {
+        return false;
+    }
+    let started_ms = census.map_or(0, |census| census.started_ms);
+    topology.maintenance.conditions.iter().any(|condition| {
+        matches!(condition.health, DiskHealth::Failed | DiskHealth::Gone)
+            && condition.since.as_millis() > started_ms
+    })
+}
+
+/// Returns whether disks or data groups report that shards are missing now.
+fn has_known_losses(status: &ClusterStatus) -> bool {
+    let mut backlogs = status
+        .groups
+        .iter()
+        .filter_map(|group| group.backlog.as_ref());
+    status.blobs_on_unavailable_disks != Some(0)
+        || status.disks.iter().any(|disk| disk.damaged_cells > 0)
+        || backlogs.any(|backlog| backlog.degraded_blobs > 0)
+}
+
+fn repair_status(layout: &Layout, mut report: RepairReport) -> RepairStatus {
+    let controls = layout.controls();
+    report.open_moves = layout.topology().maintenance.moves.len() as u64;
+    let is_running =
+        report.pending_bytes > 0 && !controls.is_repair_paused && report.stuck.is_empty();
+    RepairStatus {
+        seconds_left: report
+            .seconds_for(report.pending_bytes)
+            .filter(|_| is_running),
+        is_paused: controls.is_repair_paused,
+        is_rebalancing_paused: controls.is_rebalancing_paused,
+        report,
+    }
+}
+
+fn check_census(census: &CensusStatus, repair: &RepairStatus) -> Vec<Finding> {
+    let counts = &census.counts;
+    let amount = |versions, parts| match (versions, parts) {
+        (_, 0) => counted(versions, "version"),
+        (0, _) => format!("{} of open uploads", counted(parts, "part")),
+        _ => format!(
+            "{} and {} of open uploads",
+            counted(versions, "version"),
+            counted(parts, "part")
+        ),
+    };
+    let is_all_unreadable = counts.under_replicated_versions == counts.unreadable_versions
+        && counts.under_replicated_parts == counts.unreadable_parts;
+    let action = match repair.report.stuck.first() {
+        _ if is_all_unreadable => "too few shards are left for repair",
+        _ if repair.is_paused => "run `cairn admin repair resume`",
+        Some(obstacle) => obstacle.advice.as_str(),
+        None => "repair rebuilds them by itself; `cairn admin census --wait` waits for it",
+    };
+    let short = amount(
+        counts.under_replicated_versions,
+        counts.under_replicated_parts,
+    );
+    let message = format!("the last census found {short} with missing shards: {action}");
+    let mut findings = vec![FindingKind::UnderReplicated.about("", message)];
+    if counts.unreadable_versions + counts.unreadable_parts > 0 {
+        let message = format!(
+            "the last census found {} that cannot be read: bring back the disks that are away, and wipe none; if they are \
+             lost for good, `cairn admin fsck` names the objects to restore or delete",
+            amount(counts.unreadable_versions, counts.unreadable_parts)
+        );
+        findings.push(FindingKind::UnreadableVersions.about("", message));
+    }
+    findings
+}
+
+fn check_controls(layout: &Layout, repair: &RepairStatus) -> Vec<Finding> {
+    let obstacles = repair.report.stuck.iter();
+    let mut findings: Vec<Finding> = obstacles
+        .map(|obstacle| {
+            let message = format!("{}: {}", obstacle.reason, obstacle.advice);
+            FindingKind::RepairStuck.about("", message)
+        })
+        .collect();
+    if repair.is_paused {
+        let message = "repair is paused, so lost shards stay lost: run `cairn admin repair resume`";
+        findings.push(FindingKind::RepairPaused.about("", message));
+    }
+    if layout.controls().is_collector_off {
+        let message = "the collector is off, so orphaned data stays: check the shards without a version with `cairn admin fsck`, \
+                       and then run `cairn admin collector on`";
+        findings.push(FindingKind::CollectorOff.about("", message));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::cluster::{DiskCondition, Maintenance, Topology};
+    use cairn_types::id::{ClusterId, DiskId, Epoch, PoolId};
+
+    use super::*;
+
+    /// Returns the kinds of findings at topology epoch 5, where a disk has been gone since the time 1000.
+    fn kinds(census: Option<Census>) -> Vec<String> {
+        let gone = DiskCondition {
+            health: DiskHealth::Gone,
+            since: Timestamp::from_millis(1000),
+            ..DiskCondition::initial(DiskId::new(1))
+        };
+        let layout = Layout::new(Topology {
+            cluster: ClusterId::new(1),
+            epoch: Epoch::new(5),
+            data_groups: Vec::new(),
+            nodes: Vec::new(),
+            disks: Vec::new(),
+            pools: Vec::new(),
+            placement_groups: Vec::new(),
+            meta_nodes: Vec::new(),
+            write_pool: PoolId::new(0),
+            storage_classes: std::collections::BTreeMap::new(),
+            maintenance: Maintenance {
+                conditions: vec![gone],
+                ..Maintenance::default()
+            },
+        });
+        let mut status = crate::model::status::example();
+        let records = Records {
+            census,
+            repair: None,
+            conversions: Vec::new(),
+        };
+        add(&mut status, &layout, records, Timestamp::from_millis(3000));
+        status
+            .findings
+            .into_iter()
+            .map(|finding| finding.kind)
+            .collect()
+    }
+
+    #[test]
+    fn data_without_a_recent_census_causes_a_warning() {
+        let mut status = crate::model::status::example();
+        let warns = |status: &ClusterStatus, seconds| {
+            check_age(status, Duration::from_secs(seconds)).is_some()
+        };
+        status.repair = Some(RepairStatus {
+            report: RepairReport::default(),
+            seconds_left: None,
+            is_paused: false,
+            is_rebalancing_paused: false,
+        });
+        assert!(!warns(&status, 61), "no data");
+        status.disks[0].live_bytes = 1;
+        assert!(!warns(&status, 59) && warns(&status, 61));
+        for (age_ms, is_old) in [(MAX_CENSUS_AGE_MS, false), (MAX_CENSUS_AGE_MS + 1, true)] {
+            status.census = Some(CensusStatus {
+                counts: cairn_census::reports::Counts::default(),
+                started_ms: 0,
+                finished_ms: 0,
+                age_ms,
+                is_outdated: false,
+            });
+            assert_eq!(warns(&status, 0), is_old);
+        }
+    }
+
+    #[test]
+    fn whole_census_from_before_a_loss_proves_nothing() {
+        let whole = |started_ms, topology_epoch| Census {
+            started_ms,
+            topology_epoch,
+            ..Census::default()
+        };
+        assert_eq!(kinds(None), ["census-outdated"]);
+        assert_eq!(kinds(Some(whole(999, 4))), ["census-outdated"]);
+        assert!(kinds(Some(whole(999, 5))).is_empty());
+        assert!(kinds(Some(whole(1001, 4))).is_empty());
+    }
+}

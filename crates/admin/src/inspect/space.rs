@@ -1,0 +1,65 @@
+//! Findings about the free space of disks.
+
+use cairn_client::shards::DiskSummary;
+
+use crate::model::status::{Finding, FindingKind, MetaDiskStatus};
+use crate::model::units::Size;
+
+/// Free space below which a disk is reported as full.
+///
+/// This is higher than the 16 MiB at which writers skip a disk. Large writes fail earlier and then release
+/// their space, so a disk can be unusable with more than 16 MiB free.
+const FULL_BYTES: u64 = 32 << 20;
+
+/// Percentage of free space below which a disk is reported as nearly full.
+const NEARLY_FULL_PERCENT: u64 = 15;
+
+/// Checks a storage disk that is in service.
+pub(super) fn check_disk(node: &str, summary: &DiskSummary) -> Option<Finding> {
+    let (id, free, size) = (
+        summary.disk,
+        summary.available_bytes,
+        summary.capacity_bytes,
+    );
+    let left = space_left(&summary.path, free, size);
+    let action = "delete objects or add disks";
+    if free < FULL_BYTES {
+        let message =
+            format!("disk {id} of {node} is full ({left}), so large writes to it fail: {action}");
+        return Some(FindingKind::DiskFull.about(id, message));
+    }
+    is_nearly_full(free, size).then(|| {
+        let message = format!("disk {id} of {node} is nearly full ({left}): {action}");
+        FindingKind::DiskNearlyFull.about(id, message)
+    })
+}
+
+/// Checks the disk of a metadata node.
+pub(super) fn check_meta_disk(disk: &MetaDiskStatus) -> Option<Finding> {
+    let node = &disk.node;
+    let left = space_left(&disk.path, disk.available_bytes, disk.capacity_bytes);
+    let action = "delete objects, or make room on its file system";
+    if disk.full {
+        let message = format!(
+            "the metadata disk of {node} is full ({left}), so writes that add data are refused: {action}"
+        );
+        return Some(FindingKind::MetaDiskFull.about(node, message));
+    }
+    let usable = disk.available_bytes.saturating_sub(disk.reserve_bytes);
+    is_nearly_full(usable, disk.capacity_bytes).then(|| {
+        let message = format!("the metadata disk of {node} is nearly full ({left}): {action}");
+        FindingKind::DiskNearlyFull.about(node, message)
+    })
+}
+
+fn is_nearly_full(free_bytes: u64, size_bytes: u64) -> bool {
+    free_bytes < size_bytes / 100 * NEARLY_FULL_PERCENT
+}
+
+fn space_left(path: &str, free_bytes: u64, size_bytes: u64) -> String {
+    format!(
+        "{} of {} left in {path}",
+        Size(free_bytes),
+        Size(size_bytes)
+    )
+}

@@ -1,0 +1,324 @@
+//! State and problems of storage nodes, disks and pools. Does no I/O.
+
+use cairn_client::shards::DiskSummary;
+use cairn_types::cluster::{Disk, DiskCondition, DiskHealth, PlacementGroup, StorageNode};
+use cairn_types::id::DiskId;
+use cairn_types::time::Timestamp;
+
+use super::blob_counts::BlobCounts;
+use super::inventory::{DiskState, Inventory};
+use super::space;
+use crate::model::status::{
+    DiskStatus, Finding, FindingKind, NodeRole, NodeState, NodeStatus, PoolStatus,
+};
+use crate::model::units::counted;
+
+/// State of storage nodes, disks and pools.
+pub(super) struct StorageReport<'a> {
+    inventory: &'a Inventory<'a>,
+    counts: &'a BlobCounts,
+    pub(super) nodes: Vec<NodeStatus>,
+    pub(super) disks: Vec<DiskStatus>,
+    pub(super) pools: Vec<PoolStatus>,
+    pub(super) findings: Vec<Finding>,
+}
+
+impl<'a> StorageReport<'a> {
+    /// Creates the report. `counts` holds the number of blobs in each placement group that has an unavailable
+    /// disk.
+    pub(super) fn new(inventory: &'a Inventory<'a>, counts: &'a BlobCounts) -> Self {
+        let mut storage = Self {
+            inventory,
+            counts,
+            nodes: Vec::new(),
+            disks: Vec::new(),
+            pools: Vec::new(),
+            findings: Vec::new(),
+        };
+        for node in &inventory.layout.topology().nodes {
+            storage.add_node(node);
+        }
+        storage.add_pools();
+        if let Some(blobs @ 1..) = storage.unreadable_blobs() {
+            let message = format!(
+                "{} cannot be read, because too many disks are unavailable: bring back the nodes and disks listed above",
+                counted(blobs, "blob")
+            );
+            storage
+                .findings
+                .push(FindingKind::UnreadableBlobs.about("", message));
+        }
+        storage
+    }
+
+    /// Returns the number of blobs that cannot be read, because they have lost more shards than their parity
+    /// can replace.
+    pub(super) fn unreadable_blobs(&self) -> Option<u64> {
+        self.blobs_in(|group| {
+            let pool = self.inventory.layout.pool(group.pool);
+            pool.is_some_and(|pool| self.inventory.unavailable_shards(group) > pool.profile.m())
+        })
+    }
+
+    /// Returns the number of blobs in the selected placement groups; `None` until all of them are counted.
+    fn blobs_in(&self, is_selected: impl Fn(&PlacementGroup) -> bool) -> Option<u64> {
+        let layout = self.inventory.layout;
+        let counts = self.counts.iter();
+        counts
+            .filter(|(id, _)| layout.placement_group(**id).is_some_and(&is_selected))
+            .map(|(_, count)| *count)
+            .sum()
+    }
+
+    fn add_node(&mut self, node: &StorageNode) {
+        let (inventory, name) = (self.inventory, &node.name);
+        let disks = inventory.layout.topology().disks.iter();
+        let disks: Vec<&Disk> = disks.filter(|disk| disk.node == node.id).collect();
+        let blobs = self.blobs_in(|group| {
+            let holders = inventory.layout.holders(group.id);
+            disks.iter().any(|disk| holders.contains(&disk.id))
+        });
+        let replaced = inventory.is_replaced(node);
+        let report = inventory.report(node);
+        match report {
+            Err(_) if replaced && blobs == Some(0) => return,
+            // A replaced node needs no finding of its own, because its disks are reported separately.
+            Err(_) if replaced => {}
+            Err(error) => {
+                let message = format!(
+                    "storage node {name} is unreachable ({error}); {}: start it, or check its log and the network; {}",
+                    lost_shards(blobs),
+                    if blobs == Some(0) {
+                        "if it is gone for good, run `cairn admin remove-node`"
+                    } else {
+                        "after cluster.away_grace, its shards are rebuilt on other disks"
+                    }
+                );
+                self.findings
+                    .push(FindingKind::StorageNodeUnreachable.about(name, message));
+            }
+            Ok(description) => {
+                for (path, reason) in &description.unlabelled {
+                    let reason = reason.trim_start_matches(&format!("{path}: "));
+                    let message = format!(
+                        "{name} cannot use {path} ({reason}): mount the disk and restart {name}; for a new, empty disk run \
+                         `cairn admin replace-disk`, or restart with storage.replace_lost"
+                    );
+                    self.findings.push(
+                        FindingKind::DiskOutOfService.about(format!("{name}:{path}"), message),
+                    );
+                }
+            }
+        }
+        for disk in disks {
+            self.add_disk(name, disk);
+        }
+        self.nodes.push(NodeStatus {
+            name: name.clone(),
+            role: NodeRole::Storage,
+            id: node.id.get(),
+            address: node.address.clone(),
+            release: None,
+            format: None,
+            admin: node.admin_address.clone(),
+            zone: node.location.zone.clone(),
+            state: if report.is_ok() {
+                NodeState::Up
+            } else {
+                NodeState::Down
+            },
+            replaced,
+        });
+    }
+
+    fn add_disk(&mut self, node: &str, disk: &Disk) {
+        let id = disk.id;
+        let blobs = if self.inventory.is_in_service(id) {
+            Some(0)
+        } else {
+            self.blobs_in(|group| self.inventory.layout.holders(group.id).contains(&id))
+        };
+        let loss = lost_shards(blobs);
+        let condition = self.condition(id);
+        let (state, reason, summary) = match self.inventory.state(id) {
+            DiskState::Replaced if blobs == Some(0) => return,
+            DiskState::Replaced => {
+                let message = format!(
+                    "disk {id} of {node} was replaced or taken out; {loss}: repair rebuilds them if enough shards and \
+                     disks are left"
+                );
+                self.findings
+                    .push(FindingKind::DiskReplaced.about(id, message));
+                ("missing", "replaced", None)
+            }
+            DiskState::Missing => {
+                let message = format!(
+                    "disk {id} of {node} is missing; {loss}: check that it is mounted, then restart {node}"
+                );
+                self.findings
+                    .push(FindingKind::DiskMissing.about(id, message));
+                ("missing", "", None)
+            }
+            DiskState::NodeUnreachable => ("missing", "its node is unreachable", None),
+            DiskState::Reported(summary) => {
+                self.check_reported(node, summary, &condition, &loss);
+                match &summary.out_of_service {
+                    None => ("in service", "", Some(summary)),
+                    Some(reason) => ("out of service", reason.as_str(), Some(summary)),
+                }
+            }
+        };
+        self.disks.push(DiskStatus {
+            disk: id.to_string(),
+            node: node.to_owned(),
+            path: summary.map_or_else(String::new, |summary| summary.path.clone()),
+            state: state.to_owned(),
+            reason: reason.to_owned(),
+            capacity_bytes: summary.map_or(disk.capacity_bytes, |summary| summary.capacity_bytes),
+            available_bytes: summary.map_or(0, |summary| summary.available_bytes),
+            live_bytes: summary.map_or(0, |summary| summary.live_bytes),
+            removed_bytes: summary.map_or(0, |summary| summary.removed_bytes),
+            damaged_cells: summary.map_or(0, |summary| summary.damaged_cells),
+            affected_blobs: blobs,
+            condition: condition.state_name().to_owned(),
+            condition_since_ms: since_ms(&condition),
+            weight_percent: Some(condition.weight_percent),
+            condition_reason: condition.reason,
+            class: disk.class.clone(),
+        });
+    }
+
+    /// Returns the recorded condition of a disk. A loss that the root group has not recorded yet, or cannot
+    /// record, is taken from the node's report, without a time.
+    fn condition(&self, disk: DiskId) -> DiskCondition {
+        let recorded = self.inventory.layout.condition(disk);
+        let (health, reason) = match self.inventory.state(disk) {
+            DiskState::Reported(summary) => match &summary.out_of_service {
+                Some(reason) if summary.health == DiskHealth::In => {
+                    (DiskHealth::Failed, reason.as_str())
+                }
+                _ => (summary.health, summary.health_reason.as_str()),
+            },
+            DiskState::NodeUnreachable => (DiskHealth::Gone, "its node is unreachable"),
+            DiskState::Missing | DiskState::Replaced => {
+                (DiskHealth::Gone, "its node does not report it")
+            }
+        };
+        let is_dead = |health| matches!(health, DiskHealth::Failed | DiskHealth::Gone);
+        let is_news = health != recorded.health
+            && (recorded.health == DiskHealth::In || is_dead(health) != is_dead(recorded.health));
+        if !is_news {
+            return recorded;
+        }
+        DiskCondition {
+            health,
+            reason: reason.to_owned(),
+            since: Timestamp::from_millis(0),
+            ..recorded
+        }
+    }
+
+    fn check_reported(
+        &mut self,
+        node: &str,
+        summary: &DiskSummary,
+        condition: &DiskCondition,
+        loss: &str,
+    ) {
+        let (id, path) = (summary.disk, &summary.path);
+        if let Some(reason) = &summary.out_of_service {
+            let message = format!(
+                "disk {id} of {node} is out of service ({reason}); {loss}: if this persists, repair {path} and restart \
+                 {node}, or replace the disk with `cairn admin replace-disk`"
+            );
+            self.findings
+                .push(FindingKind::DiskOutOfService.about(id, message));
+            return;
+        }
+        self.findings.extend(space::check_disk(node, summary));
+        self.findings.extend(check_health(node, condition));
+        if summary.damaged_cells > 0 {
+            let message = format!(
+                "disk {id} of {node}: reads found {}: repair rewrites them if parity is left; check the disk for hardware errors",
+                counted(summary.damaged_cells, "damaged cell")
+            );
+            self.findings
+                .push(FindingKind::DamagedCells.about(id, message));
+        }
+    }
+
+    fn add_pools(&mut self) {
+        let inventory = self.inventory;
+        let layout = inventory.layout;
+        let (topology, written) = (layout.topology(), layout.written_pools());
+        for pool in &topology.pools {
+            let groups = || {
+                let groups = topology.placement_groups.iter();
+                groups.filter(|group| group.pool == pool.id)
+            };
+            let whole = groups()
+                .filter(|group| inventory.unavailable_members(group) == 0)
+                .count();
+            // Other pools receive no new blobs. Problems of existing blobs are reported per disk.
+            if whole == 0 && written.contains(&pool.id) {
+                let message = format!(
+                    "pool {}: every placement group has a disk that is not in service: bring back nodes and disks, or add new ones",
+                    pool.name
+                );
+                self.findings
+                    .push(FindingKind::PoolDegraded.about(&pool.name, message));
+            }
+            let classes = topology.storage_classes.keys();
+            let classes = classes.filter(|class| layout.mapped_pool(**class) == Some(pool.id));
+            self.pools.push(PoolStatus {
+                pool: pool.id.get(),
+                name: pool.name.clone(),
+                profile: pool.profile.to_string(),
+                placement_groups: groups().count(),
+                whole_placement_groups: whole,
+                disk_class: layout.disk_class_of(pool.id).to_owned(),
+                storage_classes: classes.map(|class| class.name().to_owned()).collect(),
+            });
+        }
+    }
+}
+
+/// Checks a disk that is in service for the conditions that no other finding covers.
+fn check_health(node: &str, condition: &DiskCondition) -> Option<Finding> {
+    let (kind, state, action) = match condition.health {
+        DiskHealth::Slow => (
+            FindingKind::DiskSlow,
+            "slow",
+            "requests avoid it; if this persists, check it and run `cairn admin drain`",
+        ),
+        DiskHealth::ReadOnly => (
+            FindingKind::DiskReadOnly,
+            "read-only",
+            "its shards move to other disks; check its file system, or replace it",
+        ),
+        DiskHealth::In | DiskHealth::Full | DiskHealth::Failed | DiskHealth::Gone => return None,
+    };
+    let (id, reason) = (condition.disk, &condition.reason);
+    Some(kind.about(
+        id,
+        format!("disk {id} of {node} is {state} ({reason}): {action}"),
+    ))
+}
+
+/// Returns the time at which a disk entered the state that operators see.
+fn since_ms(condition: &DiskCondition) -> Option<u64> {
+    let draining_since = condition
+        .draining_since
+        .filter(|_| condition.state_name() == "draining");
+    Some(draining_since.unwrap_or(condition.since).as_millis()).filter(|since| *since > 0)
+}
+
+/// Describes how many blobs are affected by an unavailable node or disk.
+fn lost_shards(blobs: Option<u64>) -> String {
+    match blobs {
+        None => "its blobs are not counted yet".to_owned(),
+        Some(0) => "no data depends on it".to_owned(),
+        Some(1) => "1 blob lacks shards without it".to_owned(),
+        Some(blobs) => format!("{blobs} blobs lack shards without it"),
+    }
+}

@@ -1,0 +1,44 @@
+//! Predicts from the states of disks whether shards can be written. Does no I/O.
+
+use std::collections::BTreeSet;
+
+use cairn_client::topology::Layout;
+use cairn_types::id::{DiskId, NodeId};
+use cairn_types::storage_class::StorageClass;
+
+use crate::model::status::Writes;
+
+/// Returns how shards of a storage class are written if `is_live` selects the writable disks. Either a placement
+/// group of the class's pool must have enough writable disks for a write quorum, or there must be two writable
+/// disks of the default class to form a fallback group. If several nodes have such disks, those two must be on
+/// different nodes.
+pub(crate) fn predict(
+    layout: &Layout,
+    class: StorageClass,
+    is_live: impl Fn(DiskId) -> bool,
+) -> Writes {
+    let topology = layout.topology();
+    let Some(pool) = layout.pool(layout.pool_of(class)) else {
+        return Writes::Stopped;
+    };
+    let groups = topology.placement_groups.iter();
+    let most_live = groups
+        .filter(|group| group.pool == pool.id)
+        .map(|group| group.members.iter().filter(|disk| is_live(**disk)).count())
+        .max()
+        .unwrap_or(0);
+    let nodes: BTreeSet<NodeId> = layout.disks_of_class("").map(|disk| disk.node).collect();
+    let live = layout.disks_of_class("").filter(|disk| is_live(disk.id));
+    let fallback_width = if nodes.len() == 1 {
+        live.count()
+    } else {
+        live.map(|disk| disk.node).collect::<BTreeSet<_>>().len()
+    };
+    if most_live == pool.profile.width() {
+        Writes::Full
+    } else if most_live >= pool.profile.write_quorum() || fallback_width >= 2 {
+        Writes::Reduced
+    } else {
+        Writes::Stopped
+    }
+}

@@ -1,0 +1,239 @@
+//! HTTP server of the console: health checks, metrics, the admin API, and a place for web pages.
+
+pub mod api;
+mod audit;
+mod base_url;
+mod connection;
+mod controls;
+mod local;
+mod messages;
+mod pages;
+pub mod stop;
+pub mod users;
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use cairn_runtime::Metrics;
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use tokio::sync::Semaphore;
+
+use crate::commands::{Admin, Authenticate, activity};
+use crate::model::status::Readiness;
+
+use api::Route;
+pub use base_url::{BaseUrl, UrlError};
+pub use connection::MAX_CONNECTIONS;
+pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
+pub use local::LocalCall;
+use messages::{ErrorResponse, admit, json_of, response, with_type};
+pub use messages::{status_of, text};
+use pages::MountedPages;
+pub use pages::{Pages, Peer, Transport, is_reserved_path};
+use stop::{StopApi, StopControl};
+
+/// Health paths of other products that `cairn dev` also serves on its console. Callers wait for any of them
+/// before they send their first request, so all of them report readiness, even those named `live`.
+const HEALTH_ALIASES: [&str; 13] = [
+    "/rustfs/console/health",
+    "/rustfs/console/health/live",
+    "/rustfs/console/health/ready",
+    "/minio/health/live",
+    "/minio/health/ready",
+    "/minio/health/cluster",
+    "/minio/health/cluster/read",
+    "/health",
+    "/health/live",
+    "/health/ready",
+    "/healthz",
+    "/readyz",
+    "/status",
+];
+
+/// Text of `/` for clients other than browsers, and in processes without pages.
+const WELCOME: &str = "\
+This is the console of Cairn, an S3-compatible object store.
+
+  /-/ready    reports whether the server is ready
+  /metrics    returns metrics for Prometheus
+
+To see buckets, users and the health of the server, run `cairn admin bucket list`,
+`cairn admin user list` or `cairn admin status`.
+";
+
+/// Function that checks whether the process is ready.
+pub type Probe = Arc<dyn Fn() -> Readiness + Send + Sync + 'static>;
+
+/// Console of a process. Health and metrics are available immediately, the admin API after `open`.
+pub struct AdminListener {
+    metrics: Metrics,
+    probe: Probe,
+    admin: OnceLock<Admin>,
+    /// Port of the S3 API if the process is `cairn dev`; `None` in a cluster.
+    dev_s3_port: Option<u16>,
+    controls: OnceLock<ControlHandler>,
+    stop: OnceLock<StopApi>,
+    pages: OnceLock<MountedPages>,
+}
+
+impl AdminListener {
+    /// Creates a console. `/metrics` returns `metrics`, and `/-/ready` calls `probe`.
+    pub fn new(metrics: Metrics, probe: Probe) -> Arc<Self> {
+        Arc::new(Self::create(metrics, probe, None))
+    }
+
+    /// Creates the console of `cairn dev`, which also serves the health paths of other products. The page `/`
+    /// mentions `s3_port`, the port of the S3 API.
+    pub fn for_dev(metrics: Metrics, probe: Probe, s3_port: u16) -> Arc<Self> {
+        Arc::new(Self::create(metrics, probe, Some(s3_port)))
+    }
+
+    fn create(metrics: Metrics, probe: Probe, dev_s3_port: Option<u16>) -> Self {
+        Self {
+            metrics,
+            probe,
+            admin: OnceLock::new(),
+            dev_s3_port,
+            controls: OnceLock::new(),
+            stop: OnceLock::new(),
+            pages: OnceLock::new(),
+        }
+    }
+
+    /// Enables the test controls of `cairn dev`, which return 503 until then. Later calls have no effect.
+    pub fn open_controls(&self, handler: ControlHandler) {
+        self.controls.get_or_init(|| handler);
+    }
+
+    /// Passes requests to prepare the stop of the process to `control`. Without this call, such requests
+    /// succeed without any effect once the admin API is open. Later calls have no effect.
+    pub fn open_stop(&self, authenticate: Authenticate, control: Arc<dyn StopControl>) {
+        self.stop.get_or_init(|| StopApi {
+            authenticate,
+            control: Some(control),
+        });
+    }
+
+    /// Enables the admin API, which returns 503 until then. Later calls have no effect.
+    pub fn open(&self, admin: Admin) {
+        self.stop.get_or_init(|| StopApi {
+            authenticate: Arc::clone(&admin.authenticate),
+            control: None,
+        });
+        // Ignoring a second `Admin` is safe: it would come from the same process, so it would be equivalent.
+        let _ = self.admin.set(admin);
+    }
+
+    /// Serves `pages` on all paths that are not reserved, to at most `slot_count` connections besides
+    /// `MAX_CONNECTIONS`. Later calls have no effect.
+    pub fn mount(&self, pages: Arc<dyn Pages>, slot_count: usize) {
+        self.pages.get_or_init(|| MountedPages {
+            pages,
+            slots: Arc::new(Semaphore::new(slot_count)),
+            slot_count,
+        });
+    }
+
+    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+        let path = request.uri().path();
+        if let Some(route) = Route::of(path) {
+            let result = self.run(route, request).await;
+            return response(
+                result.unwrap_or_else(|| {
+                    Err((StatusCode::SERVICE_UNAVAILABLE, "starting".to_owned()))
+                }),
+            );
+        }
+        let is_dev = self.dev_s3_port.is_some();
+        if path.starts_with(CONTROLS_PREFIX) {
+            return match self.controls.get() {
+                Some(handler) => controls::respond(handler, request).await,
+                None if is_dev => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+                None => text(
+                    StatusCode::NOT_FOUND,
+                    "only `cairn dev` has test controls, and this process belongs to a cluster\n",
+                ),
+            };
+        }
+        if request.method() != Method::GET && request.method() != Method::HEAD {
+            return text(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "only GET and HEAD are allowed\n",
+            );
+        }
+        match path {
+            "/" => text(StatusCode::OK, self.welcome()),
+            "/-/live" => text(StatusCode::OK, "live\n"),
+            "/-/ready" => readiness("ready\n", (self.probe)()),
+            "/-/writable" => readiness("writable\n", self.writable().await),
+            "/metrics" => with_type(
+                StatusCode::OK,
+                "application/openmetrics-text; version=1.0.0; charset=utf-8",
+                self.metrics.render(),
+            ),
+            _ if is_dev && HEALTH_ALIASES.contains(&path) => readiness("ready\n", (self.probe)()),
+            _ => text(
+                StatusCode::NOT_FOUND,
+                "unknown path; available: /-/live, /-/ready, /-/writable, /metrics, /admin/v1/status, /admin/v1/users, /admin/v1/buckets\n",
+            ),
+        }
+    }
+
+    /// Runs a request of the admin API. Returns `None` if its handler is not open yet.
+    async fn run(
+        &self,
+        route: Route,
+        request: Request<Incoming>,
+    ) -> Option<Result<String, ErrorResponse>> {
+        Some(match route {
+            Route::Stop(call) => self.stop.get()?.respond(call, request).await,
+            Route::OwnActivity => {
+                // Storage nodes have no `Admin`, so the stop API checks the signature.
+                let authenticate = &self.stop.get()?.authenticate;
+                admit(&request.into_parts().0, &Method::GET, authenticate)
+                    .map(|()| json_of(&activity::own(self.admin.get())))
+            }
+            Route::Command(endpoint) => endpoint.respond(self.admin.get()?, request).await,
+        })
+    }
+
+    fn welcome(&self) -> String {
+        let pages = match self.pages.get() {
+            Some(_) => "Or open this address in a browser.",
+            None => {
+                "This process has no web pages. Gateways and `cairn dev` have them, unless console.pages is off."
+            }
+        };
+        match self.dev_s3_port {
+            Some(port) => format!(
+                "{WELCOME}{pages}\n\nS3 clients must use port {port} instead of this port. If the server runs in a container,\n\
+                 they must use the port to which {port} is mapped.\n"
+            ),
+            None => format!("{WELCOME}{pages}\n"),
+        }
+    }
+
+    /// Checks whether this process is ready and the cluster accepts writes.
+    async fn writable(&self) -> Readiness {
+        match (self.probe)() {
+            Readiness::Ready => {}
+            not_ready @ Readiness::NotReady(_) => return not_ready,
+        }
+        match self.admin.get() {
+            Some(admin) => admin.monitor.writable().await,
+            None => Readiness::NotReady("starting"),
+        }
+    }
+}
+
+fn readiness(yes: &'static str, readiness: Readiness) -> Response<Full<Bytes>> {
+    match readiness {
+        Readiness::Ready => text(StatusCode::OK, yes),
+        Readiness::NotReady(reason) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+    }
+}
+
+/// Start of the paths of all test controls.
+const CONTROLS_PREFIX: &str = "/_cairn/";

@@ -1,0 +1,307 @@
+//! Router of the admin API: GET returns state, POST makes changes. All requests must be signed.
+//!
+//! The body of a change is JSON. Signatures cover the query but not the body, so the query contains the
+//! SHA-256 of the body: `POST /admin/v1/add-node?sha256=<64 hexadecimal digits>`.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::{Method, Request};
+use hyper::body::Incoming;
+use serde::{Deserialize, Serialize};
+
+use super::messages::{BODY_LIMIT, ErrorResponse, admit, json_of, read, read_signed_body};
+use super::stop::{self, StopCall};
+use super::users::{self, Change};
+use crate::commands::census::{self, outlook, strays};
+use crate::commands::feeds::{self, cursor, limits};
+use crate::commands::keys::{self, reseal};
+use crate::commands::{
+    Admin, accounts, activity, backup, convert, disks, drain, events, explain, iam, move_group,
+    orphan_collector, placement, provision, quotas, rebalance, removal, repair, replication, scrub,
+    storage_classes, usage,
+};
+use crate::model::ChangeResult;
+use crate::model::error::ChangeError;
+use crate::peer::PING;
+use crate::users::Subject::{Account, User};
+use crate::users::UserChangeResult;
+
+/// Path that returns the `ClusterStatus`.
+pub const STATUS: &str = "/admin/v1/status";
+
+/// Path that adds a node to the cluster.
+pub const ADD_NODE: &str = "/admin/v1/add-node";
+/// Path that removes a node from the cluster.
+pub const REMOVE_NODE: &str = "/admin/v1/remove-node";
+/// Path that moves the leadership of a metadata group.
+pub const TRANSFER_LEADER: &str = "/admin/v1/transfer-leader";
+/// Path that lets a new metadata format become active although a storage node is down.
+pub const UPGRADE_WITHOUT: &str = "/admin/v1/upgrade-without";
+
+/// Path that lists the buckets of all owners.
+pub const BUCKETS: &str = "/admin/v1/buckets";
+/// Path that changes a bucket's quota.
+pub const EDIT_QUOTA: &str = "/admin/v1/edit-quota";
+
+/// Path of the endpoint that checks all entries of a provisioning file. It changes nothing, but requires POST
+/// because the entries are in the body.
+pub const CHECK_PROVISIONING: &str = "/admin/v1/check-provisioning";
+
+/// Path of the endpoint that applies one entry of a provisioning file.
+pub const PROVISION: &str = "/admin/v1/provision";
+
+/// Maximum length of a request body for the upkeep of a cluster, in bytes. It has room for long lists of
+/// disks.
+const UPKEEP_BODY_LIMIT: usize = 256 * 1024;
+
+/// Maximum length of a body with entries of a provisioning file, in bytes. Such a body is read only after the
+/// request's signature has been verified.
+const PROVISIONING_BODY_LIMIT: usize = 64 * 1024 * 1024;
+
+/// Body of a request about one node.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NodeReference {
+    /// Name or id.
+    pub node: String,
+}
+
+/// Body of a request to transfer the leadership of a group.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LeaderTransfer {
+    /// Number of the group; 0 is the root group.
+    pub group: u16,
+    /// Name or id of the new leader; `None` selects any other voter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+}
+
+/// Handler of a path of the admin API.
+#[derive(Clone, Copy)]
+pub(super) enum Route {
+    /// Available in all roles, and during the start.
+    Stop(StopCall),
+    /// Available in all roles, and during the start.
+    OwnActivity,
+    /// Available when the process has an [`Admin`].
+    Command(Endpoint),
+}
+
+impl Route {
+    /// Returns `None` if the path does not belong to the admin API.
+    pub(super) fn of(path: &str) -> Option<Self> {
+        match path {
+            stop::STOP => Some(Self::Stop(StopCall::Status)),
+            stop::PREPARE_STOP => Some(Self::Stop(StopCall::Prepare)),
+            stop::CANCEL_STOP => Some(Self::Stop(StopCall::Cancel)),
+            activity::PROCESS_PATH => Some(Self::OwnActivity),
+            _ => Endpoint::of(path).map(Self::Command),
+        }
+    }
+}
+
+/// Defines `Endpoint` from groups of rows `Variant = path => future`, so that no path can lack its handler. The
+/// rows of a group share the method and the limit of the body. The output of the future is returned as JSON.
+macro_rules! endpoints {
+    (
+        |$admin:ident, $called:ident, $body:ident|
+        $($method:ident, $limit:tt { $($name:ident = $path:path => $future:expr,)* })*
+    ) => {
+        /// Endpoint that needs an [`Admin`].
+        #[derive(Clone, Copy)]
+        pub(super) enum Endpoint {
+            $($($name,)*)*
+        }
+
+        impl Endpoint {
+            pub(super) fn of(path: &str) -> Option<Self> {
+                match path {
+                    $($($path => Some(Self::$name),)*)*
+                    _ => None,
+                }
+            }
+
+            pub(super) const fn method(self) -> Method {
+                match self {
+                    $($(Self::$name)|* => Method::$method,)*
+                }
+            }
+
+            /// Returns the maximum length of the request body, in bytes.
+            pub(super) const fn body_limit(self) -> usize {
+                match self {
+                    $($(Self::$name)|* => $limit,)*
+                }
+            }
+
+            /// Runs an authenticated call, and returns its JSON.
+            pub(super) fn execute<'a>(
+                self,
+                $admin: &'a Admin,
+                $called: &'a str,
+                $body: &'a [u8],
+            ) -> BoxFuture<'a, Result<String, ErrorResponse>> {
+                Box::pin(async move {
+                    Ok(match self {
+                        $($(Self::$name => json_of(&Box::pin($future).await?),)*)*
+                    })
+                })
+            }
+        }
+    };
+}
+
+endpoints! {
+    |admin, path, body|
+    GET, 0 {
+        Ping = PING => async { Ok::<_, ChangeError>(serde_json::Map::new()) },
+        Status = STATUS => async { Ok::<_, ChangeError>(admin.monitor.status().await) },
+        Buckets = BUCKETS => admin.buckets.list(),
+        Users = users::USERS => admin.users.list(),
+        Accounts = accounts::LIST_PATH => accounts::list(admin),
+        Activity = activity::PATH => activity::show(admin),
+        Backup = backup::STATUS_PATH => backup::show(admin),
+        Barrier = provision::BARRIER_PATH => provision::barrier(admin),
+        Capacity = usage::CAPACITY_PATH => usage::capacity(admin),
+        ClusterKeys = keys::LIST_PATH => keys::list(admin),
+        Collector = orphan_collector::PATH => orphan_collector::show(admin),
+        Conversions = convert::LIST_PATH => convert::list(admin),
+        PlacementGroups = placement::PATH => placement::list(admin),
+        Scrub = scrub::STATUS_PATH => scrub::show(admin),
+        StorageClasses = storage_classes::LIST_PATH => storage_classes::list(admin),
+        Targets = events::TARGETS_PATH => events::targets(admin),
+    }
+    POST, BODY_LIMIT {
+        AddNode = ADD_NODE => change_cluster(admin.manager.add_node(&node(body)?)),
+        RemoveNode = REMOVE_NODE => change_cluster(admin.manager.remove_node(&node(body)?)),
+        UpgradeWithout = UPGRADE_WITHOUT => change_cluster(admin.monitor.upgrade_without(&node(body)?)),
+        TransferLeader = TRANSFER_LEADER => change_cluster(transfer_leader(admin, read(body)?)),
+        EditQuota = EDIT_QUOTA => admin.buckets.edit_quota(&read(body)?),
+        AddUser = users::ADD_USER => change_user(admin, Change::Add(User), path, body),
+        EditUser = users::EDIT_USER => change_user(admin, Change::Edit(User), path, body),
+        RemoveUser = users::REMOVE_USER => change_user(admin, Change::RemoveUser, path, body),
+        ProvisionUser = users::PROVISION_USER => change_user(admin, Change::Provision, path, body),
+        AddKey = users::ADD_KEY => change_user(admin, Change::AddKey(User), path, body),
+        RemoveKey = users::REMOVE_KEY => change_user(admin, Change::RemoveKey, path, body),
+        AddAccount = users::ADD_ACCOUNT => change_user(admin, Change::Add(Account), path, body),
+        EditAccount = users::EDIT_ACCOUNT => change_user(admin, Change::Edit(Account), path, body),
+        RemoveAccount = users::REMOVE_ACCOUNT => change_user(admin, Change::RemoveAccount, path, body),
+        AddAccountKey = users::ADD_ACCOUNT_KEY => change_user(admin, Change::AddKey(Account), path, body),
+    }
+    POST, UPKEEP_BODY_LIMIT {
+        RequestBackup = backup::REQUEST_PATH => backup::request(admin, read(body)?),
+        SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),
+        CensusStep = census::STEP_PATH => census::step(admin, read(body)?),
+        FsckStep = strays::STEP_PATH => strays::step(admin, read(body)?),
+        WhatIf = outlook::PATH => outlook::outlook(admin, read(body)?),
+        Convert = convert::PATH => convert::run(admin, read(body)?),
+        AddDisk = disks::ADD_PATH => disks::add(admin, read(body)?),
+        ReplaceDisk = disks::REPLACE_PATH => disks::replace(admin, read(body)?),
+        CheckAddDisk = disks::CHECK_ADD_PATH => disks::check_add(admin, read(body)?),
+        CheckReplaceDisk = disks::CHECK_REPLACE_PATH => disks::check_replace(admin, read(body)?),
+        Drain = drain::PATH => drain::run(admin, read(body)?),
+        TestTarget = events::TEST_PATH => events::test(admin, read(body)?),
+        Explain = explain::PATH => explain::run(admin, read(body)?),
+        Consumers = feeds::CONSUMERS_PATH => feeds::list(admin, read(body)?),
+        AcknowledgeMissedChanges = cursor::ACKNOWLEDGE_PATH => cursor::acknowledge(admin, read(body)?),
+        MoveCursor = cursor::MOVE_PATH => cursor::change(admin, read(body)?),
+        EditFeed = limits::EDIT_PATH => limits::edit(admin, read(body)?),
+        Iam = iam::PATH => iam::run(admin, read(body)?),
+        ChangeClusterKey = keys::CHANGE_PATH => keys::change(admin, read(body)?),
+        ResealStep = reseal::STEP_PATH => reseal::step(admin, read(body)?),
+        MoveGroup = move_group::PATH => move_group::run(admin, read(body)?),
+        EditOwnerQuota = quotas::EDIT_PATH => quotas::edit(admin, read(body)?),
+        Rebalance = rebalance::PATH => rebalance::run(admin, read(body)?),
+        SetWeight = rebalance::SET_WEIGHT_PATH => rebalance::set_weight(admin, read(body)?),
+        CheckRemoveNode = removal::CHECK_NODE_PATH => removal::check_node(admin, read(body)?),
+        RemoveDisk = removal::REMOVE_DISK_PATH => removal::remove_disks(admin, read(body)?),
+        Repair = repair::PATH => repair::run(admin, read(body)?),
+        CompareReplication = replication::COMPARE_PATH => replication::compare(admin, read(body)?),
+        ResyncReplication = replication::RESYNC_PATH => replication::resync(admin, read(body)?),
+        Replication = replication::STATUS_PATH => replication::status(admin, read(body)?),
+        ChangeScrub = scrub::CHANGE_PATH => scrub::change(admin, read(body)?),
+        MapStorageClass = storage_classes::MAP_PATH => storage_classes::map(admin, read(body)?),
+        BucketUsage = usage::BUCKET_PATH => usage::bucket(admin, read(body)?),
+    }
+    POST, PROVISIONING_BODY_LIMIT {
+        CheckProvisioning = CHECK_PROVISIONING => admin.check(&read::<Vec<_>>(body)?),
+        Provision = PROVISION => admin.provision(&read(body)?),
+    }
+}
+
+impl Endpoint {
+    /// Checks the method and the signature of a request, and runs it.
+    pub(super) async fn respond(
+        self,
+        admin: &Admin,
+        request: Request<Incoming>,
+    ) -> Result<String, ErrorResponse> {
+        let (parts, body) = request.into_parts();
+        admit(&parts, &self.method(), &admin.authenticate)?;
+        let body = if self.method() == Method::POST {
+            read_signed_body(&parts, body, self.body_limit()).await?
+        } else {
+            Bytes::new()
+        };
+        self.execute(admin, parts.uri.path(), &body).await
+    }
+}
+
+fn node(body: &[u8]) -> Result<String, ErrorResponse> {
+    Ok(read::<NodeReference>(body)?.node)
+}
+
+async fn transfer_leader(admin: &Admin, to: LeaderTransfer) -> Result<ChangeResult, ChangeError> {
+    admin
+        .manager
+        .transfer_leader(to.group, to.node.as_deref())
+        .await
+}
+
+async fn change_cluster(
+    change: impl Future<Output = Result<ChangeResult, ChangeError>>,
+) -> Result<ChangeResult, ChangeError> {
+    let done = change.await?;
+    tracing::info!(done = done.done, "applied a cluster change");
+    Ok(done)
+}
+
+async fn change_user(
+    admin: &Admin,
+    change: Change,
+    path: &str,
+    body: &[u8],
+) -> Result<UserChangeResult, ErrorResponse> {
+    let done = change.apply(admin, body).await?;
+    // The result's text (`done.done`) may contain a secret, so it is not logged.
+    let (id, changed) = (&done.id, done.changed);
+    tracing::info!(path, id, changed, "applied a user change");
+    Ok(done)
+}
+
+#[cfg(test)]
+mod tests {
+    use http::StatusCode;
+
+    use super::*;
+
+    #[test]
+    fn bodies_with_missing_or_unknown_fields_are_rejected() {
+        let one = read::<NodeReference>(br#"{"node": "meta-4"}"#).unwrap();
+        assert_eq!(one.node, "meta-4");
+        let any = read::<LeaderTransfer>(br#"{"group": 3}"#).unwrap();
+        assert_eq!((any.group, any.node), (3, None));
+        for wrong in [
+            "",
+            "{}",
+            r#"{"node": 1}"#,
+            r#"{"node": "a", "force": true}"#,
+        ] {
+            let (status, reason) = read::<NodeReference>(wrong.as_bytes()).unwrap_err();
+            assert_eq!(status, StatusCode::BAD_REQUEST);
+            assert!(!reason.contains('\n'), "{reason}");
+        }
+        assert!(read::<LeaderTransfer>(br#"{"group": 65536}"#).is_err());
+    }
+}

@@ -1,0 +1,322 @@
+//! Connections to the console.
+//!
+//! Each connection begins in one of the `MAX_CONNECTIONS` general slots. With its first request for a page, it
+//! moves to a slot for browsers, so that open tabs never keep probes and operators waiting.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_request_log::AuditLog;
+use cairn_runtime::Tasks;
+use futures::future::BoxFuture;
+use http::{HeaderValue, Request, Response, StatusCode, header};
+use http_body_util::Full;
+use hyper::body::{Body, Incoming};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_io_timeout::TimeoutStream;
+
+use super::AdminListener;
+use super::audit::AuditedCall;
+use super::messages::text;
+use super::pages::{MountedPages, Peer, Transport, is_page_request};
+
+/// Maximum number of connections for metrics scrapers, health probes and operators.
+pub const MAX_CONNECTIONS: usize = 64;
+
+/// Timeout for receiving the head of a request. Also closes idle connections.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Time for the first request of a connection while all general slots are taken. Browsers open connections in
+/// advance, and may never use them. A probe of Kubernetes waits for one second by default.
+const UNUSED_GRACE: Duration = Duration::from_millis(500);
+
+/// Timeout for writing to a client that does not read its response. Without it, such a client would hold one
+/// of the few connection slots forever.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// First byte of a TLS handshake. No HTTP request begins with it.
+const TLS_HANDSHAKE: u8 = 0x16;
+
+struct Connection {
+    console: Arc<AdminListener>,
+    audit: AuditLog,
+    general_slots: Arc<Semaphore>,
+    slot: Mutex<OwnedSemaphorePermit>,
+    /// Whether the head of a request has arrived.
+    is_used: AtomicBool,
+}
+
+impl AdminListener {
+    /// Serves connections until `tasks` is stopped. Admin calls are recorded in `audit`.
+    pub fn serve(
+        self: Arc<Self>,
+        listener: TcpListener,
+        audit: AuditLog,
+        tasks: Tasks,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+            loop {
+                let slot = Arc::clone(&slots).acquire_owned().await;
+                let slot = slot.expect("the semaphore is never closed");
+                let (stream, address) = match listener.accept().await {
+                    Ok(accepted) => accepted,
+                    Err(error) => {
+                        tracing::warn!(%error, "failed to accept a console connection");
+                        tokio::time::sleep(Duration::from_millis(50)).await;
+                        continue;
+                    }
+                };
+                let connection = Connection::new(Arc::clone(&self), audit.clone(), slot);
+                tasks.spawn("console connection", async move {
+                    let served = tokio::select! {
+                        biased;
+                        served = connection.serve(stream, address) => served,
+                        true = connection.is_displaced() => Ok(()),
+                    };
+                    if let Err(error) = served {
+                        tracing::debug!(%error, "failed to serve a console connection");
+                    }
+                });
+            }
+        })
+    }
+}
+
+impl Connection {
+    fn new(console: Arc<AdminListener>, audit: AuditLog, slot: OwnedSemaphorePermit) -> Self {
+        Self {
+            console,
+            audit,
+            general_slots: Arc::clone(slot.semaphore()),
+            slot: Mutex::new(slot),
+            is_used: AtomicBool::new(false),
+        }
+    }
+
+    /// Waits until the connection has a request, or has to give up its slot. Cancel safe.
+    async fn is_displaced(&self) -> bool {
+        loop {
+            tokio::time::sleep(UNUSED_GRACE).await;
+            let is_used = self.is_used.load(Ordering::Relaxed);
+            if is_used || self.general_slots.available_permits() == 0 {
+                return !is_used;
+            }
+        }
+    }
+
+    /// Serves HTTP, within TLS if the client begins with a handshake.
+    async fn serve(&self, stream: TcpStream, address: SocketAddr) -> io::Result<()> {
+        stream.set_nodelay(true)?;
+        let opening = async {
+            let mut first = [0];
+            stream.peek(&mut first).await?;
+            match self.console.pages.get() {
+                Some(mounted) if first == [TLS_HANDSHAKE] => {
+                    let (stream, version) = mounted.pages.accept_tls(stream).await?;
+                    io::Result::Ok((stream, Some(version)))
+                }
+                _ => Ok((Box::new(stream) as Box<dyn Transport>, None)),
+            }
+        };
+        let (stream, tls_version) = tokio::time::timeout(HEAD_TIMEOUT, opening).await??;
+        self.serve_http(
+            stream,
+            Peer {
+                address,
+                tls_version,
+            },
+        )
+        .await
+    }
+
+    /// Serves requests until the client closes the connection, or stalls.
+    async fn serve_http(&self, stream: Box<dyn Transport>, peer: Peer) -> io::Result<()> {
+        let service =
+            service_fn(
+                |request| async move { Ok::<_, Infallible>(self.respond(request, peer).await) },
+            );
+        let mut stream = TimeoutStream::new(stream);
+        stream.set_write_timeout(Some(WRITE_TIMEOUT));
+        http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(HEAD_TIMEOUT)
+            .serve_connection(TokioIo::new(Box::pin(stream)), service)
+            .await
+            .map_err(io::Error::other)
+    }
+
+    async fn respond(&self, mut request: Request<Incoming>, peer: Peer) -> Response<Full<Bytes>> {
+        self.is_used.store(true, Ordering::Relaxed);
+        if let Some(mounted) = self.console.pages.get()
+            && is_page_request(&request)
+        {
+            return self.respond_with_page(mounted, request, peer).await;
+        }
+        let call = AuditedCall::of_request(&self.audit, &mut request, peer.address.ip());
+        let mut response = self.console.respond(request).await;
+        if let Some(call) = call {
+            call.end(response.status(), response.body().size_hint().lower());
+        }
+        if is_crowded(&self.general_slots, MAX_CONNECTIONS) {
+            close_after(&mut response);
+        }
+        response
+    }
+
+    async fn respond_with_page(
+        &self,
+        mounted: &MountedPages,
+        request: Request<Incoming>,
+        peer: Peer,
+    ) -> Response<Full<Bytes>> {
+        let has_slot = self.move_to(&mounted.slots);
+        let mut response = if has_slot {
+            mounted.pages.respond(request, peer).await
+        } else {
+            let reason = "too many browsers are connected: try again in a moment\n";
+            text(StatusCode::SERVICE_UNAVAILABLE, reason)
+        };
+        if !has_slot || is_crowded(&mounted.slots, mounted.slot_count) {
+            close_after(&mut response);
+        }
+        response
+    }
+
+    /// Exchanges the connection's slot for one of `slots`. Returns `false` if none is free.
+    fn move_to(&self, slots: &Arc<Semaphore>) -> bool {
+        let mut slot = self.slot.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::ptr_eq(slot.semaphore(), slots)
+            || Arc::clone(slots)
+                .try_acquire_owned()
+                .map(|new| *slot = new)
+                .is_ok()
+    }
+}
+
+/// Whether a connection must not wait for another request. Idle connections keep at most half of the slots.
+fn is_crowded(slots: &Semaphore, slot_count: usize) -> bool {
+    slots.available_permits() < slot_count / 2
+}
+
+fn close_after(response: &mut Response<Full<Bytes>>) {
+    let headers = response.headers_mut();
+    headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_runtime::Metrics;
+    use futures::future::{self, BoxFuture};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+    use crate::listener::Pages;
+    use crate::model::status::Readiness;
+
+    /// Pages that add a permit for each request, and never respond to `/slow`.
+    impl Pages for Semaphore {
+        fn respond(
+            &self,
+            request: Request<Incoming>,
+            _: Peer,
+        ) -> BoxFuture<'_, Response<Full<Bytes>>> {
+            self.add_permits(1);
+            match request.uri().path() {
+                "/slow" => Box::pin(future::pending()),
+                _ => Box::pin(future::ready(Response::default())),
+            }
+        }
+
+        fn accept_tls(
+            &self,
+            _: TcpStream,
+        ) -> BoxFuture<'_, io::Result<(Box<dyn Transport>, &'static str)>> {
+            Box::pin(future::pending())
+        }
+    }
+
+    fn console() -> Arc<AdminListener> {
+        AdminListener::new(Metrics::new(), Arc::new(|| Readiness::Ready))
+    }
+
+    /// Returns the address of a new console, and the counter of requests for its pages.
+    async fn start(browser_slots: usize, tasks: &Tasks) -> (SocketAddr, Arc<Semaphore>) {
+        let (console, requests) = (console(), Arc::new(Semaphore::new(0)));
+        console.mount(requests.clone(), browser_slots);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tasks.spawn(
+            "console",
+            console.serve(listener, AuditLog::default(), tasks.clone()),
+        );
+        (address, requests)
+    }
+
+    async fn get(address: SocketAddr, path: &str) -> TcpStream {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let request = format!("GET {path} HTTP/1.1\r\nhost: h\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream
+    }
+
+    /// Reads the status, and gives up before `HEAD_TIMEOUT` frees any slot.
+    async fn status(stream: &mut TcpStream) -> String {
+        let mut line = [0; 12];
+        let read = tokio::time::timeout(HEAD_TIMEOUT / 2, stream.read_exact(&mut line));
+        read.await.unwrap().unwrap();
+        String::from_utf8_lossy(&line[9..]).into_owned()
+    }
+
+    #[tokio::test]
+    async fn slow_pages_and_unused_connections_do_not_block_probes() {
+        let (tasks, mut open) = (Tasks::new(), Vec::new());
+        let (address, requests) = start(MAX_CONNECTIONS, &tasks).await;
+        for _ in 0..MAX_CONNECTIONS {
+            open.push(get(address, "/slow").await);
+            requests.acquire().await.unwrap().forget();
+        }
+        assert_eq!(status(&mut get(address, "/page").await).await, "503");
+        for _ in 0..MAX_CONNECTIONS {
+            open.push(TcpStream::connect(address).await.unwrap());
+        }
+        assert_eq!(status(&mut get(address, "/-/ready").await).await, "200");
+    }
+
+    #[tokio::test]
+    async fn idle_connections_leave_room_for_further_ones() {
+        let (tasks, mut open) = (Tasks::new(), Vec::new());
+        let (address, _) = start(8, &tasks).await;
+        for path in ["/page", "/-/ready"].repeat(MAX_CONNECTIONS + 1) {
+            let mut stream = get(address, path).await;
+            assert_eq!(status(&mut stream).await, "200");
+            open.push(stream);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_that_does_not_read_is_disconnected() {
+        let slot = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        let connection = Connection::new(console(), AuditLog::default(), slot);
+        let request = b"GET /metrics HTTP/1.1\r\nhost: h\r\n\r\n";
+        // The request fits into the buffer, but the response does not.
+        let (mut client, stream) = tokio::io::duplex(request.len());
+        client.write_all(request).await.unwrap();
+        let peer = Peer {
+            address: ([127, 0, 0, 1], 1).into(),
+            tls_version: None,
+        };
+        let serving = connection.serve_http(Box::new(stream), peer);
+        let served = tokio::time::timeout(2 * WRITE_TIMEOUT, serving);
+        assert!(served.await.is_ok(), "the connection is still open");
+    }
+}

@@ -1,0 +1,135 @@
+//! Checks of requests, and responses.
+
+use std::error::Error;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{HeaderValue, Method, Response, StatusCode, header};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::audit;
+use crate::commands::Authenticate;
+use crate::model::error::ChangeError;
+use crate::peer::signed_query;
+
+/// Maximum length of a request body in bytes.
+pub(super) const BODY_LIMIT: usize = 4096;
+
+/// Status and body of an error response.
+pub(super) type ErrorResponse = (StatusCode, String);
+
+/// Checks the method and the signature of a request. HEAD counts as GET.
+pub(super) fn admit(
+    parts: &Parts,
+    method: &Method,
+    authenticate: &Authenticate,
+) -> Result<(), ErrorResponse> {
+    let (is_allowed, reason) = if method == Method::GET {
+        let is_read = parts.method == Method::GET || parts.method == Method::HEAD;
+        (is_read, "only GET and HEAD are allowed".to_owned())
+    } else {
+        (parts.method == method, format!("only {method} is allowed"))
+    };
+    if !is_allowed {
+        return Err((StatusCode::METHOD_NOT_ALLOWED, reason));
+    }
+    authenticate(parts).map_err(|reason| (StatusCode::FORBIDDEN, reason))?;
+    audit::add_caller(parts);
+    Ok(())
+}
+
+/// Reads the body of a change, and checks that the signed query covers it.
+pub(super) async fn read_signed_body(
+    parts: &Parts,
+    body: Incoming,
+    limit: usize,
+) -> Result<Bytes, ErrorResponse> {
+    let body = read_body(body, limit).await?;
+    if parts.uri.query() != Some(signed_query(&body).as_str()) {
+        let reason = "the query must be sha256= followed by the SHA-256 of the body".to_owned();
+        return Err((StatusCode::FORBIDDEN, reason));
+    }
+    audit::add_body(parts, &body);
+    Ok(body)
+}
+
+/// Creates the response for a JSON text or an error.
+pub(super) fn response(result: Result<String, ErrorResponse>) -> Response<Full<Bytes>> {
+    match result {
+        Ok(json) => with_type(StatusCode::OK, "application/json", json + "\n"),
+        Err((status, reason)) => text(status, reason + "\n"),
+    }
+}
+
+pub(super) async fn read_body(body: Incoming, limit: usize) -> Result<Bytes, ErrorResponse> {
+    let body = Limited::new(body, limit).collect().await;
+    Ok(body.map_err(|error| body_error(&*error, limit))?.to_bytes())
+}
+
+fn body_error(error: &(dyn Error + Send + Sync + 'static), limit: usize) -> ErrorResponse {
+    if error.is::<LengthLimitError>() {
+        too_long(limit)
+    } else {
+        (StatusCode::BAD_REQUEST, format!("read the body: {error}"))
+    }
+}
+
+pub(super) fn too_long(limit: usize) -> ErrorResponse {
+    let reason = format!("the body must not have more than {limit} bytes");
+    (StatusCode::PAYLOAD_TOO_LARGE, reason)
+}
+
+pub(super) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
+    serde_json::from_slice(body).map_err(|error| {
+        let reason = format!("invalid body: {error}");
+        (StatusCode::BAD_REQUEST, reason)
+    })
+}
+
+/// Returns the HTTP status with which the admin API reports an error.
+pub fn status_of(error: &ChangeError) -> StatusCode {
+    match error {
+        ChangeError::NoSuch(_) => StatusCode::NOT_FOUND,
+        ChangeError::Refused(_) => StatusCode::CONFLICT,
+        ChangeError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+        ChangeError::Incomplete(_) => StatusCode::GATEWAY_TIMEOUT,
+    }
+}
+
+pub(super) fn json_of(done: &impl Serialize) -> String {
+    serde_json::to_string_pretty(done).expect("a report has only strings for keys")
+}
+
+/// Creates a response in plain text.
+pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
+    with_type(status, "text/plain; charset=utf-8", body)
+}
+
+pub(super) fn with_type(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Bytes>,
+) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    headers.insert(
+        header::X_CONTENT_TYPE_OPTIONS,
+        HeaderValue::from_static("nosniff"),
+    );
+    headers.insert(
+        header::CONTENT_SECURITY_POLICY,
+        HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'"),
+    );
+    response
+}
+
+impl From<ChangeError> for ErrorResponse {
+    fn from(error: ChangeError) -> Self {
+        (status_of(&error), error.to_string())
+    }
+}

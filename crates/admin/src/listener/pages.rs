@@ -1,0 +1,74 @@
+//! Interface to the web pages, which another crate renders.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::{Request, Response, header};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+
+use super::{CONTROLS_PREFIX, HEALTH_ALIASES};
+
+/// Web pages on the console's port.
+pub trait Pages: Send + Sync {
+    /// Responds to a request. Must limit the length of its body, and the time to receive it.
+    fn respond(
+        &self,
+        request: Request<Incoming>,
+        peer: Peer,
+    ) -> BoxFuture<'_, Response<Full<Bytes>>>;
+
+    /// Performs a TLS handshake, and returns the version of TLS too. Fails without a certificate.
+    fn accept_tls(
+        &self,
+        stream: TcpStream,
+    ) -> BoxFuture<'_, io::Result<(Box<dyn Transport>, &'static str)>>;
+}
+
+/// Connection with or without TLS.
+pub trait Transport: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Transport for T {}
+
+/// Other end of a connection: a client or a proxy.
+#[derive(Debug, Clone, Copy)]
+pub struct Peer {
+    /// Source of the TCP connection; may be IPv4-mapped.
+    pub address: SocketAddr,
+    /// Version of TLS, such as `1.3`; `None` for plain HTTP.
+    pub tls_version: Option<&'static str>,
+}
+
+/// Handler of page requests, and the limit on the connections of browsers.
+pub(super) struct MountedPages {
+    pub(super) pages: Arc<dyn Pages>,
+    pub(super) slots: Arc<Semaphore>,
+    pub(super) slot_count: usize,
+}
+
+/// Whether a path belongs to health checks, metrics, the admin API or the test controls, and so never to a page.
+pub fn is_reserved_path(path: &str) -> bool {
+    let prefixes = ["/-/", "/admin/v1/", CONTROLS_PREFIX];
+    path == "/metrics"
+        || HEALTH_ALIASES.contains(&path)
+        || prefixes.iter().any(|prefix| path.starts_with(prefix))
+}
+
+/// Whether a request is for a page. Scripts that wait for `/` expect the status 200 instead of a redirect.
+pub(super) fn is_page_request<B>(request: &Request<B>) -> bool {
+    match request.uri().path() {
+        "/" if request.method().is_safe() => {
+            let accepted = request.headers().get(header::ACCEPT);
+            accepted
+                .and_then(|types| types.to_str().ok())
+                .is_some_and(|types| types.contains("text/html"))
+        }
+        path => !is_reserved_path(path),
+    }
+}

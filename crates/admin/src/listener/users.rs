@@ -1,0 +1,111 @@
+//! Admin API for users, accounts and access keys.
+
+use cairn_types::namespace::IDENTITY_VERSION;
+use serde::{Deserialize, Serialize};
+
+use super::messages::{ErrorResponse, read};
+use crate::commands::{Admin, accounts};
+use crate::users::{Subject, UserChangeResult};
+
+/// Path that lists the users.
+pub const USERS: &str = "/admin/v1/users";
+
+/// Path that creates a standalone user.
+pub const ADD_USER: &str = "/admin/v1/add-user";
+/// Path that changes, suspends or resumes a user.
+pub const EDIT_USER: &str = "/admin/v1/edit-user";
+/// Path that applies a user of a provisioning file.
+pub const PROVISION_USER: &str = "/admin/v1/provision-user";
+/// Path that removes a user with all access keys.
+pub const REMOVE_USER: &str = "/admin/v1/remove-user";
+/// Path that gives a user another access key.
+pub const ADD_KEY: &str = "/admin/v1/add-key";
+/// Path that revokes an access key.
+pub const REMOVE_KEY: &str = "/admin/v1/remove-key";
+
+/// Path that creates an account.
+pub const ADD_ACCOUNT: &str = "/admin/v1/add-account";
+/// Path that changes, suspends or resumes an account.
+pub const EDIT_ACCOUNT: &str = "/admin/v1/edit-account";
+/// Path that removes an account.
+pub const REMOVE_ACCOUNT: &str = "/admin/v1/remove-account";
+/// Path that gives an account's root another access key.
+pub const ADD_ACCOUNT_KEY: &str = "/admin/v1/add-account-key";
+
+/// Body of a request about one user.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct UserReference {
+    /// Id or name of the user or account.
+    pub id: String,
+}
+
+/// Body of a request that adds an access key. Parts that are `None` are generated.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct NewKey {
+    /// Id or name of the user or account.
+    pub id: String,
+    /// Id of the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access_key: Option<String>,
+    /// Secret of the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_key: Option<String>,
+}
+
+/// Body of a request about one access key.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeyReference {
+    /// Id of the key.
+    pub access_key: String,
+}
+
+/// Change of users, accounts or access keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Change {
+    Add(Subject),
+    Edit(Subject),
+    Provision,
+    RemoveUser,
+    RemoveAccount,
+    AddKey(Subject),
+    RemoveKey,
+}
+
+impl Change {
+    /// Applies the change, and waits until it holds on all gateways. A provisioning run waits only once, at its end.
+    pub(super) async fn apply(
+        self,
+        admin: &Admin,
+        body: &[u8],
+    ) -> Result<UserChangeResult, ErrorResponse> {
+        let users = &admin.users;
+        let done = match self {
+            Self::Add(subject) => {
+                if subject == Subject::Account {
+                    admin.manager.require_format(IDENTITY_VERSION).await?;
+                }
+                users.of(subject).add(&read(body)?).await
+            }
+            Self::Edit(subject) => users.of(subject).edit(&read(body)?).await,
+            Self::Provision => admin.provision_owner(Subject::User, &read(body)?).await,
+            Self::RemoveUser => users.remove(&read::<UserReference>(body)?.id).await,
+            Self::RemoveAccount => accounts::remove(admin, &read::<UserReference>(body)?.id).await,
+            Self::AddKey(subject) => {
+                let new: NewKey = read(body)?;
+                let (key, secret) = (new.access_key.as_deref(), new.secret_key.as_deref());
+                users.of(subject).add_key(&new.id, key, secret).await
+            }
+            Self::RemoveKey => {
+                let KeyReference { access_key } = read(body)?;
+                users.remove_key(&access_key).await
+            }
+        }?;
+        if self != Self::Provision {
+            users.barrier().await;
+        }
+        Ok(done)
+    }
+}

@@ -1,0 +1,91 @@
+//! Sizes, times and counts in messages for people.
+
+use std::fmt;
+
+/// Returns a number with its noun: `1 blob`, `2 blobs`.
+pub fn counted(count: u64, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{plural}")
+}
+
+/// Formats milliseconds since 1970 as a time in UTC, to the second.
+#[derive(Debug, Clone, Copy)]
+pub struct Time(pub u64);
+
+impl fmt::Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = i64::try_from(self.0 / 1000).unwrap_or(i64::MAX);
+        let time = jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::MAX);
+        write!(f, "{time}")
+    }
+}
+
+/// Formats a duration in seconds with the largest unit of which it has at least two.
+pub struct Seconds(pub u64);
+
+impl fmt::Display for Seconds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            0..120 => write!(f, "{} s", self.0),
+            120..7200 => write!(f, "{} min", self.0 / 60),
+            7200..172_800 => write!(f, "{} h", self.0 / 3600),
+            _ => write!(f, "{} days", self.0 / 86_400),
+        }
+    }
+}
+
+/// Formats bytes with one decimal and a binary unit.
+pub struct Size(pub u64);
+
+impl fmt::Display for Size {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+        if self.0 < 1024 {
+            return write!(f, "{} B", self.0);
+        }
+        // Counts tenths of the unit, so that no floating point is needed.
+        let mut tenths = u128::from(self.0) * 10;
+        let mut unit = "B";
+        for name in UNITS {
+            if tenths < 10_240 {
+                break;
+            }
+            tenths /= 1024;
+            unit = name;
+        }
+        write!(f, "{}.{} {unit}", tenths / 10, tenths % 10)
+    }
+}
+
+/// Replaces the control characters in a text from a user or another server, which a terminal would obey.
+pub fn printable(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
+}
+
+/// Formats milliseconds as seconds, minutes or hours.
+pub fn span(millis: u64) -> String {
+    match millis / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7_200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3_600),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_have_binary_units() {
+        for (bytes, text) in [
+            (0, "0 B"),
+            (1023, "1023 B"),
+            (1024, "1.0 KiB"),
+            (1536, "1.5 KiB"),
+            (1 << 30, "1.0 GiB"),
+            (u64::MAX, "15.9 EiB"),
+        ] {
+            assert_eq!(Size(bytes).to_string(), text);
+        }
+    }
+}

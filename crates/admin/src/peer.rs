@@ -1,0 +1,208 @@
+//! One signed request to the listener of another process.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_policy::SecretKey;
+use cairn_remote::HttpClient;
+use cairn_s3::auth::{Purpose, sign_request};
+use cairn_types::time::Timestamp;
+use futures::future::BoxFuture;
+use http::{Method, Request, StatusCode, header};
+use sha2::{Digest, Sha256};
+
+/// Path of an endpoint that only checks the request's signature and returns an empty JSON object.
+pub(crate) const PING: &str = "/admin/v1/ping";
+
+/// Timeout for a request that changes nothing.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Timeout for the liveness check before each request. It detects stalled processes, which may still accept
+/// connections.
+const LIVE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Maximum length of a response body in bytes.
+const RESPONSE_LIMIT: usize = 64 * 1024 * 1024;
+
+/// Error of an admin request.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandError {
+    /// No server is reachable at the address.
+    #[error(
+        "cannot reach a server at http://{address} ({reason}): check that it runs and that this is its console address"
+    )]
+    Unreachable {
+        /// Console address.
+        address: SocketAddr,
+        /// Description of the connection error.
+        reason: String,
+    },
+    /// No server is reachable at any of several addresses.
+    #[error(
+        "none of {count} processes is reachable: check that the cluster runs; last error, from http://{address}: {reason}"
+    )]
+    NoneReachable {
+        /// Number of addresses.
+        count: usize,
+        /// Last address that was tried.
+        address: SocketAddr,
+        /// Description of the last connection error.
+        reason: String,
+    },
+    /// The server did not respond to a change request, so the change may or may not have been applied.
+    #[error(
+        "no response from http://{address} ({reason}): the change may still be applied; check the state before you retry"
+    )]
+    Unknown {
+        /// Console address.
+        address: SocketAddr,
+        /// Description of the connection error.
+        reason: String,
+    },
+    /// The server returned an error.
+    #[error("the server returned {status}: {text}")]
+    Refused {
+        /// HTTP status.
+        status: StatusCode,
+        /// Response body.
+        text: String,
+    },
+    /// The response cannot be parsed.
+    #[error(
+        "invalid response: check that the address is a Cairn console, and that it runs the same release as this program"
+    )]
+    InvalidResponse(#[from] serde_json::Error),
+}
+
+impl CommandError {
+    /// Explains the response of a server that lacks an endpoint.
+    #[must_use]
+    pub fn explain_old(self) -> Self {
+        match self {
+            Self::Refused { status, text }
+                if status == StatusCode::METHOD_NOT_ALLOWED || text.starts_with("unknown path") =>
+            {
+                let text = "it runs an earlier release, which lacks this command: finish the upgrade first";
+                let text = text.to_owned();
+                Self::Refused { status, text }
+            }
+            error => error,
+        }
+    }
+
+    /// Returns whether the same request may succeed later, after a restart or an election.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Unreachable { .. } | Self::NoneReachable { .. } | Self::Unknown { .. } => true,
+            Self::Refused { status, .. } => status.is_server_error(),
+            Self::InvalidResponse(_) => false,
+        }
+    }
+}
+
+/// Root key that signs admin requests.
+#[derive(Debug, Clone)]
+pub struct Signer {
+    /// Access key id.
+    pub access_key: String,
+    /// Secret, used for signing only.
+    pub secret_key: SecretKey,
+    /// Region of the cluster, which is part of each signature.
+    pub region: String,
+}
+
+impl Signer {
+    /// Signs `request` with the time `now`, sends it if the process is live, and returns the body of the response.
+    ///
+    /// # Errors
+    /// `Unreachable`, `Refused`, or `Unknown` if a request other than GET gets no response within `timeout`.
+    pub fn send(
+        &self,
+        address: SocketAddr,
+        request: Request<Bytes>,
+        now: Timestamp,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Bytes, CommandError>> {
+        Box::pin(async move {
+            send(address, get("/-/live"), LIVE_TIMEOUT).await?;
+            let (mut parts, body) = request.into_parts();
+            let host = address.to_string().try_into();
+            parts
+                .headers
+                .insert(header::HOST, host.expect("an address is ASCII"));
+            let purpose = Purpose {
+                service: crate::SERVICE,
+                region: &self.region,
+            };
+            sign_request(&mut parts, &self.access_key, &self.secret_key, purpose, now);
+            let is_change = parts.method != Method::GET;
+            match send(address, Request::from_parts(parts, body), timeout).await {
+                // The server was live a moment ago, so it has probably received the request.
+                Err(CommandError::Unreachable { address, reason }) if is_change => {
+                    Err(CommandError::Unknown { address, reason })
+                }
+                response => response,
+            }
+        })
+    }
+}
+
+/// Checks that the server with this console address is ready.
+///
+/// # Errors
+/// `Refused` if the server is not ready, `Unreachable` if it cannot be reached.
+pub fn check_ready(address: SocketAddr) -> BoxFuture<'static, Result<Bytes, CommandError>> {
+    Box::pin(send(address, get("/-/ready"), RESPONSE_TIMEOUT))
+}
+
+/// Creates a GET request.
+pub fn get(path: &'static str) -> Request<Bytes> {
+    let request = Request::get(path).body(Bytes::new());
+    request.expect("the path is a constant")
+}
+
+async fn send(
+    address: SocketAddr,
+    request: Request<Bytes>,
+    timeout: Duration,
+) -> Result<Bytes, CommandError> {
+    let unreachable = |reason: String| CommandError::Unreachable { address, reason };
+    let exchange = async {
+        let endpoint = format!("http://{address}")
+            .parse()
+            .map_err(io::Error::other)?;
+        let client = HttpClient::with_tls(endpoint, None)?;
+        client.send_unpooled(request, RESPONSE_LIMIT).await
+    };
+    let response = tokio::time::timeout(timeout, exchange)
+        .await
+        .map_err(|_| unreachable("no response in time".to_owned()))?
+        .map_err(|error| unreachable(error.to_string()))?;
+    if response.status().is_success() {
+        return Ok(response.into_body());
+    }
+    Err(CommandError::Refused {
+        status: response.status(),
+        text: String::from_utf8_lossy(response.body()).trim().to_owned(),
+    })
+}
+
+/// Returns the query string that carries the SHA-256 of `body`, so that the signature covers the body.
+pub fn signed_query(body: &[u8]) -> String {
+    format!("sha256={}", hex::encode(Sha256::digest(body)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn query_contains_the_hash_of_the_body() {
+        assert_eq!(
+            signed_query(b""),
+            "sha256=e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+        );
+    }
+}

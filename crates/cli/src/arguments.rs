@@ -1,0 +1,505 @@
+//! Command-line arguments. The doc comments are the help texts.
+
+mod foreign;
+
+use std::ffi::OsString;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use cairn_config::{Environment, ForeignCommand, values};
+use cairn_runtime::text;
+use cairn_types::id::ClusterId;
+use clap::error::{ContextKind, ErrorKind};
+use clap::{ArgGroup, Args, Parser, Subcommand};
+
+use crate::operator;
+use crate::operator::quotas::QuotaArguments;
+
+pub(crate) use foreign::is_program_name;
+
+/// Cairn, an S3-compatible distributed object store.
+///
+/// To try it, run `cairn dev`: a complete S3 server in one process, on 127.0.0.1:9000, with its data in
+/// ./cairn-data. A cluster consists of `cairn meta`, `cairn storage` and `cairn gateway` processes.
+#[derive(Debug, Parser)]
+#[command(name = "cairn", version, propagate_version = true)]
+pub struct Arguments {
+    /// Subcommand with its arguments.
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+impl Arguments {
+    /// Parses the arguments of the process. Exits after printing an error, the help or the version.
+    pub fn of_process() -> Self {
+        // An invalid environment is reported later, by the command that reads it.
+        let is_container =
+            Environment::of_process().is_ok_and(|environment| environment.is_container());
+        Self::of_words(std::env::args_os().collect(), is_container).unwrap_or_else(|mut error| {
+            if error.kind() == ErrorKind::UnknownArgument {
+                // Removes clap's tip to write `-- --flag`. A user who followed it would create a directory or
+                // a user named `--flag`.
+                error.remove(ContextKind::Suggested);
+            }
+            error.exit()
+        })
+    }
+
+    /// Parses a command line that begins with the name of the program. The command lines of other S3 servers
+    /// are accepted as forms of `cairn dev`.
+    ///
+    /// # Errors
+    /// When the words are invalid, or request the help or the version.
+    pub fn of_words(words: Vec<OsString>, is_container: bool) -> Result<Self, clap::Error> {
+        let (words, foreign) = foreign::translate(words, is_container);
+        let mut arguments = Self::try_parse_from(words)?;
+        if let Command::Dev(dev) = &mut arguments.command {
+            dev.foreign = foreign;
+        }
+        Ok(arguments)
+    }
+}
+
+/// Subcommand of `cairn`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Run a complete S3 server in one process, for one machine. Start here.
+    Dev(DevArguments),
+    /// Run an S3 gateway of a cluster. Gateways store nothing: run as many as you need.
+    Gateway(RoleArguments),
+    /// Run a metadata node of a cluster.
+    Meta(RoleArguments),
+    /// Run a storage node of a cluster, which stores object data on its disks.
+    Storage(RoleArguments),
+    /// Check whether a server is ready. Exits with 0 if it is, and with 1 if not.
+    Healthcheck(ConsoleArguments),
+    /// Show and manage a running server or cluster: nodes, disks, users.
+    Admin(AdminArguments),
+    /// Rebuild damaged metadata that no other copy can replace.
+    ///
+    /// Stop the server first. The original files are kept. If changes would be lost, the command reports how
+    /// many and changes nothing.
+    Salvage(SalvageArguments),
+    /// Print a script that completes the commands and options of `cairn` in a shell.
+    Completions {
+        /// Shell for which the script is written.
+        shell: clap_complete::Shell,
+    },
+    /// Write the manual pages of all commands.
+    #[command(hide = true)]
+    Manpage {
+        /// Directory for the pages, created if missing.
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+    },
+    /// Decode the first rows of a Parquet file for the console, which starts this command itself.
+    #[command(hide = true, name = "parquet-head")]
+    ParquetHead,
+}
+
+/// Arguments of `cairn dev`.
+#[derive(Debug, Default, Args)]
+pub struct DevArguments {
+    /// Data directories, one per disk, created if missing [default: cairn-data]. Their number selects the
+    /// erasure profile (data+parity): 1 directory → 1+0, 2 → 1+1, 3 → 2+1, 4-5 → 2+2, 6-11 → 4+2, 12 and more
+    /// → 8+4. A range such as `/mnt/disk{1...4}` stands for several directories.
+    #[arg(value_name = "DIR")]
+    pub directories: Vec<PathBuf>,
+    /// Address of the S3 API, as HOST:PORT or :PORT [default: 127.0.0.1:9000]. Port 0 selects a free port.
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
+    pub address: Option<SocketAddr>,
+    /// Port of the S3 API. Changes only the port of the configured address [default: 9000].
+    #[arg(long, conflicts_with = "address")]
+    pub port: Option<u16>,
+    /// Address of the console (web pages, health checks, metrics, admin API), as HOST:PORT or :PORT [default:
+    /// 127.0.0.1:9001].
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
+    pub console_address: Option<SocketAddr>,
+    /// Port of the console. Changes only the port of the configured address [default: 9001].
+    #[arg(long, value_name = "PORT", conflicts_with = "console_address")]
+    pub console_port: Option<u16>,
+    /// Configuration file in TOML. Environment variables (`CAIRN_<SECTION>_<KEY>`) override it, and
+    /// command-line arguments override both.
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// Erasure profile (data+parity): 1+0, 1+1, 2+1, 2+2, 4+2 or 8+4 [default: by the number of directories].
+    #[arg(long, value_name = "K+M")]
+    pub profile: Option<String>,
+    /// TOML or YAML file of users and buckets to create or update at startup and on SIGHUP; see `cairn admin
+    /// provision --help`.
+    #[arg(long, value_name = "FILE")]
+    pub provision: Option<PathBuf>,
+    /// Keep all data in memory, for tests. The data is lost when the server stops, and no DIR is used.
+    #[arg(long)]
+    pub in_memory: bool,
+    /// TOML, YAML or JSON file with rules that make selected requests fail on purpose, for tests.
+    #[arg(long, value_name = "FILE")]
+    pub faults: Option<PathBuf>,
+    /// Set if the command line had the form of another S3 server.
+    #[arg(skip)]
+    pub foreign: Option<ForeignCommand>,
+}
+
+/// Arguments of `cairn gateway`, `cairn meta` and `cairn storage`.
+#[derive(Debug, Args)]
+pub struct RoleArguments {
+    /// Configuration file in TOML. Environment variables (`CAIRN_<SECTION>_<KEY>`) override it, and can replace
+    /// it. `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` must be set, to the same keys for all processes
+    /// of a cluster.
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+}
+
+/// Arguments of `cairn healthcheck`.
+#[derive(Debug, Args)]
+pub struct ConsoleArguments {
+    /// Console address of the server, as HOST:PORT or :PORT [default: 127.0.0.1:9001].
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
+    pub console_address: Option<SocketAddr>,
+    /// Configuration file of the server, to read the console address from.
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+}
+
+/// Arguments of `cairn admin`.
+#[derive(Debug, Args)]
+pub struct AdminArguments {
+    #[command(subcommand)]
+    pub(crate) command: AdminCommand,
+    /// Print JSON instead of text.
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) target: TargetArguments,
+}
+
+/// Server or cluster to contact. Accepted before and after the subcommand.
+#[derive(Debug, Args)]
+pub struct TargetArguments {
+    /// Path of the cluster.json of a local cluster (deploy/local/cluster). The command tries the cluster's
+    /// processes in turn until one responds, and signs its requests with the keys from the file.
+    #[arg(long, value_name = "FILE", global = true)]
+    pub cluster: Option<PathBuf>,
+    /// Console address of a server, as HOST:PORT or :PORT [default: 127.0.0.1:9001]. Requests are signed with
+    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`, by default the keys of `cairn dev`.
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_address, global = true)]
+    pub console_address: Option<SocketAddr>,
+    /// Configuration file of a server, to read the console address from.
+    #[arg(long, value_name = "FILE", global = true)]
+    pub config: Option<PathBuf>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AdminCommand {
+    /// Show whether the cluster is healthy, what is missing, what is being done, and what to do. Exits with 2
+    /// if there are problems.
+    Status {
+        /// Also show every node, disk, master key and metadata group, and every finding.
+        #[arg(long)]
+        all: bool,
+    },
+    /// Show the status until interrupted: redrawn on a terminal, otherwise as a line for each change.
+    Watch(operator::watch::WatchArguments),
+    /// Count the versions by the shards that they have lost. Exits with 2 unless all are whole; with --wait,
+    /// counts again until they are.
+    Census(operator::census::CensusArguments),
+    /// List the versions that lack shards, and the shards that belong to no version. Changes nothing. Exits
+    /// with 2 if shards are missing.
+    Fsck(operator::census::FsckArguments),
+    /// Show what the loss of disks, nodes or zones would do. Changes nothing.
+    #[command(subcommand)]
+    WhatIf(operator::census::ForecastCommand),
+    /// Show the metadata and storage nodes.
+    Nodes,
+    /// Show the disks.
+    Disks,
+    /// Show the metadata groups: leader, voters, progress of each replica, and pending removal of data.
+    Groups,
+    /// Show the placement groups with their disks.
+    PlacementGroups,
+    /// Show the used space of the disks over time, and when they will be full.
+    Capacity,
+    /// Show the requests of the last day, and the newest warnings and failed requests of all processes.
+    Activity,
+    /// Make a running metadata node a voter, and wait until it is a voter in every group. Storage nodes do
+    /// not need to be added.
+    AddNode {
+        /// Name or id of the metadata node.
+        name: String,
+    },
+    /// Remove a node from the cluster permanently. With --wait, a storage node is drained first.
+    RemoveNode(operator::drain::RemoveNodeArguments),
+    /// Make a running storage node use an empty directory as a further disk.
+    AddDisk(operator::disks::AddDiskArguments),
+    /// Put an empty disk in place of a failed or missing one, while its node runs. Repair then rebuilds the data.
+    ReplaceDisk(operator::disks::ReplaceDiskArguments),
+    /// Show, start or schedule the verification of all stored data and metadata.
+    Scrub {
+        #[command(subcommand)]
+        command: Option<operator::scrub::ScrubCommand>,
+    },
+    /// Remove disks from the cluster permanently. With --wait, they are drained first.
+    RemoveDisk(operator::drain::RemoveDiskArguments),
+    /// Move all data off disks or storage nodes, and write no more to them.
+    ///
+    /// The command is refused if the data has no other place. The data of a disk or node that is down is rebuilt
+    /// at once, without waiting for the end of the grace.
+    Drain(operator::drain::DrainArguments),
+    /// Make a disk, or all disks of a storage node, hold more or less data than their capacity suggests.
+    SetWeight(operator::rebalance::WeightArguments),
+    /// Show, pause or resume the moves that fill the disks evenly. They begin by themselves.
+    Rebalance(operator::rebalance::RebalanceArguments),
+    /// Show, pause, resume or throttle repair, which begins by itself.
+    ///
+    /// With --wait, the command ends when a new census finds all shards.
+    Repair(operator::repair::RepairArguments),
+    /// Re-encode the older objects of a bucket like new objects of their storage class, in the background.
+    ///
+    /// Objects stay readable, and keep their version ids, times and locks. With --wait, the command exits with 2
+    /// if data was left unconverted.
+    Convert(operator::convert::ConvertArguments),
+    /// Let the cluster activate a new metadata format although a storage node stays down.
+    UpgradeWithout {
+        /// Name or id of the storage node.
+        name: String,
+    },
+    /// Prepare one process for its stop, and wait until SIGTERM is harmless.
+    ///
+    /// A metadata or storage node first waits until no other node of its role is down or stopping. Then the
+    /// process reports that it is not ready, and hands over or finishes its work. It keeps running. Exits with 2
+    /// if the process went on without its turn, so that its stop may make requests fail.
+    PrepareStop(operator::stop::StopArguments),
+    /// Show the backup of the metadata, take a snapshot, or verify the backup. Exits with 2 if the backup is
+    /// failing, stale or not configured.
+    Backup(operator::backup::BackupArguments),
+    /// Rebuild the metadata after most metadata nodes are lost for good. Needs no server.
+    ///
+    /// Stop all processes of the cluster. Then run this once, on one metadata node, as the user of its server
+    /// and with its configuration (--config). Files in its directory are kept. The other metadata nodes then
+    /// start with empty directories. Changes after the backup, or that the replica lacks, are lost.
+    RestoreMetadata(RestoreArguments),
+    /// Create the certificates for TLS between the roles of a cluster. Needs no server.
+    Ca(crate::ca::Arguments),
+    /// Manage users and their access keys.
+    #[command(subcommand)]
+    User(UserCommand),
+    /// Manage accounts, each of which has its own root, IAM users, roles and buckets.
+    #[command(subcommand)]
+    Account(operator::accounts::AccountCommand),
+    /// Manage the groups, roles, policies and IAM users of the default account, with the words of `aws iam`.
+    #[command(subcommand)]
+    Iam(operator::iam::IamCommand),
+    /// Show whether a request would be allowed, and which statement decides. Exits with 2 if it would be denied.
+    Explain(operator::explain::ExplainArguments),
+    /// Manage the keys that encrypt objects.
+    #[command(subcommand)]
+    Key(operator::keys::KeyCommand),
+    /// Show or choose where the objects of each storage class are stored.
+    #[command(subcommand)]
+    StorageClass(operator::storage_classes::StorageClassCommand),
+    /// Show the buckets and their usage, and show or set their quotas and the limits of their change feeds.
+    #[command(subcommand)]
+    Bucket(operator::buckets::BucketCommand),
+    /// Show the backlog of notifications and logs, test a target, and replay or skip events.
+    #[command(subcommand)]
+    Events(operator::events::EventsCommand),
+    /// Show the backlog of replication, copy a bucket again, or compare it with its destination.
+    #[command(subcommand)]
+    Replication(operator::replication::ReplicationCommand),
+    /// Create or update the accounts, users and buckets of a TOML or YAML file. Everything that the file does not
+    /// mention stays as it is.
+    ///
+    /// Each user (`[[user]]` in TOML, an item of `users:` in YAML) has `id`, `access_key` and `secret_key`, and
+    /// optionally `display_name`, `email` and `tenant`. Each bucket (`[[bucket]]`, or an item of `buckets:`) has
+    /// `name`, and optionally `owner`, `versioning`, `lock`, `policy`, `cors`, `tags` and `quota`. Each account
+    /// (`[[account]]`) has its number as `id`, the keys of its root, and optionally `name` and `email`. An entry with
+    /// `absent = true` is deleted. Applying the same file again changes nothing.
+    Provision {
+        /// TOML or YAML file with the users and buckets.
+        file: PathBuf,
+    },
+    /// Show or switch the removal of orphaned data. A restore of the metadata switches it off.
+    Collector {
+        #[arg(value_enum, default_value = "status")]
+        action: operator::collector::CollectorAction,
+    },
+    /// Delete all buckets, objects and IAM entities of a `cairn dev` test server, and restore its initial buckets
+    /// and fault rules.
+    Reset,
+    /// Show, replace or remove the fault rules of a `cairn dev` test server.
+    Faults(operator::controls::FaultsArguments),
+    /// Choose the metadata nodes that vote in a data group, and wait until one of them leads it.
+    ///
+    /// Only these nodes then commit the group's writes and serve its requests. The others keep a copy.
+    MoveGroup(operator::move_group::MoveGroupArguments),
+    /// Transfer the leadership of a metadata group to another node, and wait until that node is the leader.
+    TransferLeader {
+        /// Number of the group; 0 is the root group.
+        group: u16,
+        /// Name or id of the new leader [default: any other voter].
+        name: Option<String>,
+    },
+}
+
+#[derive(Debug, PartialEq, Eq, Subcommand)]
+pub(crate) enum UserCommand {
+    /// Create a user with an access key. The secret key is shown only once.
+    Add {
+        /// Canonical id of the user [default: 64 random hexadecimal digits].
+        id: Option<String>,
+        /// Display name [default: the id].
+        #[arg(long, value_name = "NAME")]
+        display_name: Option<String>,
+        /// E-mail address, unique among all users.
+        #[arg(long, value_name = "ADDRESS")]
+        email: Option<String>,
+        /// Tenant of the user: the account field of the user's ARN.
+        #[arg(long, value_name = "TENANT")]
+        tenant: Option<String>,
+        #[command(flatten)]
+        key: KeyArguments,
+    },
+    /// Show all users, including the IAM users of all accounts.
+    List,
+    /// Show one user.
+    Show {
+        /// Canonical id of the user, or the name or ARN of an IAM user.
+        id: String,
+    },
+    /// Change a user. Only the given options change.
+    Set {
+        /// Canonical id of the user, or the name or ARN of an IAM user.
+        id: String,
+
+        /// New display name, shown to people instead of the id.
+        #[arg(long, value_name = "NAME")]
+        display_name: Option<String>,
+        /// E-mail address; an empty one removes the address.
+        #[arg(long, value_name = "ADDRESS")]
+        email: Option<String>,
+        /// Whether the user is suspended: requests signed with its keys are rejected.
+        #[arg(long, value_name = "true|false", value_parser = parse_boolean)]
+        suspended: Option<bool>,
+    },
+    /// Remove a user with its access keys and policies. The user must not own any bucket.
+    Remove {
+        /// Canonical id of the user, or the name or ARN of an IAM user.
+        id: String,
+    },
+    /// Create another access key for a user. The secret key is shown only once.
+    KeyAdd {
+        /// Canonical id of the user, or the name or ARN of an IAM user.
+        id: String,
+        #[command(flatten)]
+        key: KeyArguments,
+    },
+    /// Remove an access key. All gateways reject it when the command ends.
+    KeyRemove {
+        /// Access key to remove.
+        access_key: String,
+    },
+    /// Show or change the quota of a standalone user, over all its buckets. Only the given limits change.
+    Quota {
+        /// Canonical id of the user.
+        id: String,
+        #[command(flatten)]
+        limits: QuotaArguments,
+    },
+}
+
+/// Options of a new access key.
+#[derive(Debug, PartialEq, Eq, Args)]
+pub(crate) struct KeyArguments {
+    /// Access key [default: random].
+    #[arg(long, value_name = "KEY")]
+    pub(crate) access_key: Option<String>,
+    /// File with the secret key, `-` for standard input [default: a random secret key].
+    #[arg(long, value_name = "FILE")]
+    pub(crate) secret_key_file: Option<PathBuf>,
+}
+
+fn parse_address(typed: &str) -> Result<SocketAddr, String> {
+    values::address(text::unquote(typed)).map_err(|expected| format!("must be {expected}"))
+}
+
+pub(crate) fn parse_boolean(typed: &str) -> Result<bool, String> {
+    values::boolean(text::unquote(typed)).map_err(|expected| format!("must be {expected}"))
+}
+
+/// Options of `cairn admin restore-metadata`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("source").required(true)))]
+pub struct RestoreArguments {
+    /// Restore the newest state in a backup: an absolute path or `s3://bucket/prefix` [default: backup.url].
+    #[arg(long, value_name = "URL", group = "source", num_args = 0..=1, default_missing_value = "")]
+    pub from_backup: Option<String>,
+    /// Restore from the replica in this node's directory.
+    #[arg(long, group = "source")]
+    pub from_replica: bool,
+    /// Cluster to restore, if the backup's location has several.
+    #[arg(long, value_name = "ID", value_parser = ClusterId::parse, conflicts_with = "from_replica")]
+    pub cluster_id: Option<ClusterId>,
+    /// Continue even if the source is damaged, so that some of its changes cannot be restored.
+    #[arg(long)]
+    pub accept_loss: bool,
+    /// Restore into a temporary directory, report the result, and change nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// Arguments of `cairn salvage`.
+#[derive(Debug, Args)]
+pub struct SalvageArguments {
+    /// Metadata directory of a stopped server: `meta` in a directory of `cairn dev`, or `meta.directory`.
+    #[arg(value_name = "DIR")]
+    pub directory: PathBuf,
+    /// Continue even if the newest changes cannot be recovered. Objects written by those changes are lost.
+    #[arg(long)]
+    pub accept_loss: bool,
+    /// Turn one of several metadata copies into the only copy. It may lack the newest changes, and the other
+    /// copies must never be started again.
+    #[arg(long)]
+    pub only_copy: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn command_line_definition_is_valid() {
+        Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn target_options_are_accepted_before_and_after_the_subcommand() {
+        for line in [
+            "cairn admin --cluster F --json transfer-leader 3 meta-2",
+            "cairn admin transfer-leader --cluster F 3 meta-2 --json",
+            "cairn admin --json transfer-leader 3 meta-2 --cluster=F",
+        ] {
+            let arguments = Arguments::try_parse_from(line.split(' ')).unwrap();
+            let Command::Admin(admin) = arguments.command else {
+                panic!("{line}");
+            };
+            assert_eq!(admin.target.cluster, Some(PathBuf::from("F")), "{line}");
+            assert!(admin.json, "{line}");
+            let AdminCommand::TransferLeader { group, name } = admin.command else {
+                panic!("{line}");
+            };
+            assert_eq!((group, name.as_deref()), (3, Some("meta-2")), "{line}");
+        }
+        for wrong in [
+            "cairn admin",
+            "cairn admin add-node",
+            "cairn admin transfer-leader x",
+        ] {
+            assert!(
+                Arguments::try_parse_from(wrong.split(' ')).is_err(),
+                "{wrong}"
+            );
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Client of the admin API. Tries several servers until one responds.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_admin::NEEDS_GATEWAY;
+use cairn_admin::peer::{self, CommandError, RESPONSE_TIMEOUT, Signer, signed_query};
+use cairn_runtime::SystemClock;
+use http::{Method, Request, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Timeout for a request that makes a change. The server makes a few queries, and then waits up to one minute
+/// for a membership change.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Timeout for a request that may read a whole object of any size.
+const SLOW_TIMEOUT: Duration = Duration::from_hours(24);
+
+/// Console addresses of a cluster, and the key that signs the requests.
+#[derive(Debug, Clone)]
+pub(crate) struct AdminClient {
+    /// Console addresses of processes of one cluster, at least one. They are tried in order.
+    pub(crate) consoles: Vec<SocketAddr>,
+    pub(crate) signer: Signer,
+}
+
+impl AdminClient {
+    /// Calls an endpoint that changes nothing.
+    pub(crate) async fn query<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+    ) -> Result<T, CommandError> {
+        parse(&self.send_to_any(peer::get(path), RESPONSE_TIMEOUT).await?)
+    }
+
+    /// Sends `body` to an endpoint as JSON. The response may take up to 90 s.
+    pub(crate) async fn change<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        body: &impl Serialize,
+    ) -> Result<T, CommandError> {
+        self.call(Method::POST, path, json(body)).await
+    }
+
+    /// Like `query`, for an endpoint that servers of earlier releases may lack.
+    pub(crate) async fn get<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+    ) -> Result<T, CommandError> {
+        self.query(path).await.map_err(CommandError::explain_old)
+    }
+
+    /// Like `change`, for an endpoint that servers of earlier releases may lack.
+    pub(crate) async fn post<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        body: &impl Serialize,
+    ) -> Result<T, CommandError> {
+        self.change(path, body)
+            .await
+            .map_err(CommandError::explain_old)
+    }
+
+    /// Like `post`, for an endpoint that may read whole objects before it responds.
+    pub(crate) async fn post_slow<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        body: &impl Serialize,
+    ) -> Result<T, CommandError> {
+        let request = with_body(Method::POST, path, json(body));
+        let response = self.send_to_any(request, SLOW_TIMEOUT).await;
+        parse(&response.map_err(CommandError::explain_old)?)
+    }
+
+    /// Like `change`, with any method and body.
+    pub(crate) async fn call<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &'static str,
+        body: Bytes,
+    ) -> Result<T, CommandError> {
+        let request = with_body(method, path, body);
+        parse(&self.send_to_any(request, CHANGE_TIMEOUT).await?)
+    }
+
+    /// Sends a request to the first server that can process it. Servers that are unreachable or return 503
+    /// (starting, or without a connection to the other nodes) are skipped.
+    async fn send_to_any(
+        &self,
+        request: Request<Bytes>,
+        timeout: Duration,
+    ) -> Result<Bytes, CommandError> {
+        let mut last: Option<CommandError> = None;
+        for console in &self.consoles {
+            let now = SystemClock::shared().now();
+            let error = match self
+                .signer
+                .send(*console, request.clone(), now, timeout)
+                .await
+            {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            let tries_next = match &error {
+                CommandError::Unreachable { .. } => true,
+                CommandError::Refused { status, .. } => *status == StatusCode::SERVICE_UNAVAILABLE,
+                CommandError::NoneReachable { .. }
+                | CommandError::Unknown { .. }
+                | CommandError::InvalidResponse(_) => false,
+            };
+            if !tries_next {
+                return Err(error);
+            }
+            // An error response from an earlier server is more useful than a later one that does not concern the
+            // request, so it is not overwritten.
+            let is_relevant = matches!(&error, CommandError::Refused { text, .. } if !text.starts_with(NEEDS_GATEWAY));
+            if is_relevant || !matches!(last, Some(CommandError::Refused { .. })) {
+                last = Some(error);
+            }
+        }
+        match last.expect("there is at least one console") {
+            CommandError::Unreachable { address, reason } if self.consoles.len() > 1 => {
+                Err(CommandError::NoneReachable {
+                    count: self.consoles.len(),
+                    address,
+                    reason,
+                })
+            }
+            error => Err(error),
+        }
+    }
+}
+
+fn with_body(method: Method, path: &'static str, body: Bytes) -> Request<Bytes> {
+    let target = format!("{path}?{}", signed_query(&body));
+    let request = Request::builder().method(method).uri(target).body(body);
+    request.expect("a constant path and digits make a request")
+}
+
+fn json(body: &impl Serialize) -> Bytes {
+    Bytes::from(serde_json::to_vec(body).expect("all keys of a request body are strings"))
+}
+
+fn parse<T: DeserializeOwned>(response: &[u8]) -> Result<T, CommandError> {
+    Ok(serde_json::from_slice(response)?)
+}

@@ -1,0 +1,95 @@
+//! Builds the configuration of `cairn dev` from all its sources.
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+
+use anyhow::Result;
+use cairn_config::{Aliases, Config, Environment};
+
+use crate::arguments::DevArguments;
+
+/// Data directory if none is configured.
+const DEFAULT_DIRECTORY: &str = "cairn-data";
+
+/// Loads the configuration. In rising order of precedence, its sources are the file, the aliases, the `CAIRN_`
+/// variables and the command line. Blocks, but changes no file.
+///
+/// # Errors
+/// When the file cannot be read, or a setting is unknown or invalid.
+pub fn load(
+    arguments: &DevArguments,
+    environment: &Environment,
+    aliases: &Aliases,
+) -> Result<Config> {
+    let mut config = Config::load_with_aliases(arguments.config.as_deref(), environment, aliases)?;
+    apply_arguments(&mut config, arguments);
+    config.profile()?;
+    if config.dev.directories.is_empty() {
+        config
+            .dev
+            .directories
+            .push(PathBuf::from(DEFAULT_DIRECTORY));
+    }
+    if config.is_drop_in
+        && !config.is_set("s3.region")
+        && let Some(region) = aliases.region_of_new_store()
+    {
+        region.clone_into(&mut config.s3.region);
+    }
+    if !config.is_set("active_storage.allow_basic_without_tls") {
+        config.active_storage.allow_basic_without_tls = true;
+    }
+    place_console(&mut config, arguments);
+    if config.dev.container {
+        config.dev.extra_ports.extend(aliases.expected_ports());
+    }
+    let taken = [config.s3.address.port(), config.console.address.port()];
+    config.dev.extra_ports.retain(|port| !taken.contains(port));
+    config.dev.extra_ports.sort_unstable();
+    config.dev.extra_ports.dedup();
+    Ok(config)
+}
+
+fn apply_arguments(config: &mut Config, arguments: &DevArguments) {
+    if !arguments.directories.is_empty() {
+        config.dev.directories.clone_from(&arguments.directories);
+    }
+    if let Some(address) = arguments.address {
+        config.s3.address = address;
+    }
+    if let Some(address) = arguments.console_address {
+        config.console.address = address;
+    }
+    if let Some(port) = arguments.port {
+        config.s3.address.set_port(port);
+    }
+    if let Some(port) = arguments.console_port {
+        config.console.address.set_port(port);
+    }
+    if let Some(profile) = &arguments.profile {
+        config.dev.profile.clone_from(profile);
+    }
+    if let Some(file) = &arguments.provision {
+        config.dev.provision_file.clone_from(file);
+    }
+    if let Some(file) = &arguments.faults {
+        config.dev.faults_file.clone_from(file);
+    }
+    config.dev.in_memory |= arguments.in_memory;
+}
+
+/// Adjusts the address of the console after all settings have been applied.
+fn place_console(config: &mut Config, arguments: &DevArguments) {
+    let is_configured = config.is_set("console.address")
+        || arguments.console_address.is_some()
+        || arguments.console_port.is_some();
+    let port = config.console.address.port();
+    // `minio server --address :9001` is a valid command, so the console's default port must give way.
+    if config.is_drop_in && !is_configured && port == config.s3.address.port() {
+        config.console.address.set_port(port + 1);
+    }
+    // The console is never switched off completely, because `cairn healthcheck` and `cairn admin` need it.
+    if !config.dev.expose_console {
+        config.console.address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+}

@@ -1,0 +1,13 @@
+//! The command line: its arguments, `cairn admin`, `cairn healthcheck`, and the manual pages.
+//!
+//! The commands that run a server or open its files are in the crate `server`.
+
+pub mod arguments;
+mod ca;
+mod client;
+mod cluster_file;
+pub mod configure;
+pub mod local_server;
+pub mod manual;
+pub mod operator;
+mod text;

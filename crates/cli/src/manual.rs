@@ -1,0 +1,39 @@
+//! Manual pages and shell completions, generated from the definition of the command line.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use clap::CommandFactory;
+use clap_complete::Shell;
+
+use crate::arguments::Arguments;
+
+/// Runs `cairn manpage`: writes `cairn.1`, and one page for each subcommand, into `directory`.
+///
+/// # Errors
+/// When a file cannot be written.
+pub fn write_pages(directory: &Path) -> Result<ExitCode> {
+    fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(Arguments::command(), directory))
+        .with_context(|| format!("cannot write the manual pages into {}", directory.display()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Runs `cairn completions`: prints the completion script for a shell.
+///
+/// # Errors
+/// When standard output cannot be written.
+pub fn print_completions(shell: Shell) -> Result<ExitCode> {
+    // The script is buffered, because the generator panics if a write fails.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Arguments::command(), "cairn", &mut script);
+    match io::stdout().write_all(&script) {
+        // The reader, such as `head`, closed the pipe early. That must not change the command's exit code.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
+        written => written.context("cannot write to standard output")?,
+    }
+    Ok(ExitCode::SUCCESS)
+}

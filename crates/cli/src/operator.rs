@@ -1,0 +1,284 @@
+//! Commands for operators: `cairn healthcheck` and `cairn admin`.
+
+pub(crate) mod accounts;
+mod activity;
+pub(crate) mod backup;
+pub(crate) mod buckets;
+pub(crate) mod census;
+pub(crate) mod collector;
+pub(crate) mod controls;
+pub(crate) mod convert;
+pub(crate) mod disks;
+pub(crate) mod drain;
+pub(crate) mod events;
+pub(crate) mod explain;
+pub(crate) mod iam;
+pub(crate) mod keys;
+pub(crate) mod move_group;
+mod progress;
+mod provision;
+pub(crate) mod quotas;
+pub(crate) mod rebalance;
+pub(crate) mod repair;
+pub(crate) mod replication;
+mod reports;
+pub(crate) mod scrub;
+mod status;
+pub(crate) mod stop;
+pub(crate) mod storage_classes;
+mod users;
+pub(crate) mod watch;
+
+use std::fmt::Display;
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+use std::str::FromStr;
+
+use anyhow::{Context, Result, bail};
+use cairn_admin::ChangeResult;
+use cairn_admin::listener::api::{self, LeaderTransfer, NodeReference};
+use cairn_admin::peer::{CommandError, Signer, check_ready};
+use cairn_admin::status::ClusterStatus;
+use cairn_policy::SecretKey;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::arguments::{
+    AdminArguments, AdminCommand, ConsoleArguments, RestoreArguments, TargetArguments,
+};
+use crate::client::AdminClient;
+use crate::local_server::LocalServer;
+use crate::text::Text;
+use crate::{ca, cluster_file};
+
+use status::FullStatus;
+use status::tables::{disks_table, groups_table, processes_table};
+
+/// Exit code if a command has found problems, or if its wait has timed out.
+const EXIT_PROBLEMS: u8 = 2;
+
+/// Servers and output format of one run of `cairn admin`.
+struct Cli {
+    api: AdminClient,
+    json: bool,
+}
+
+impl Cli {
+    fn print(&self, value: &impl Serialize, text: impl Fn() -> String) -> Result<()> {
+        print(self.json, value, text)
+    }
+}
+
+/// Parts of `cairn admin` that need the code of the metadata node or of the gateway.
+pub struct ServerCommands {
+    /// Runs `restore-metadata`. The flag selects JSON output.
+    pub restore_metadata: fn(&TargetArguments, bool, &RestoreArguments) -> Result<()>,
+    /// Reads and checks a file of fault rules, and returns them as the body of a request.
+    pub read_faults: fn(&Path) -> Result<Value>,
+    /// Formats the fault rules of a response.
+    pub faults_text: fn(&Value) -> String,
+}
+
+/// Runs `cairn healthcheck`: succeeds if the server is ready.
+///
+/// # Errors
+/// When the server is not ready, or cannot be reached.
+pub fn healthcheck(arguments: &ConsoleArguments) -> Result<ExitCode> {
+    let server = LocalServer::find(arguments.config.as_deref())?;
+    let console = arguments.console_address.unwrap_or(server.console());
+    request(check_ready(console))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Runs `cairn admin`. The exit code of `status` is 2 if the cluster has problems.
+///
+/// # Errors
+/// When the command is refused, or no server can be reached.
+#[expect(
+    clippy::too_many_lines,
+    reason = "a flat match with an arm per command"
+)]
+pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<ExitCode> {
+    // Not called for `ca`, which must work without any configuration.
+    let json = arguments.json;
+    let cli = || client(&arguments.target).map(|api| Cli { api, json });
+    match &arguments.command {
+        AdminCommand::Status { all } => {
+            let status = fetch(&cli()?)?;
+            if *all {
+                print(json, &status, || FullStatus(&status).to_string())?;
+            } else {
+                print(json, &status, || status.text())?;
+            }
+            if !status.problems.is_empty() {
+                return Ok(ExitCode::from(EXIT_PROBLEMS));
+            }
+        }
+        AdminCommand::Watch(arguments) => return watch::run(&cli()?, arguments),
+        AdminCommand::Census(arguments) => return census::run(&cli()?, arguments),
+        AdminCommand::Fsck(arguments) => return census::fsck(&cli()?, arguments),
+        AdminCommand::WhatIf(command) => return census::forecast(&cli()?, command),
+        AdminCommand::Nodes => {
+            let status = fetch(&cli()?)?;
+            print(json, &status.nodes, || processes_table(&status))?;
+        }
+        AdminCommand::Disks => {
+            let disks = fetch(&cli()?)?.disks;
+            print(json, &disks, || disks_table(&disks))?;
+        }
+        AdminCommand::Groups => {
+            let groups = fetch(&cli()?)?.groups;
+            print(json, &groups, || groups_table(&groups))?;
+        }
+        AdminCommand::PlacementGroups => reports::placement_groups(&cli()?)?,
+        AdminCommand::Capacity => reports::capacity(&cli()?)?,
+        AdminCommand::Activity => activity::run(&cli()?)?,
+        AdminCommand::AddNode { name } => {
+            let node = name.clone();
+            change(&cli()?, api::ADD_NODE, &NodeReference { node })?;
+        }
+        AdminCommand::RemoveNode(node) => return drain::remove_node(&cli()?, node),
+        AdminCommand::AddDisk(disk) => disks::add(&cli()?, disk)?,
+        AdminCommand::ReplaceDisk(disk) => disks::replace(&cli()?, disk)?,
+        AdminCommand::Scrub { command } => return scrub::run(&cli()?, *command),
+        AdminCommand::RemoveDisk(disks) => return drain::remove_disk(&cli()?, disks),
+        AdminCommand::Drain(disks) => return drain::drain(&cli()?, disks),
+        AdminCommand::SetWeight(weight) => return rebalance::set_weight(&cli()?, weight),
+        AdminCommand::Rebalance(command) => return rebalance::run(&cli()?, command),
+        AdminCommand::Repair(command) => return repair::run(&cli()?, command),
+        AdminCommand::UpgradeWithout { name } => {
+            let node = name.clone();
+            change(&cli()?, api::UPGRADE_WITHOUT, &NodeReference { node })?;
+        }
+        AdminCommand::PrepareStop(stop) => {
+            if arguments.target.cluster.is_some() {
+                bail!(
+                    "prepare-stop concerns one process: name it with --config or --console-address"
+                );
+            }
+            return stop::run(&cli()?, stop);
+        }
+        AdminCommand::Convert(convert) => return convert::run(&cli()?, convert),
+        AdminCommand::Backup(backup) => return backup::run(&cli()?, backup),
+        AdminCommand::RestoreMetadata(restore) => {
+            (server.restore_metadata)(&arguments.target, json, restore)?
+        }
+        AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
+        AdminCommand::User(command) => users::run(&cli()?, command)?,
+        AdminCommand::Account(command) => accounts::run(&cli()?, command)?,
+        AdminCommand::Iam(command) => iam::run(&cli()?, command)?,
+        AdminCommand::Explain(question) => return explain::run(&cli()?, question),
+        AdminCommand::Key(command) => return keys::run(&cli()?, command),
+        AdminCommand::StorageClass(command) => storage_classes::run(&cli()?, command)?,
+        AdminCommand::Bucket(command) => buckets::run(&cli()?, command)?,
+        AdminCommand::Events(command) => events::run(&cli()?, command)?,
+        AdminCommand::Replication(command) => return replication::run(&cli()?, command),
+        AdminCommand::Provision { file } => provision::run(&cli()?, file)?,
+        AdminCommand::Collector { action } => collector::run(&cli()?, *action)?,
+        AdminCommand::Reset => controls::reset(&cli()?)?,
+        AdminCommand::Faults(arguments) => controls::faults(&cli()?, arguments, server)?,
+        AdminCommand::MoveGroup(group) => move_group::run(&cli()?, group)?,
+        AdminCommand::TransferLeader { group, name } => {
+            let (group, node) = (*group, name.clone());
+            change(
+                &cli()?,
+                api::TRANSFER_LEADER,
+                &LeaderTransfer { group, node },
+            )?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Parses `50` or `50%`, from 1 to `max`.
+fn parse_percent<T: FromStr + PartialOrd + From<u8> + Display + Copy>(
+    typed: &str,
+    max: T,
+) -> Result<T, String> {
+    let number = typed.trim_end_matches('%').trim().parse().ok();
+    number
+        .filter(|number| (T::from(1)..=max).contains(number))
+        .ok_or_else(|| format!("must be a whole number from 1 to {max}"))
+}
+
+/// Prints `value` as JSON if `json` is set, otherwise `text`.
+///
+/// # Errors
+/// When standard output cannot be written.
+pub fn print(json: bool, value: &impl Serialize, text: impl Fn() -> String) -> Result<()> {
+    let text = if json {
+        serde_json::to_string_pretty(value)?
+    } else {
+        text()
+    };
+    match writeln!(io::stdout(), "{}", text.trim_end()) {
+        // The reader, such as `head`, closed the pipe early. That must not change the command's exit code.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        written => written.context("cannot write to standard output"),
+    }
+}
+
+/// Returns the servers to contact, and the key for signing requests. With `--cluster`, both come from the
+/// file. Otherwise there is one server, and the key comes from the environment.
+fn client(arguments: &TargetArguments) -> Result<AdminClient> {
+    if let Some(file) = &arguments.cluster {
+        if arguments.console_address.is_some() || arguments.config.is_some() {
+            bail!("--cluster cannot be combined with --console-address or --config");
+        }
+        return Ok(cluster_file::read(file)?);
+    }
+    let server = LocalServer::find(arguments.config.as_deref())?;
+    let credentials = server.credentials()?;
+    Ok(AdminClient {
+        consoles: vec![arguments.console_address.unwrap_or(server.console())],
+        signer: Signer {
+            region: server.region().to_owned(),
+
+            access_key: credentials.access_key,
+            secret_key: SecretKey::new(credentials.secret_key.expose()),
+        },
+    })
+}
+
+/// Runs a future on a new runtime with one thread.
+///
+/// # Errors
+/// When the runtime cannot be started.
+pub fn block_on<T>(work: impl Future<Output = T>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("start the runtime")?;
+    Ok(runtime.block_on(work))
+}
+
+fn fetch(cli: &Cli) -> Result<ClusterStatus> {
+    request(cli.api.query(api::STATUS))
+}
+
+/// Changes a node or a leader, and waits until the change is complete.
+fn change(cli: &Cli, path: &'static str, body: &impl Serialize) -> Result<()> {
+    let done: ChangeResult = request(cli.api.change(path, body))?;
+    cli.print(&done, || done.done.clone())
+}
+
+/// Waits for the response to one request.
+fn request<T>(response: impl Future<Output = Result<T, CommandError>>) -> Result<T> {
+    Ok(block_on(response)??)
+}
+
+/// Returns 0 if a command has found no problem, otherwise 2.
+fn exit_code(is_well: bool) -> ExitCode {
+    if is_well {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::from(EXIT_PROBLEMS)
+    }
+}
+
+/// Writes a line to standard error.
+fn report_line(line: &str) {
+    // A closed standard error must neither stop a command nor change its exit code.
+    let _ = writeln!(io::stderr(), "{line}");
+}

@@ -1,0 +1,150 @@
+//! `cairn admin account`.
+
+use anyhow::Result;
+use cairn_admin::accounts::{Account, LIST_PATH};
+use cairn_admin::listener::users::{
+    ADD_ACCOUNT, ADD_ACCOUNT_KEY, EDIT_ACCOUNT, KeyReference, NewKey, REMOVE_ACCOUNT, REMOVE_KEY,
+    UserReference,
+};
+use cairn_admin::users::{Subject, UserEdit, UserSpec};
+use clap::Subcommand;
+
+use super::quotas::{self, QuotaArguments};
+use super::users::{change, key_ids, secret, state};
+use super::{Cli, request};
+use crate::arguments::{KeyArguments, parse_boolean};
+use crate::text::table;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AccountCommand {
+    /// Create an account with an access key for its root. The secret key is shown only once.
+    Add {
+        /// Name of the account, unique in the cluster.
+        name: String,
+        /// Number of the account in ARNs: 12 digits, or RGW and 17 digits [default: random].
+        #[arg(long, value_name = "NUMBER")]
+        id: Option<String>,
+        /// E-mail address, unique among all accounts and users.
+        #[arg(long, value_name = "ADDRESS")]
+        email: Option<String>,
+        #[command(flatten)]
+        key: KeyArguments,
+    },
+    /// Show all accounts except the default one, 000000000000, which belongs to the root user.
+    List,
+    /// Change an account. Only the given options change.
+    Set {
+        /// Name or number of the account.
+        account: String,
+        /// New name.
+        #[arg(long)]
+        name: Option<String>,
+        /// E-mail address; an empty one removes the address.
+        #[arg(long, value_name = "ADDRESS")]
+        email: Option<String>,
+        /// Whether the requests of the account's root, users and sessions are rejected.
+        #[arg(long, value_name = "true|false", value_parser = parse_boolean)]
+        suspended: Option<bool>,
+    },
+    /// Remove an account with all its users, groups, roles and policies. It must not own any bucket.
+    Remove {
+        /// Name or number of the account.
+        account: String,
+    },
+    /// Create another access key for the root of an account. The secret key is shown only once.
+    KeyAdd {
+        /// Name or number of the account.
+        account: String,
+        #[command(flatten)]
+        key: KeyArguments,
+    },
+    /// Remove an access key. All gateways reject it when the command ends.
+    KeyRemove {
+        /// Access key to remove.
+        access_key: String,
+    },
+    /// Show or change the quota of an account, over all its buckets. Only the given limits change.
+    Quota {
+        /// Name or number of the account; 000000000000 for the default account.
+        account: String,
+        #[command(flatten)]
+        limits: QuotaArguments,
+    },
+}
+
+/// Runs a subcommand of `cairn admin account`.
+pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
+    match command {
+        AccountCommand::List => {
+            let accounts: Vec<Account> = request(cli.api.get(LIST_PATH))?;
+            cli.print(&accounts, || accounts_table(&accounts))
+        }
+        AccountCommand::Quota { account, limits } => {
+            quotas::run(cli, Subject::Account, account, limits)
+        }
+        AccountCommand::Add {
+            name,
+            id,
+            email,
+            key,
+        } => {
+            let body = UserSpec {
+                id: id.clone(),
+                display_name: Some(name.clone()),
+                email: email.clone(),
+                access_key: key.access_key.clone(),
+                secret_key: secret(key)?,
+                ..UserSpec::default()
+            };
+            change(cli, ADD_ACCOUNT, &body)
+        }
+        AccountCommand::Set {
+            account,
+            name,
+            email,
+            suspended,
+        } => {
+            let body = UserEdit {
+                id: account.clone(),
+                display_name: name.clone(),
+                email: email.clone(),
+                suspended: *suspended,
+            };
+            change(cli, EDIT_ACCOUNT, &body)
+        }
+        AccountCommand::Remove { account } => {
+            let body = UserReference {
+                id: account.clone(),
+            };
+            change(cli, REMOVE_ACCOUNT, &body)
+        }
+        AccountCommand::KeyAdd { account, key } => {
+            let body = NewKey {
+                id: account.clone(),
+                access_key: key.access_key.clone(),
+                secret_key: secret(key)?,
+            };
+            change(cli, ADD_ACCOUNT_KEY, &body)
+        }
+        AccountCommand::KeyRemove { access_key } => {
+            let body = KeyReference {
+                access_key: access_key.clone(),
+            };
+            change(cli, REMOVE_KEY, &body)
+        }
+    }
+}
+
+/// Returns the table for `cairn admin account list`.
+pub(crate) fn accounts_table(accounts: &[Account]) -> String {
+    let head = ["ACCOUNT", "NAME", "E-MAIL", "STATE", "ROOT-KEYS"];
+    table(head, accounts, |account| {
+        [
+            account.id.clone(),
+            account.name.clone(),
+            account.email.clone(),
+            state(account.suspended),
+            key_ids(&account.keys),
+        ]
+    })
+}

@@ -1,0 +1,126 @@
+//! `cairn admin backup`: shows the backup of the metadata, and requests snapshots and trial restores.
+
+use std::fmt;
+use std::process::ExitCode;
+
+use anyhow::Result;
+use cairn_admin::backup::{Backup, BackupRequest, REQUEST_PATH, STATUS_PATH};
+use cairn_admin::units::{Size, span};
+use clap::{Args, Subcommand};
+
+use super::progress::{Progress, Unit, WaitArguments};
+use super::{Cli, exit_code, request};
+use crate::text::Text;
+
+/// Options of `cairn admin backup`.
+#[derive(Debug, Args)]
+pub(crate) struct BackupArguments {
+    #[command(subcommand)]
+    command: Option<BackupCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupCommand {
+    /// Show the time up to which the backup can restore the metadata. This is the default.
+    Status,
+    /// Ship the log, take a new snapshot, and verify it.
+    Now(WaitArguments),
+    /// Ship the log, and restore the backup into a temporary directory of the node that writes it.
+    Verify(WaitArguments),
+}
+
+pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
+    let show = async || cli.api.get::<Backup>(STATUS_PATH).await;
+    let (wait, is_verify_only) = match &arguments.command {
+        Some(BackupCommand::Now(wait)) => (wait, false),
+        Some(BackupCommand::Verify(wait)) => (wait, true),
+        Some(BackupCommand::Status) | None => {
+            let backup = request(show())?;
+            cli.print(&backup, || backup.text())?;
+            return Ok(exit_code(backup.is_sound()));
+        }
+    };
+    let body = BackupRequest { is_verify_only };
+    let mut begun: Option<Backup> = None;
+    let poll = async || {
+        let current = match &begun {
+            Some(begun) => Some(show().await?).filter(|current| current.has_request_of(begun)),
+            None => None,
+        };
+        if let Some(current) = current {
+            return Ok(current);
+        }
+        // This is the first call, or the node that had the request no longer writes the backup.
+        let requested: Backup = cli.api.post(REQUEST_PATH, &body).await?;
+        begun = Some(requested.clone());
+        Ok(requested)
+    };
+    let waited = wait.follow("backup", poll, |backup| {
+        (backup.is_requested && backup.log_error.is_none()).then(|| Progress {
+            left: 0,
+            total: 0,
+            unit: Unit::Bytes,
+            note: activity_text(backup).unwrap_or_default(),
+        })
+    })?;
+    let backup = &waited.last;
+    cli.print(backup, || backup.text())?;
+    let has_failed = backup.request_error.is_some() || !backup.is_sound();
+    Ok(exit_code(
+        !(waited.is_timed_out || (wait.wait && has_failed)),
+    ))
+}
+
+impl Text for Backup {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(location) = &self.location else {
+            return writeln!(f, "no reachable metadata node has a backup: set backup.url");
+        };
+        let age = |time: Option<u64>, otherwise: &str| match time {
+            Some(time) => format!("{} ago", span(self.now_ms.saturating_sub(time))),
+            None => otherwise.to_owned(),
+        };
+        writeln!(f, "location    {location}")?;
+        writeln!(
+            f,
+            "written by  {}",
+            self.node.as_deref().unwrap_or("no node at present")
+        )?;
+        writeln!(
+            f,
+            "restores to {}",
+            age(self.restorable_ms, "no confirmed time")
+        )?;
+        if self.snapshot_ms.is_some() {
+            let (taken, size) = (age(self.snapshot_ms, ""), Size(self.snapshot_bytes));
+            writeln!(f, "snapshot    {taken}, {size}")?;
+            writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
+        }
+        match activity_text(self) {
+            Some(activity) => writeln!(f, "now         {activity}")?,
+            None if self.is_requested => {
+                writeln!(f, "now         requested work is about to begin")?;
+            }
+            None => {}
+        }
+        let messages = self.findings.iter().map(|finding| &finding.message);
+        for message in messages.clone() {
+            writeln!(f, "{message}")?;
+        }
+        match &self.request_error {
+            Some(error) if !messages.clone().any(|message| message.contains(error)) => {
+                writeln!(f, "the last request has failed: {error}")
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Describes the work in progress.
+fn activity_text(backup: &Backup) -> Option<String> {
+    let size = Size(backup.activity_bytes);
+    Some(match backup.activity.as_deref()? {
+        "snapshot" => format!("writing a snapshot, {size} so far"),
+        _ => format!("verifying, {size} so far"),
+    })
+}

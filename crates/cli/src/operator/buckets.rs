@@ -1,0 +1,182 @@
+//! `cairn admin bucket`.
+
+use std::convert::Infallible;
+use std::fmt;
+
+use anyhow::Result;
+use cairn_admin::buckets::{Bucket, QuotaEdit, ROOT_NAME};
+use cairn_admin::feeds::limits::{EDIT_PATH, FeedEdit, FeedStatus};
+use cairn_admin::listener::api;
+use cairn_admin::units::{Seconds, Size, counted};
+use cairn_admin::usage::{BUCKET_PATH, BucketUsage, UsageRequest};
+use cairn_config::{Period, values};
+use cairn_runtime::text;
+use clap::Subcommand;
+
+use super::quotas::QuotaArguments;
+use super::reports::describe_bytes;
+use super::{Cli, request};
+use crate::text::{Text, table};
+
+#[derive(Debug, PartialEq, Eq, Subcommand)]
+pub(crate) enum BucketCommand {
+    /// Show the buckets of all users, with their owners, sizes and quotas.
+    ///
+    /// SIZE is the size of the current objects. STORED also includes older versions and the parts of
+    /// unfinished uploads; the quota applies to this size.
+    List,
+    /// Show the exact usage of a bucket, its history, and when the quota will be reached.
+    Usage {
+        /// Name of the bucket.
+        #[arg(value_parser = parse_name)]
+        name: String,
+    },
+    /// Show or change the quota of a bucket. Only the given limits change.
+    Quota {
+        /// Name of the bucket.
+        #[arg(value_parser = parse_name)]
+        name: String,
+        #[command(flatten)]
+        limits: QuotaArguments,
+    },
+    /// Show the change feed of a bucket, or change its limits. Setting a limit switches the feed on.
+    Feed {
+        /// Name of the bucket.
+        #[arg(value_parser = parse_name)]
+        name: String,
+        /// Minimum time for which a change is kept, such as 7d.
+        #[arg(long, value_name = "DURATION", value_parser = parse_retention)]
+        retention: Option<u32>,
+        /// Size above which the oldest changes are removed, even undelivered ones, such as 4GiB.
+        #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+        max_bytes: Option<u64>,
+        /// Return to the default limits. A feed without consumers is switched off, and loses its changes.
+        #[arg(long, conflicts_with_all = ["retention", "max_bytes"])]
+        clear: bool,
+    },
+}
+
+/// Runs a subcommand of `cairn admin bucket`.
+pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<()> {
+    match command {
+        BucketCommand::List => {
+            let buckets: Vec<Bucket> = request(cli.api.query(api::BUCKETS))?;
+            cli.print(&buckets, || buckets_table(&buckets))
+        }
+        BucketCommand::Usage { name } => {
+            let body = UsageRequest {
+                bucket: name.clone(),
+            };
+            let usage: BucketUsage = request(cli.api.post(BUCKET_PATH, &body))?;
+            cli.print(&usage, || usage.text())
+        }
+        BucketCommand::Feed {
+            name,
+            retention,
+            max_bytes,
+            clear,
+        } => {
+            let edit = FeedEdit {
+                bucket: name.clone(),
+                retention_seconds: *retention,
+                max_bytes: *max_bytes,
+                clear: *clear,
+            };
+            let feed: FeedStatus = request(cli.api.post(EDIT_PATH, &edit))?;
+            cli.print(&feed, || feed.text())
+        }
+        BucketCommand::Quota { name, limits } => {
+            let changes = limits.edit();
+            let mut edit = QuotaEdit {
+                bucket: name.clone(),
+                bytes: changes.bytes,
+                objects: changes.objects,
+                // Servers of older releases reject this field, so `--clear` sends it only if there is a rate.
+                requests_per_second: changes.requests_per_second.filter(|_| !limits.clear),
+            };
+            let mut bucket: Bucket = request(cli.api.change(api::EDIT_QUOTA, &edit))?;
+            if limits.clear && bucket.quota.requests_per_second.is_some() {
+                edit.requests_per_second = changes.requests_per_second;
+                bucket = request(cli.api.change(api::EDIT_QUOTA, &edit))?;
+            }
+            cli.print(&bucket, || buckets_table(std::slice::from_ref(&bucket)))
+        }
+    }
+}
+
+/// Accepts the name of a bucket also as `s3://name/`.
+#[expect(clippy::unnecessary_wraps, reason = "clap's parsers return a result")]
+pub(super) fn parse_name(typed: &str) -> Result<String, Infallible> {
+    Ok(typed
+        .trim_start_matches("s3://")
+        .trim_end_matches('/')
+        .to_owned())
+}
+
+fn parse_retention(typed: &str) -> Result<u32, String> {
+    let seconds = typed.parse::<Period>()?.get().as_secs();
+    u32::try_from(seconds).map_err(|_| "must be shorter".to_owned())
+}
+
+fn parse_size(typed: &str) -> Result<u64, String> {
+    let bytes = values::size(text::unquote(typed)).map(i64::unsigned_abs);
+    bytes.map_err(|expected| format!("must be {expected}"))
+}
+
+/// Returns the table for `cairn admin bucket list`.
+pub(crate) fn buckets_table(buckets: &[Bucket]) -> String {
+    let head = ["BUCKET", "OWNER", "OBJECTS", "SIZE", "STORED", "QUOTA"];
+    table(head, buckets, |bucket| {
+        let owner = if bucket.owned_by_root {
+            ROOT_NAME
+        } else {
+            &bucket.owner
+        };
+        [
+            bucket.name.clone(),
+            owner.to_owned(),
+            bucket.objects.to_string(),
+            Size(bucket.bytes).to_string(),
+            Size(bucket.stored_bytes).to_string(),
+            bucket.quota.text(),
+        ]
+    })
+}
+
+impl Text for FeedStatus {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let head = ["BUCKET", "FEED", "CHANGES", "STORED", "LIMIT", "RETENTION"];
+        let state = match (self.has_limits, self.is_on) {
+            (true, _) => "on",
+            (false, true) => "on for its consumers",
+            (false, false) => "off",
+        };
+        f.write_str(&table(head, &[self], |feed| {
+            [
+                feed.bucket.clone(),
+                state.to_owned(),
+                feed.changes.to_string(),
+                Size(feed.stored_bytes).to_string(),
+                Size(feed.max_bytes).to_string(),
+                Seconds(feed.retention_seconds.into()).to_string(),
+            ]
+        }))
+    }
+}
+
+impl Text for BucketUsage {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (count, noun, bytes) in [
+            (self.objects, "object", self.bytes),
+            (
+                self.noncurrent_versions,
+                "noncurrent version",
+                self.noncurrent_bytes,
+            ),
+            (self.uploads, "open upload", self.part_bytes),
+        ] {
+            writeln!(f, "{}: {}", counted(count, noun), Size(bytes))?;
+        }
+        f.write_str(&describe_bytes(self.bytes_trend.as_ref()))
+    }
+}

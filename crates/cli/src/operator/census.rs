@@ -1,0 +1,165 @@
+//! `cairn admin census`, `fsck` and `what-if`.
+
+pub(super) mod count;
+pub(super) mod text;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use cairn_admin::census::Scope;
+use cairn_admin::census::affected::AffectedBlob;
+use cairn_admin::census::outlook::{self, Outlook};
+use cairn_census::Census;
+use clap::{Args, Subcommand};
+
+use super::progress::{Progress, Unit, WaitArguments};
+use super::{Cli, EXIT_PROBLEMS, exit_code, request};
+
+use count::{Count, CountState, StraySearch};
+use text::{CensusText, FsckReport, LossReport};
+
+/// Pause before a count is repeated.
+const RECOUNT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Arguments of `cairn admin census`.
+#[derive(Debug, Args)]
+pub(crate) struct CensusArguments {
+    /// Count only this bucket.
+    #[arg(long, value_name = "NAME")]
+    bucket: Option<String>,
+    #[command(flatten)]
+    wait: WaitArguments,
+}
+
+/// Arguments of `cairn admin fsck`.
+#[derive(Debug, Args)]
+pub(crate) struct FsckArguments {
+    /// Most entries in each of the two lists. The totals are always complete.
+    #[arg(long, value_name = "COUNT", default_value_t = 1000)]
+    limit: usize,
+}
+
+/// Subcommand of `cairn admin what-if`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ForecastCommand {
+    /// Show the effects of losing all of these at once. Exits with 2 if data would be unreadable or writes
+    /// would stop.
+    Lose {
+        /// Id of a disk or NODE:PATH, name of a storage or metadata node, or zone.
+        #[arg(required = true, value_name = "DISK|NODE|ZONE")]
+        names: Vec<String>,
+    },
+}
+
+/// Counts the versions by their redundancy: once, or with `--wait` until all are whole.
+pub(super) fn run(cli: &Cli, arguments: &CensusArguments) -> Result<ExitCode> {
+    let scope = Scope {
+        bucket: arguments.bucket.clone(),
+        lose: Vec::new(),
+    };
+    let census = if arguments.wait.wait {
+        count_until_whole(cli, scope, arguments.wait)?
+    } else {
+        Some(count("census", cli, scope, 0)?.0)
+    };
+    let Some(census) = census else {
+        return Ok(ExitCode::from(EXIT_PROBLEMS));
+    };
+    cli.print(&census, || CensusText(&census).to_string())?;
+    Ok(exit_code(census.counts.under_replicated_versions == 0))
+}
+
+/// Lists the versions that lack shards, and the shards that lack a version.
+pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
+    let (census, affected) = count("fsck", cli, Scope::default(), arguments.limit)?;
+    let mut search = StraySearch::new(arguments.limit);
+    let progress = |left: &u64| {
+        (*left > 0).then(|| Progress {
+            left: *left,
+            total: 0,
+            unit: Unit::Items("disks"),
+            note: "searching for shards without a version".to_owned(),
+        })
+    };
+    WaitArguments::UNLIMITED.follow("fsck", async || search.step(&cli.api).await, progress)?;
+    let report = FsckReport::new(census, affected, search.strays);
+    cli.print(&report, || report.to_string())?;
+    Ok(exit_code(report.counts.is_whole()))
+}
+
+/// Shows the effects of a loss.
+pub(super) fn forecast(cli: &Cli, command: &ForecastCommand) -> Result<ExitCode> {
+    let ForecastCommand::Lose { names } = command;
+    let outlook: Outlook = request(cli.api.post(outlook::PATH, names))?;
+    let scope = Scope {
+        bucket: None,
+        lose: names.clone(),
+    };
+    let report = LossReport::new(count("what-if", cli, scope, 0)?.0, outlook);
+    cli.print(&report, || report.to_string())?;
+    Ok(exit_code(report.is_survivable()))
+}
+
+fn count(
+    label: &str,
+    cli: &Cli,
+    scope: Scope,
+    list_limit: usize,
+) -> Result<(Census, Vec<AffectedBlob>)> {
+    let mut count = Count::new(scope, list_limit);
+    let progress = |state: &CountState| match state {
+        CountState::Running { blobs, groups_left } => Some(Progress {
+            left: *groups_left,
+            total: 0,
+            unit: Unit::Items("placement groups"),
+            note: format!("{blobs} blobs counted"),
+        }),
+        CountState::Finished(..) => None,
+    };
+    let waited =
+        WaitArguments::UNLIMITED.follow(label, async || count.step(&cli.api).await, progress)?;
+    let finished = match waited.last {
+        CountState::Finished(census, affected) => Some((*census, affected)),
+        CountState::Running { .. } => None,
+    };
+    finished.context("the count has not finished")
+}
+
+/// Repeats the count until it finds no short version or the time is over. Returns the last complete census.
+fn count_until_whole(cli: &Cli, scope: Scope, wait: WaitArguments) -> Result<Option<Census>> {
+    let mut count = Count::new(scope, 0);
+    let (mut last, mut is_between_counts) = (None::<Census>, false);
+    // Returns the short versions of the last complete count, and a note on the current one.
+    let poll = async || {
+        if std::mem::take(&mut is_between_counts) {
+            tokio::time::sleep(RECOUNT_INTERVAL).await;
+        }
+        let note = match count.step(&cli.api).await? {
+            CountState::Running { groups_left, .. } => {
+                format!("counting, {groups_left} placement groups left")
+            }
+            CountState::Finished(census, _) => {
+                let note = format!(
+                    "{} under-replicated",
+                    census.counts.under_replicated_versions
+                );
+                (last, is_between_counts) = (Some(*census), true);
+                note
+            }
+        };
+        let short = last
+            .as_ref()
+            .map(|census| census.counts.under_replicated_versions);
+        Ok((short, note))
+    };
+    wait.follow("census", poll, |(short, note): &(Option<u64>, String)| {
+        (*short != Some(0)).then(|| Progress {
+            left: short.unwrap_or(0),
+            total: 0,
+            unit: Unit::Items("versions"),
+            note: note.clone(),
+        })
+    })?;
+    Ok(last)
+}

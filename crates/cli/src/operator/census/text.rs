@@ -1,0 +1,320 @@
+//! Results of `cairn admin census`, `fsck` and `what-if`, and their text output.
+
+use std::fmt;
+
+use cairn_admin::census::affected::AffectedBlob;
+use cairn_admin::census::outlook::Outlook;
+use cairn_admin::census::strays::{Collection, Strays, UnreferencedShard};
+use cairn_admin::status::Writes;
+use cairn_admin::units::{Seconds, Size, counted};
+use cairn_census::Census;
+use cairn_census::reports::Counts;
+use serde::Serialize;
+
+use crate::text::table;
+
+/// Text of a census: a table of the buckets, the totals and a verdict.
+pub(crate) struct CensusText<'a>(pub &'a Census);
+
+/// Result of `cairn admin fsck`.
+#[derive(Debug, Serialize)]
+pub(crate) struct FsckReport {
+    /// Versions and parts by their redundancy.
+    #[serde(flatten)]
+    pub(crate) counts: Counts,
+    /// Blobs that lack shards.
+    pub(crate) short_blobs: u64,
+    /// Short blobs, up to the limit.
+    pub(crate) affected: Vec<AffectedBlob>,
+    /// Shards that no version or part needs.
+    #[serde(flatten)]
+    pub(crate) strays: Strays,
+}
+
+/// Result of `cairn admin what-if`.
+#[derive(Debug, Serialize)]
+pub(crate) struct LossReport {
+    /// Versions and parts by their redundancy after the loss. Includes what is missing already.
+    #[serde(flatten)]
+    pub(crate) counts: Counts,
+    /// Effects on writes, metadata and placement.
+    #[serde(flatten)]
+    pub(crate) outlook: Outlook,
+    /// Bytes that repair would have to rebuild.
+    pub(crate) repair_bytes: u64,
+    /// Duration of that repair at the last measured rate; `None` if no rate is known.
+    pub(crate) repair_seconds: Option<u64>,
+}
+
+impl FsckReport {
+    /// Combines the results of both directions.
+    pub(crate) fn new(census: Census, mut affected: Vec<AffectedBlob>, strays: Strays) -> Self {
+        affected.sort_by(|a, b| {
+            (a.is_readable, &a.bucket, &a.key, a.part).cmp(&(
+                b.is_readable,
+                &b.bucket,
+                &b.key,
+                b.part,
+            ))
+        });
+        let groups = census.placement_groups.iter();
+        Self {
+            short_blobs: groups.map(|group| group.short_blobs).sum(),
+            counts: census.counts,
+            affected,
+            strays,
+        }
+    }
+}
+
+impl LossReport {
+    /// Combines the census that assumes the loss with the outlook.
+    pub(crate) fn new(census: Census, outlook: Outlook) -> Self {
+        let rate = outlook.repair_bytes_per_second;
+        Self {
+            counts: census.counts,
+            repair_bytes: census.missing_bytes,
+            repair_seconds: rate.map(|rate| census.missing_bytes.div_ceil(rate.max(1))),
+            outlook,
+        }
+    }
+
+    /// Returns whether all data would stay readable and writes would go on.
+    pub(crate) fn is_survivable(&self) -> bool {
+        let mut class_writes = self.outlook.class_writes.values();
+        self.counts.unreadable_versions == 0
+            && self.counts.unreadable_parts == 0
+            && self.outlook.writes != Writes::Stopped
+            && class_writes.all(|writes| *writes != Writes::Stopped)
+            && self.outlook.groups_without_majority.is_empty()
+    }
+}
+
+impl fmt::Display for CensusText<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let census = self.0;
+        let head = [
+            "BUCKET",
+            "VERSIONS",
+            "WHOLE",
+            "1-LOST",
+            "2-LOST",
+            "3+LOST",
+            "UNREADABLE",
+        ];
+        let buckets = table(head, &census.buckets, |bucket| {
+            let counts = &bucket.counts;
+            let by_lost = || counts.versions_by_lost_shards.iter();
+            let lost = |shards| by_lost().nth(shards).unwrap_or(&0).to_string();
+            [
+                bucket.bucket.clone(),
+                counts.versions.to_string(),
+                lost(0),
+                lost(1),
+                lost(2),
+                by_lost().skip(3).sum::<u64>().to_string(),
+                counts.unreadable_versions.to_string(),
+            ]
+        });
+        writeln!(f, "{buckets}")?;
+        if census.is_approximate {
+            writeln!(
+                f,
+                "some large versions were counted once per blob, so the losses are upper bounds"
+            )?;
+        }
+        writeln!(f, "{}", summary(&census.counts))?;
+        if !census.counts.is_whole() {
+            writeln!(
+                f,
+                "`cairn admin fsck` names the objects, and `cairn admin status` shows the repair"
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for FsckReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let strays = &self.strays;
+        if !self.affected.is_empty() {
+            let unlisted = unlisted(self.short_blobs, self.affected.len());
+            writeln!(f, "{}{unlisted}", affected_table(&self.affected))?;
+        }
+        if !strays.unreferenced.is_empty() {
+            let unlisted = unlisted(strays.unreferenced_shards, strays.unreferenced.len());
+            writeln!(f, "{}{unlisted}", unreferenced_table(&strays.unreferenced))?;
+        }
+        writeln!(f, "{}", summary(&self.counts))?;
+        let shards = counted(strays.unreferenced_shards, "shard");
+        writeln!(
+            f,
+            "{shards} without a version ({})",
+            Size(strays.unreferenced_bytes)
+        )?;
+        if strays.old_copies > 0 {
+            let (shards, bytes) = (
+                counted(strays.old_copies, "shard"),
+                Size(strays.old_copy_bytes),
+            );
+            writeln!(
+                f,
+                "{shards} left behind by moves ({bytes}); the cluster removes them by itself"
+            )?;
+        }
+        for disk in &strays.unreachable_disks {
+            writeln!(f, "disk {disk} is unreachable and was not searched")?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for LossReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let outlook = &self.outlook;
+        let disks = counted(outlook.lost_disks.len() as u64, "disk");
+        let meta_nodes = counted(outlook.lost_meta_nodes.len() as u64, "metadata node");
+        writeln!(f, "without {disks} and {meta_nodes}:")?;
+        writeln!(f, "data: {}", summary(&self.counts))?;
+        let groups = outlook.groups_without_majority.iter().map(u16::to_string);
+        match groups.collect::<Vec<_>>().join(", ").as_str() {
+            "" => writeln!(f, "metadata: every group keeps its majority")?,
+            groups => writeln!(
+                f,
+                "metadata: requests fail, because these groups have no majority: {groups}"
+            )?,
+        }
+        let describe = |writes| match writes {
+            Writes::Full => "go on with full redundancy",
+            Writes::Reduced => "go on with less redundancy",
+            Writes::Stopped if outlook.groups_without_majority.is_empty() => {
+                "stop, except for inline objects"
+            }
+            Writes::Stopped => "stop",
+        };
+        writeln!(f, "writes: {}", describe(outlook.writes))?;
+        for (class, writes) in &outlook.class_writes {
+            writeln!(f, "writes of {class}: {}", describe(*writes))?;
+        }
+        if let Some(reason) = &outlook.no_place {
+            writeln!(f, "no place to repair to: {reason}")?;
+        }
+        let bytes = Size(self.repair_bytes);
+        match self.repair_seconds.zip(outlook.repair_bytes_per_second) {
+            _ if self.repair_bytes == 0 => writeln!(f, "repair: nothing that it could rebuild"),
+            Some((seconds, rate)) => writeln!(
+                f,
+                "repair: {bytes}, about {} at the last measured rate of {}/s",
+                Seconds(seconds),
+                Size(rate)
+            ),
+            None => writeln!(
+                f,
+                "repair: {bytes}; no rate has been measured yet, so its duration is unknown"
+            ),
+        }
+    }
+}
+
+/// Describes the numbers of a census in one line.
+pub(crate) fn summary(counts: &Counts) -> String {
+    let describe = |all, noun, short, unreadable| match short {
+        0 => format!("{}, all whole", counted(all, noun)),
+        _ => format!(
+            "{}, {short} under-replicated, {unreadable} of these unreadable",
+            counted(all, noun)
+        ),
+    };
+    let versions = describe(
+        counts.versions,
+        "version",
+        counts.under_replicated_versions,
+        counts.unreadable_versions,
+    );
+    if counts.parts == 0 {
+        return versions;
+    }
+    let parts = describe(
+        counts.parts,
+        "part",
+        counts.under_replicated_parts,
+        counts.unreadable_parts,
+    );
+    format!("{versions}; open uploads: {parts}")
+}
+
+fn unlisted(all: u64, listed: usize) -> String {
+    match all.saturating_sub(listed as u64) {
+        0 => String::new(),
+        more => format!("and {more} more: raise --limit to list them\n"),
+    }
+}
+
+fn affected_table(blobs: &[AffectedBlob]) -> String {
+    let head = ["STATE", "BUCKET", "VERSION", "PART", "SHARDS", "KEY"];
+    table(head, blobs, |blob| {
+        let state = if blob.is_readable {
+            "degraded"
+        } else {
+            "unreadable"
+        };
+        let upload = blob
+            .upload
+            .as_ref()
+            .map(|upload| format!("upload:{upload}"));
+        let shards = blob.shards.iter();
+        let shards = shards.map(|shard| format!("{}:{}@{}", shard.shard, shard.state, shard.node));
+        [
+            state.to_owned(),
+            blob.bucket.clone(),
+            blob.version.clone().or(upload).unwrap_or_default(),
+            blob.part.as_ref().map(u16::to_string).unwrap_or_default(),
+            shards.collect::<Vec<_>>().join(","),
+            printable(&blob.key),
+        ]
+    })
+}
+
+/// Escapes control characters. Clients choose keys, and must not be able to control the operator's terminal.
+fn printable(key: &str) -> String {
+    let mut text = String::with_capacity(key.len());
+    for character in key.chars() {
+        if character.is_control() {
+            text.extend(character.escape_default());
+        } else {
+            text.push(character);
+        }
+    }
+    text
+}
+
+fn unreferenced_table(shards: &[UnreferencedShard]) -> String {
+    let head = ["BLOB", "SHARD", "NODE", "DISK", "SIZE", "AGE", "COLLECTED"];
+    table(head, shards, |shard| {
+        let collected = match shard.collected {
+            Collection::NextPass => "in the next pass",
+            Collection::WhenOld => "when old enough, unless its write ends",
+            Collection::CollectorOff => "not while the collector is off",
+            Collection::Never => "never: unknown data group",
+        };
+        [
+            shard.blob.clone(),
+            shard.shard.to_string(),
+            shard.node.clone(),
+            shard.disk.clone(),
+            Size(shard.bytes).to_string(),
+            Seconds(shard.age_ms / 1000).to_string(),
+            collected.to_owned(),
+        ]
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_shown_without_control_characters() {
+        assert_eq!(printable("caf\u{e9} \x1b[2J\n"), "caf\u{e9} \\u{1b}[2J\\n");
+    }
+}

@@ -1,0 +1,33 @@
+//! `cairn admin collector`, which shows and sets the switch of the orphan collector.
+
+use anyhow::Result;
+use cairn_admin::orphan_collector::{CollectorSwitch, PATH, SWITCH_PATH};
+use clap::ValueEnum;
+
+use super::{Cli, request};
+
+/// Argument of `cairn admin collector`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum CollectorAction {
+    /// Show whether the collector is on.
+    Status,
+    /// Remove orphaned data again. This cannot be undone: after a restore, see `cairn admin fsck` first.
+    On,
+    /// Keep orphaned data and forgotten uploads.
+    Off,
+}
+
+pub(super) fn run(cli: &Cli, action: CollectorAction) -> Result<()> {
+    let switch: CollectorSwitch = if action == CollectorAction::Status {
+        request(cli.api.get(PATH))?
+    } else {
+        let is_on = action == CollectorAction::On;
+        request(cli.api.post(SWITCH_PATH, &CollectorSwitch { is_on }))?
+    };
+    let text = if switch.is_on {
+        "the collector is on: orphaned data is removed"
+    } else {
+        "the collector is off: orphaned data and forgotten uploads are kept"
+    };
+    cli.print(&switch, || text.to_owned())
+}

@@ -1,0 +1,211 @@
+//! `cairn admin events`.
+
+use std::fmt;
+
+use anyhow::Result;
+use cairn_admin::events::{self, Target, TargetName};
+use cairn_admin::feeds::cursor::{self, Acknowledged, CursorChange, CursorMoved, Movement};
+use cairn_admin::feeds::{self, ConsumerStatus, Selection};
+use cairn_admin::peer::CommandError;
+use cairn_admin::units::{Seconds, Time, counted, printable};
+use cairn_config::Period;
+use cairn_runtime::millis;
+use clap::{ArgGroup, Args, Subcommand};
+use serde::Serialize;
+
+use super::buckets::parse_name;
+use super::{Cli, request};
+use crate::text::{Text, table};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum EventsCommand {
+    /// Show the targets, and the backlog and errors of notifications, replication and access logs.
+    Status {
+        /// Name of a bucket [default: all].
+        #[arg(value_parser = parse_name)]
+        bucket: Option<String>,
+    },
+    /// Send a test event from a gateway to a target, and wait for its acknowledgement.
+    Test {
+        /// Name of the target, as in `[events.targets.NAME]`.
+        #[arg(value_name = "TARGET")]
+        name: String,
+    },
+    /// Send the events of a bucket again, as far as its change feed still has them.
+    Replay {
+        #[command(flatten)]
+        consumer: ConsumerArguments,
+        /// Only the changes after this sequence number.
+        #[arg(long, value_name = "SEQUENCE")]
+        after: Option<u64>,
+        /// Only the changes of this past time, such as 2h.
+        #[arg(long, value_name = "DURATION", conflicts_with = "after")]
+        since: Option<Period>,
+    },
+    /// Drop undelivered events of a bucket, such as one that the target keeps rejecting.
+    #[command(group(ArgGroup::new("amount").args(["count", "all"]).required(true)))]
+    Skip {
+        #[command(flatten)]
+        consumer: ConsumerArguments,
+        /// Number of the oldest pending changes to skip.
+        #[arg(long)]
+        count: Option<u64>,
+        /// Skip all pending changes.
+        #[arg(long)]
+        all: bool,
+    },
+    /// Reset a bucket's counts of missed changes, which ends the warning about them.
+    Acknowledge {
+        /// Name of the bucket.
+        #[arg(value_parser = parse_name)]
+        bucket: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ConsumerArguments {
+    /// Name of the bucket.
+    #[arg(value_parser = parse_name)]
+    bucket: String,
+    /// Name or ARN of the target, or ARN of the topic; needed if the bucket has several.
+    #[arg(long)]
+    target: Option<String>,
+}
+
+/// Runs a subcommand of `cairn admin events`.
+pub(super) fn run(cli: &Cli, command: &EventsCommand) -> Result<()> {
+    let (consumer, movement) = match command {
+        EventsCommand::Status { bucket } => return status(cli, bucket.clone()),
+        EventsCommand::Test { name } => {
+            let body = TargetName { name: name.clone() };
+            let target: Target = request(cli.api.post(events::TEST_PATH, &body))?;
+            return cli.print(&target, || {
+                format!("{} has acknowledged a test event", target.arn)
+            });
+        }
+        EventsCommand::Acknowledge { bucket } => {
+            let body = Selection {
+                bucket: Some(bucket.clone()),
+            };
+            let done: Acknowledged = request(cli.api.post(cursor::ACKNOWLEDGE_PATH, &body))?;
+            return cli.print(&done, || done.text());
+        }
+        EventsCommand::Replay {
+            consumer,
+            since: Some(since),
+            ..
+        } => (consumer, Movement::ReplayLastMs(millis(since.get()))),
+        EventsCommand::Replay {
+            consumer, after, ..
+        } => (
+            consumer,
+            after.map_or(Movement::ReplayAll, Movement::ReplayAfter),
+        ),
+        EventsCommand::Skip {
+            consumer, count, ..
+        } => (consumer, count.map_or(Movement::SkipAll, Movement::Skip)),
+    };
+    let body = CursorChange {
+        bucket: consumer.bucket.clone(),
+        target: consumer.target.clone(),
+        movement,
+    };
+    let moved: CursorMoved = request(cli.api.post(cursor::MOVE_PATH, &body))?;
+    cli.print(&moved, || moved.text())
+}
+
+fn status(cli: &Cli, bucket: Option<String>) -> Result<()> {
+    let body = Selection { bucket };
+    let consumers: Vec<ConsumerStatus> = request(cli.api.post(feeds::CONSUMERS_PATH, &body))?;
+    let targets = request(async {
+        // The backlog matters most when no gateway responds.
+        let targets = cli.api.get(events::TARGETS_PATH).await;
+        targets.or_else(|error: CommandError| error.is_transient().then_some(None).ok_or(error))
+    })?;
+    let status = EventsStatus { targets, consumers };
+    cli.print(&status, || status.to_string())
+}
+
+/// Output of `cairn admin events status`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct EventsStatus {
+    /// Targets of one gateway; `None` if no gateway has responded.
+    pub(crate) targets: Option<Vec<Target>>,
+    /// Consumers in the order of their buckets.
+    pub(crate) consumers: Vec<ConsumerStatus>,
+}
+
+impl fmt::Display for EventsStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cells = |one: &Target| [&one.name, &one.kind, &one.arn].map(String::clone);
+        match self.targets.as_deref() {
+            None => writeln!(
+                f,
+                "the targets are shown only by the console of a gateway\n"
+            )?,
+            Some([]) => writeln!(f, "no targets are configured\n")?,
+            Some(targets) => writeln!(f, "{}", table(["TARGET", "TYPE", "ARN"], targets, cells))?,
+        }
+        if self.consumers.is_empty() {
+            return f.write_str("no notifications, replication or access logs are configured");
+        }
+        writeln!(f, "{}", consumers_table(&self.consumers))?;
+        for consumer in &self.consumers {
+            if let (Some(error), Some(since)) = (&consumer.error, consumer.failing_since_ms) {
+                writeln!(
+                    f,
+                    "{} fails since {}: {}",
+                    consumer.subject(),
+                    Time(since),
+                    printable(error)
+                )?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn consumers_table(consumers: &[ConsumerStatus]) -> String {
+    let head = [
+        "BUCKET", "KIND", "TO", "STATE", "CURSOR", "PENDING", "BEHIND", "MISSED",
+    ];
+    table(head, consumers, |one| {
+        let state = match (one.error.is_some(), one.is_draining) {
+            (true, true) => "removed, failing",
+            (true, false) => "failing",
+            (false, true) => "removed",
+            (false, false) => "ok",
+        };
+        [
+            one.bucket.clone(),
+            one.kind.clone(),
+            printable(&one.name),
+            state.to_owned(),
+            one.cursor.to_string(),
+            one.pending_changes.to_string(),
+            Seconds(one.seconds_behind).to_string(),
+            one.missed.to_string(),
+        ]
+    })
+}
+
+impl Text for CursorMoved {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (target, from, to) = (printable(&self.target), self.from, self.to);
+        if from == to {
+            return write!(f, "{target}: nothing to do; the cursor stays at {to}");
+        }
+        let verb = if to < from { "replaying" } else { "skipped" };
+        let changes = counted(from.abs_diff(to), "change");
+        write!(
+            f,
+            "{target}: {verb} {changes}; the cursor has moved from {from} to {to}"
+        )
+    }
+}
+
+impl Text for Acknowledged {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "acknowledged {}", counted(self.missed, "missed change"))
+    }
+}

@@ -1,0 +1,148 @@
+//! `cairn admin key`.
+
+use std::fmt;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use cairn_admin::keys::reseal::{Resealing, STEP_PATH, Tally};
+use cairn_admin::keys::{CHANGE_PATH, Key, KeyAction, KeyChange, LIST_PATH};
+use cairn_admin::units::{Time, counted};
+use cairn_keys::IDENTITY_KEY;
+use clap::{Args, Subcommand};
+use serde::Serialize;
+
+use super::progress::{Progress, Unit, WaitArguments};
+use super::{Cli, exit_code, request};
+use crate::text::{Text, table};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum KeyCommand {
+    /// Create a key for SSE-KMS. Keys cannot be deleted, only disabled.
+    Create(KeyName),
+    /// Show the keys of the cluster. The key `default` is created at its first use.
+    List,
+    /// Add a version to a key, and seal the data keys of its objects with that version.
+    ///
+    /// Objects stay readable, and their bytes are not rewritten. If the command is interrupted, finish with
+    /// `cairn admin key reseal`. Rotating the key `cairn/identity` ends all sessions of STS.
+    Rotate(KeyName),
+    /// Seal the data keys of a key's objects with its newest version, for example after a rotation in Vault.
+    ///
+    /// Exits with 2 if some data keys cannot be opened.
+    Reseal(KeyName),
+    /// Make requests fail that read or write objects with a key. No object is changed.
+    Disable(KeyName),
+    /// Make a disabled key usable again.
+    Enable(KeyName),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct KeyName {
+    /// Name of the key: letters, digits, `.`, `_` and `-`. An alias or ARN stands for the name in it.
+    name: String,
+}
+
+/// Output of `rotate` and `reseal`.
+#[derive(Serialize)]
+struct ResealReport<'a> {
+    name: &'a str,
+    /// Number of the version that `rotate` has added.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<usize>,
+    #[serde(flatten)]
+    tally: Tally,
+}
+
+/// Runs a subcommand of `cairn admin key`.
+pub(super) fn run(cli: &Cli, command: &KeyCommand) -> Result<ExitCode> {
+    let change = |KeyName { name }: &KeyName, action| -> Result<Key> {
+        let name = name.clone();
+        let body = KeyChange { name, action };
+        request(cli.api.post(CHANGE_PATH, &body))
+    };
+    let (key, verb) = match command {
+        KeyCommand::Create(key) => (change(key, KeyAction::Create)?, "created"),
+        KeyCommand::Disable(key) => (change(key, KeyAction::Disable)?, "disabled"),
+        KeyCommand::Enable(key) => (change(key, KeyAction::Enable)?, "enabled"),
+        KeyCommand::List => {
+            let keys: Vec<Key> = request(cli.api.get(LIST_PATH))?;
+            cli.print(&keys, || keys_table(&keys))?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        KeyCommand::Rotate(key) => {
+            let Key { name, version, .. } = change(key, KeyAction::Rotate)?;
+            return reseal(cli, &name, Some(version)).with_context(|| {
+                format!("added version {version}, but `cairn admin key reseal {name}` must finish the rotation")
+            });
+        }
+        KeyCommand::Reseal(key) => return reseal(cli, &key.name, None),
+    };
+    cli.print(&key, || format!("{verb} key {}", key.name))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn reseal(cli: &Cli, name: &str, version: Option<usize>) -> Result<ExitCode> {
+    let mut state = Resealing {
+        name: name.to_owned(),
+        ..Resealing::default()
+    };
+    let step = async || {
+        state = cli.api.post(STEP_PATH, &state).await?;
+        Ok(state.clone())
+    };
+    let wait = WaitArguments::UNLIMITED;
+    let tally = wait.follow("reseal", step, progress)?.last.tally;
+    let report = ResealReport {
+        name,
+        version,
+        tally,
+    };
+    cli.print(&report, || match version {
+        Some(version) if name == IDENTITY_KEY => {
+            format!("key {name} has version {version}, which ends all sessions")
+        }
+        Some(version) => format!("key {name} has version {version}: {}", tally.text()),
+        None => format!("key {name}: {}", tally.text()),
+    })?;
+    Ok(exit_code(tally.unreadable == 0))
+}
+
+fn progress(state: &Resealing) -> Option<Progress> {
+    state.next.is_some().then(|| Progress {
+        left: state.buckets_left,
+        total: 0,
+        unit: Unit::Items("buckets"),
+        note: state.tally.text(),
+    })
+}
+
+/// Returns a table with a header line and one line per key.
+pub(crate) fn keys_table(keys: &[Key]) -> String {
+    let head = ["KEY", "STATE", "VERSION", "CREATED", "ROTATED"];
+    table(head, keys, |key| {
+        let state = if key.is_enabled {
+            "enabled"
+        } else {
+            "disabled"
+        };
+        let rotated = key.rotated_ms.map(|time| Time(time).to_string());
+        [
+            key.name.clone(),
+            state.to_owned(),
+            key.version.to_string(),
+            Time(key.created_ms).to_string(),
+            rotated.unwrap_or_default(),
+        ]
+    })
+}
+
+impl Text for Tally {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let resealed = counted(self.resealed, "data key");
+        write!(f, "resealed {resealed}, {} already current", self.current)?;
+        match self.unreadable {
+            0 => Ok(()),
+            count => write!(f, ", {count} under a version that is lost or retired"),
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! `cairn admin account quota` and `cairn admin user quota`, and the options that they share with buckets.
+
+use std::fmt;
+use std::num::NonZeroU32;
+
+use anyhow::Result;
+use cairn_admin::buckets::{Limit, LimitsEdit, QuotaLimits};
+use cairn_admin::quotas::{EDIT_PATH, OwnerQuota, OwnerQuotaEdit};
+use cairn_admin::units::{Size, counted};
+use cairn_admin::users::Subject;
+use cairn_config::provisioning::{quota_limit, rate_limit};
+use cairn_config::values::{self, Parsed};
+use cairn_runtime::text;
+use clap::Args;
+
+use super::{Cli, request};
+use crate::text::{Text, table};
+
+#[derive(Debug, PartialEq, Eq, Args)]
+pub(crate) struct QuotaArguments {
+    /// Limit on the size of all versions and of the parts of unfinished uploads, such as 10GiB.
+    #[arg(long, value_name = "SIZE|none", value_parser = parse_bytes)]
+    bytes: Option<Limit>,
+    /// Limit on the number of current objects.
+    #[arg(long, value_name = "COUNT|none", value_parser = parse_objects)]
+    objects: Option<Limit>,
+    /// Limit on the requests per second, through all gateways together.
+    #[arg(long, value_name = "COUNT|none", value_parser = parse_rate)]
+    requests_per_second: Option<Limit<NonZeroU32>>,
+    /// Remove all limits.
+    #[arg(long, conflicts_with_all = ["bytes", "objects", "requests_per_second"])]
+    pub(super) clear: bool,
+}
+
+impl QuotaArguments {
+    pub(super) fn edit(&self) -> LimitsEdit {
+        LimitsEdit {
+            bytes: self.or_removal(self.bytes),
+            objects: self.or_removal(self.objects),
+            requests_per_second: self.or_removal(self.requests_per_second),
+        }
+    }
+
+    fn or_removal<T>(&self, limit: Option<Limit<T>>) -> Option<Limit<T>> {
+        limit.or(self.clear.then_some(Limit { max: None }))
+    }
+}
+
+/// Changes the quota of an account or a user, and prints it with the usage.
+pub(super) fn run(cli: &Cli, subject: Subject, name: &str, limits: &QuotaArguments) -> Result<()> {
+    let edit = OwnerQuotaEdit {
+        subject,
+        name: name.to_owned(),
+        limits: limits.edit(),
+    };
+    let quota: OwnerQuota = request(cli.api.post(EDIT_PATH, &edit))?;
+    cli.print(&quota, || quota_table(&quota, name))
+}
+
+fn parse_bytes(typed: &str) -> Result<Limit, String> {
+    limit(quota_limit(text::unquote(typed), values::size))
+}
+
+fn parse_objects(typed: &str) -> Result<Limit, String> {
+    limit(quota_limit(text::unquote(typed), values::count))
+}
+
+fn parse_rate(typed: &str) -> Result<Limit<NonZeroU32>, String> {
+    limit(rate_limit(text::unquote(typed)))
+}
+
+fn limit<T>(parsed: Parsed<Option<T>>) -> Result<Limit<T>, String> {
+    match parsed {
+        Ok(max) => Ok(Limit { max }),
+        Err(expected) => Err(format!("must be none, or {expected}")),
+    }
+}
+
+impl Text for QuotaLimits {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rate = self.requests_per_second.map(|rate| u64::from(rate.get()));
+        let limits = [
+            self.bytes.map(|bytes| Size(bytes).to_string()),
+            self.objects.map(|objects| counted(objects, "object")),
+            rate.map(|rate| format!("{}/s", counted(rate, "request"))),
+        ];
+        f.write_str(&limits.into_iter().flatten().collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// Returns the table for humans, in which the owner is called `name`.
+fn quota_table(quota: &OwnerQuota, name: &str) -> String {
+    let head = ["OWNER", "OBJECTS", "STORED", "QUOTA"];
+    table(head, std::slice::from_ref(quota), |row| {
+        [
+            name.to_owned(),
+            row.objects.to_string(),
+            Size(row.stored_bytes).to_string(),
+            row.quota.text(),
+        ]
+    })
+}

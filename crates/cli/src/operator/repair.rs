@@ -1,0 +1,150 @@
+//! `cairn admin repair`.
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use cairn_admin::census::Scope;
+use cairn_admin::repair::{self, RepairRequest, RepairStatus};
+use cairn_admin::units::Size;
+use clap::{Args, Subcommand};
+
+use super::census::count::{Count, CountState};
+use super::progress::{Progress, Unit, WaitArguments, Waited, delay_note, request};
+use super::{Cli, parse_percent};
+
+/// Number of polls between two counts while the coordinator has work.
+const POLLS_BETWEEN_COUNTS: u32 = 20;
+
+/// Arguments of `cairn admin repair`.
+#[derive(Debug, Args)]
+pub(crate) struct RepairArguments {
+    #[command(subcommand)]
+    command: Option<RepairCommand>,
+    #[command(flatten)]
+    wait: WaitArguments,
+}
+
+#[derive(Debug, Subcommand)]
+enum RepairCommand {
+    /// Show the work that is left, and its rate. This is the default.
+    Status(WaitArguments),
+    /// Stop repair, drains, rebalancing and conversion. Lost shards stay lost until `resume`.
+    Pause,
+    /// Undo `pause`.
+    Resume(WaitArguments),
+    /// Set the share of each disk's time that repair and moves may use while clients use the disk.
+    Share {
+        /// 1 to 100. A cluster begins with 30.
+        #[arg(value_parser = |typed: &str| parse_percent(typed, 100_u8))]
+        percent: u8,
+    },
+}
+
+/// Result of one poll of `--wait`.
+struct RepairPoll {
+    status: RepairStatus,
+    /// Result of the last census of this command: versions and parts that lack shards.
+    short: Option<u64>,
+}
+
+pub(super) fn run(cli: &Cli, arguments: &RepairArguments) -> Result<ExitCode> {
+    let (is_paused, share_percent, wait) = match arguments.command {
+        None => (None, None, WaitArguments::default()),
+        Some(RepairCommand::Status(wait)) => (None, None, wait),
+        Some(RepairCommand::Pause) => (Some(true), None, WaitArguments::default()),
+        Some(RepairCommand::Resume(wait)) => (Some(false), None, wait),
+        Some(RepairCommand::Share { percent }) => (None, Some(percent), WaitArguments::default()),
+    };
+    let wait = if wait.wait { wait } else { arguments.wait };
+    let body = RepairRequest {
+        is_paused,
+        share_percent,
+    };
+    let status: RepairStatus = request(async || cli.api.post(repair::PATH, &body).await)?;
+    if !wait.wait {
+        cli.print(&status, || describe(&status, None))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let mut waited = follow(cli, wait)?;
+    if waited.last.short == Some(0) {
+        // The coordinator's report is a moment older than the census, and may name obstacles that are gone.
+        waited.last.status.report.stuck.clear();
+    }
+    let RepairPoll { status, short } = &waited.last;
+    cli.print(status, || describe(status, *short))?;
+    Ok(waited.exit_code())
+}
+
+/// Waits until a census that has begun since the start of the command finds all shards. The coordinator's
+/// report may be from before a loss, and also counts moves that leave every object whole.
+fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
+    let mut count = Count::new(Scope::default(), 0);
+    let (mut short, mut polls_to_skip) = (None, 0);
+    let poll = async || {
+        let body = RepairRequest::default();
+        let status: RepairStatus = cli.api.post(repair::PATH, &body).await?;
+        if polls_to_skip > 0 && status.report.pending_shards > 0 {
+            polls_to_skip -= 1;
+        } else if let CountState::Finished(census, _) = count.step(&cli.api).await? {
+            let counts = census.counts;
+            short = Some(counts.under_replicated_versions + counts.under_replicated_parts);
+            polls_to_skip = POLLS_BETWEEN_COUNTS;
+        }
+        Ok(RepairPoll { status, short })
+    };
+    wait.follow("repair", poll, |RepairPoll { status, short }| {
+        let report = &status.report;
+        let mut note = delay_note(status.is_paused, &report.stuck);
+        if note.is_empty() && report.pending_shards == 0 {
+            note = match short {
+                Some(short) => format!(
+                    "{short} versions and parts lack shards; `cairn admin status` has the cause"
+                ),
+                None => "counting the shards".to_owned(),
+            };
+        }
+        (*short != Some(0)).then(|| Progress {
+            left: report.pending_bytes,
+            total: match report.pending_bytes {
+                0 => 0,
+                pending => pending + report.done_bytes,
+            },
+            unit: Unit::Bytes,
+            note,
+        })
+    })
+}
+
+fn describe(status: &RepairStatus, short: Option<u64>) -> String {
+    let report = &status.report;
+    let state = if status.is_paused { "paused" } else { "on" };
+    let share = status.share_percent;
+    let mut lines = vec![format!(
+        "repair is {state}, with a share of {share} % of busy disks"
+    )];
+    if report.pending_shards > 0 || report.open_moves > 0 {
+        lines.push(format!(
+            "left: {} shards with {}, {} open moves",
+            report.pending_shards,
+            Size(report.pending_bytes),
+            report.open_moves
+        ));
+        lines.push(format!(
+            "done: {} shards with {}, lately at {}/s",
+            report.done_shards,
+            Size(report.done_bytes),
+            Size(report.bytes_per_second)
+        ));
+        lines.extend((short == Some(0)).then(|| "a census has found all shards".to_owned()));
+    } else {
+        lines.push(match short {
+            None => "no work is under way; `cairn admin census` shows whether all shards are there"
+                .to_owned(),
+            Some(0) => "a census has found all shards".to_owned(),
+            Some(short) => format!("{short} versions and parts lack shards"),
+        });
+    }
+    let stuck = report.stuck.iter();
+    lines.extend(stuck.map(|obstacle| format!("stuck: {}: {}", obstacle.reason, obstacle.advice)));
+    lines.join("\n")
+}

@@ -1,0 +1,259 @@
+//! `cairn admin replication`.
+
+use std::fmt;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use cairn_admin::feeds::Selection;
+use cairn_admin::replication::{BucketDestination, COMPARE_PATH, RESYNC_PATH, Resync, STATUS_PATH};
+use cairn_admin::units::{Seconds, Size, counted, printable};
+use cairn_replication::{ComparePage, CompareRequest, Difference};
+use clap::{Args, Subcommand};
+use serde::Serialize;
+
+use super::buckets::parse_name;
+use super::progress::{self, Progress, Unit, WaitArguments};
+use super::{Cli, exit_code, print, request};
+use crate::text::table;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ReplicationCommand {
+    /// Show the backlog of each rule, and the errors of each destination.
+    Status {
+        /// Name of a bucket [default: all].
+        #[arg(value_parser = parse_name)]
+        bucket: Option<String>,
+    },
+    /// Check all versions of a bucket, and copy those that the destination lacks.
+    ///
+    /// With --wait, the exit code is 2 if the destination has refused versions.
+    Resync {
+        #[command(flatten)]
+        scope: Scope,
+        #[command(flatten)]
+        wait: WaitArguments,
+    },
+    /// Compare a bucket with its destination, and name the differences. The exit code is 2 if there are any.
+    Compare(CompareArguments),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Scope {
+    /// Name of the source bucket.
+    #[arg(value_parser = parse_name)]
+    bucket: String,
+    /// One of several destinations, as `cairn admin replication status` shows it.
+    #[arg(long)]
+    destination: Option<String>,
+    /// Include the versions that are replicas themselves.
+    #[arg(long)]
+    replicas: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CompareArguments {
+    #[command(flatten)]
+    scope: Scope,
+    /// Only the keys with this prefix.
+    #[arg(long)]
+    prefix: Option<String>,
+    /// Also read and compare the bytes of each version.
+    #[arg(long)]
+    content: bool,
+    /// Continue a comparison at the position that its error has named.
+    #[arg(long, value_name = "POSITION")]
+    after: Option<String>,
+}
+
+/// Runs a subcommand of `cairn admin replication`.
+pub(super) fn run(cli: &Cli, command: &ReplicationCommand) -> Result<ExitCode> {
+    let is_whole = match command {
+        ReplicationCommand::Status { bucket } => {
+            let body = Selection {
+                bucket: bucket.clone(),
+            };
+            let all: Vec<_> = request(cli.api.post(STATUS_PATH, &body))?;
+            cli.print(&all, || status_text(&all))?;
+            true
+        }
+        ReplicationCommand::Resync { scope, wait } => resync(cli, scope, *wait)?,
+        ReplicationCommand::Compare(arguments) => compare(cli, arguments)?,
+    };
+    Ok(exit_code(is_whole))
+}
+
+/// Returns `false` if the wait has timed out, or has ended with refused versions.
+fn resync(cli: &Cli, scope: &Scope, wait: WaitArguments) -> Result<bool> {
+    let body = Resync {
+        bucket: scope.bucket.clone(),
+        destination: scope.destination.clone(),
+        replicas: scope.replicas,
+    };
+    let started: Vec<String> = progress::request(async || cli.api.post(RESYNC_PATH, &body).await)?;
+    let selection = Selection {
+        bucket: Some(body.bucket),
+    };
+    let poll = async || {
+        let mut all: Vec<BucketDestination> = cli.api.post(STATUS_PATH, &selection).await?;
+        all.retain(|one| started.contains(&one.status.destination));
+        Ok(all)
+    };
+    let waited = wait.follow("resync", poll, |all| {
+        let running = all.iter().find(|one| one.status.resync.is_some())?;
+        Some(without_total(remarks(running).join("; ")))
+    })?;
+    cli.print(&waited.last, || status_text(&waited.last))?;
+    let has_refusals = waited.last.iter().any(|one| one.status.failed_versions > 0);
+    Ok(!(waited.is_timed_out || (wait.wait && has_refusals)))
+}
+
+/// Returns whether both sides are equal. As text, the differences are printed page by page.
+fn compare(cli: &Cli, arguments: &CompareArguments) -> Result<bool> {
+    let mut body = CompareRequest {
+        bucket: arguments.scope.bucket.clone(),
+        destination: arguments.scope.destination.clone(),
+        replicas: arguments.scope.replicas,
+        prefix: arguments.prefix.clone().unwrap_or_default(),
+        content: arguments.content,
+        after: arguments.after.clone(),
+    };
+    let (mut total, mut printed) = (Comparison::default(), Ok(()));
+    let step = async || {
+        let page: ComparePage = cli.api.post_slow(COMPARE_PATH, &body).await?;
+        if !cli.json && !page.differences.is_empty() {
+            progress::clear_line();
+            printed = print(false, &(), || {
+                page.differences.iter().map(difference_line).collect()
+            });
+        }
+        body.after.clone_from(&page.next);
+        total.add(page);
+        Ok((body.after.is_some() && printed.is_ok()).then(|| total.to_string()))
+    };
+    let walked =
+        WaitArguments::UNLIMITED.follow("compare", step, |note| note.clone().map(without_total));
+    walked.with_context(|| match &body.after {
+        Some(after) if body.after != arguments.after => {
+            format!("{total} so far; continue with --after {after:?}")
+        }
+        _ => format!("cannot compare bucket {}", body.bucket),
+    })?;
+    printed?;
+    cli.print(&total, || total.to_string())?;
+    Ok(total.difference_count == 0)
+}
+
+fn without_total(note: String) -> Progress {
+    Progress {
+        left: 0,
+        total: 0,
+        unit: Unit::Items("versions"),
+        note,
+    }
+}
+
+/// Maximum number of differences that a [`Comparison`] lists.
+const DIFFERENCES_MAX: usize = 100_000;
+
+/// Sum of the pages of a comparison, in the format of `cairn admin replication compare --json`.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Comparison {
+    destination: String,
+    compared: u64,
+    /// Number of all differences, including those for which the list has no room.
+    pub(crate) difference_count: u64,
+    differences: Vec<Difference>,
+}
+
+impl Comparison {
+    /// Adds the next page.
+    pub(crate) fn add(&mut self, page: ComparePage) {
+        self.destination = page.destination;
+        self.compared += page.compared;
+        self.difference_count += page.differences.len() as u64;
+        self.differences.extend(page.differences);
+        self.differences.truncate(DIFFERENCES_MAX);
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let versions = counted(self.compared, "version");
+        let differences = counted(self.difference_count, "difference");
+        write!(
+            f,
+            "compared {versions} with {}: {differences}",
+            printable(&self.destination)
+        )
+    }
+}
+
+/// Returns the text of `cairn admin replication status`.
+pub(crate) fn status_text(all: &[BucketDestination]) -> String {
+    if all.is_empty() {
+        return "no replication is configured".to_owned();
+    }
+    let rules = all
+        .iter()
+        .flat_map(|one| one.status.rules.iter().map(move |rule| (one, rule)));
+    let head = ["BUCKET", "DESTINATION", "RULE", "PENDING", "SIZE", "BEHIND"];
+    let mut lines = vec![table(head, &rules.collect::<Vec<_>>(), |(one, rule)| {
+        [
+            one.bucket.clone(),
+            printable(&one.status.destination),
+            printable(&rule.id),
+            rule.pending_changes.to_string(),
+            Size(rule.pending_bytes).to_string(),
+            Seconds(rule.seconds_behind).to_string(),
+        ]
+    })];
+    lines.extend(all.iter().flat_map(remarks));
+    lines.join("\n")
+}
+
+/// Returns the line of a difference, with its line break.
+pub(crate) fn difference_line(difference: &Difference) -> String {
+    let Difference {
+        key,
+        version,
+        kind,
+        detail,
+    } = difference;
+    let line = format!("{kind}  {key:?}  {version}  {detail}");
+    printable(line.trim_end()) + "\n"
+}
+
+/// Returns a line for each state that the backlog does not show.
+fn remarks(one: &BucketDestination) -> Vec<String> {
+    let status = &one.status;
+    let cause = status.last_failure.as_deref().unwrap_or("unknown");
+    let remarks = [
+        status
+            .resync
+            .as_ref()
+            .map(|resync| format!("resync has checked {}", counted(resync.checked, "key"))),
+        status
+            .error
+            .as_ref()
+            .map(|error| format!("fails and is retried: {error}")),
+        (status.failed_versions > 0).then(|| {
+            format!(
+                "{} failed; last cause: {cause}",
+                counted(status.failed_versions, "version")
+            )
+        }),
+        (!status.is_exact).then(|| {
+            format!(
+                "{} changes are pending; the figures of the rules are upper bounds",
+                status.pending_changes
+            )
+        }),
+    ];
+    let line = |remark| {
+        printable(&format!(
+            "{} to {}: {remark}",
+            one.bucket, status.destination
+        ))
+    };
+    remarks.into_iter().flatten().map(line).collect()
+}

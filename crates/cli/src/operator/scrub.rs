@@ -1,0 +1,158 @@
+//! `cairn admin scrub`.
+
+use std::fmt;
+use std::process::ExitCode;
+
+use anyhow::Result;
+use cairn_admin::scrub::{CHANGE_PATH, MetaScrub, STATUS_PATH, ScrubChange, ScrubStatus};
+use cairn_admin::units::{Seconds, Size, Time};
+use cairn_config::Period;
+use clap::Subcommand;
+
+use super::progress::{Progress, Unit, WaitArguments};
+use super::{Cli, exit_code, request};
+use crate::text::{Text, table};
+
+#[derive(Debug, Clone, Copy, Subcommand)]
+pub(crate) enum ScrubCommand {
+    /// Show the progress on each disk and metadata node. This is the default. Exits with 2 if damage is not
+    /// repaired yet, or if something is unreachable.
+    Status,
+    /// Begin a pass everywhere, as fast as `repair share` allows. With --wait, exits with 2 if the pass has found
+    /// damage, or if something is unreachable.
+    Start(WaitArguments),
+    /// Set the time within which everything is verified once, for the whole cluster.
+    Period {
+        /// A duration such as 7d, or `default` for each node's own setting.
+        #[arg(value_name = "DURATION|default", value_parser = parse_period)]
+        period: ClusterPeriod,
+    },
+}
+
+/// Period for the whole cluster; `None` means each node's own setting.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ClusterPeriod(Option<Period>);
+
+pub(super) fn run(cli: &Cli, command: Option<ScrubCommand>) -> Result<ExitCode> {
+    let change = |change: ScrubChange| -> Result<ScrubStatus> {
+        request(cli.api.post(CHANGE_PATH, &change))
+    };
+    let has_problems = match command.unwrap_or(ScrubCommand::Status) {
+        ScrubCommand::Status => {
+            let status: ScrubStatus = request(cli.api.get(STATUS_PATH))?;
+            cli.print(&status, || status.text())?;
+            status.has_problems()
+        }
+        ScrubCommand::Start(wait) if wait.wait => {
+            follow(cli, &change(ScrubChange::Start {})?, wait)?
+        }
+        ScrubCommand::Start(_) => {
+            let done = "the scrub begins within seconds; `cairn admin scrub` shows its progress";
+            cli.print(&change(ScrubChange::Start {})?, || done.to_owned())?;
+            false
+        }
+        ScrubCommand::Period {
+            period: ClusterPeriod(period),
+        } => {
+            let period_ms = period
+                .map(|period| u64::try_from(period.get().as_millis()))
+                .transpose()?;
+            let status = change(ScrubChange::Period { period_ms })?;
+            cli.print(&status, || match period {
+                None => "each node scrubs within the period of its own settings".to_owned(),
+                Some(period) => format!("everything is scrubbed once in {period}"),
+            })?;
+            false
+        }
+    };
+    Ok(exit_code(!has_problems))
+}
+
+/// Waits for the pass that was requested in the state `started`, and returns whether there are problems.
+fn follow(cli: &Cli, started: &ScrubStatus, wait: WaitArguments) -> Result<bool> {
+    let poll = async || cli.api.get::<ScrubStatus>(STATUS_PATH).await;
+    let waited = wait.follow("scrub", poll, |status| {
+        let (left, total) = status.remaining(started.requested_ms?)?;
+        Some(Progress {
+            left,
+            total,
+            unit: Unit::Bytes,
+            note: String::new(),
+        })
+    })?;
+    let status = &waited.last;
+    cli.print(status, || status.text())?;
+    Ok(waited.is_timed_out || status.has_problems() || status.has_found_damage(started))
+}
+
+fn parse_period(typed: &str) -> Result<ClusterPeriod, String> {
+    match typed {
+        "default" => Ok(ClusterPeriod(None)),
+        _ => typed.parse().map(Some).map(ClusterPeriod),
+    }
+}
+
+impl Text for MetaScrub {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "metadata of {}: ", self.node)?;
+        match self.last_finished_ms.map(Time) {
+            _ if !self.is_reachable => return write!(f, "unreachable"),
+            _ if self.is_running => {
+                write!(
+                    f,
+                    "{} of {} verified",
+                    Size(self.done_bytes),
+                    Size(self.total_bytes)
+                )?;
+            }
+            Some(time) => write!(f, "last verified at {time}")?,
+            None => write!(f, "not verified yet")?,
+        }
+        if self.found > 0 {
+            write!(f, "; damaged files so far: {}", self.found)?;
+        }
+        match &self.damage {
+            Some(damage) => write!(f, "; still damaged: {damage}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Text for ScrubStatus {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let head = [
+            "NODE",
+            "PATH",
+            "STATE",
+            "VERIFIED",
+            "OF",
+            "FOUND",
+            "UNREPAIRED",
+            "PERIOD",
+            "FINISHED",
+        ];
+        f.write_str(&table(head, &self.disks, |disk| {
+            let period = |millis| match millis {
+                0 => "on request".to_owned(),
+                _ => Seconds(millis / 1000).to_string(),
+            };
+            [
+                disk.node.clone(),
+                disk.path.clone(),
+                format!("{:?}", disk.state).to_lowercase(),
+                Size(disk.done_bytes).to_string(),
+                Size(disk.total_bytes).to_string(),
+                disk.found.to_string(),
+                disk.damaged_cells.to_string(),
+                disk.period_ms.map(period).unwrap_or_default(),
+                disk.last_finished_ms
+                    .map(|millis| Time(millis).to_string())
+                    .unwrap_or_default(),
+            ]
+        }))?;
+        writeln!(f)?;
+        self.metadata
+            .iter()
+            .try_for_each(|node| writeln!(f, "{}", node.text()))
+    }
+}

@@ -1,0 +1,374 @@
+//! Text output of `cairn admin status`: a summary, the rows that need attention, and the findings.
+
+pub(super) mod tables;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use cairn_admin::status::{
+    ClusterStatus, DiskStatus, FeedsSummary, Finding, GroupStatus, MasterKeyState, NodeRole,
+    NodeState, NodeStatus, PoolStatus, RepairStatus,
+};
+use cairn_admin::units::{Seconds, Size, Time, counted};
+use cairn_census::conversion::ConversionState;
+use cairn_census::storage_classes::disk_class_name;
+
+use super::census::text::summary;
+use crate::text::Text;
+
+use tables::{
+    disks_table, groups_table, master_keys_table, meta_disks_table, nodes_table, processes_table,
+};
+
+/// Maximum number of rows of a table, and of findings of one kind, in the short form.
+const SHORT_LEN: usize = 4;
+
+/// Status with all rows of all tables, and all findings.
+pub(crate) struct FullStatus<'a>(pub &'a ClusterStatus);
+
+impl fmt::Display for FullStatus<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let status = self.0;
+        write_summary(status, f)?;
+        write!(f, "\n{}", processes_table(status))?;
+        write!(f, "\n{}", disks_table(&status.disks))?;
+        if !status.meta_disks.is_empty() {
+            write!(f, "\n{}", meta_disks_table(&status.meta_disks))?;
+        }
+        if !status.master_keys.is_empty() {
+            write!(f, "\n{}", master_keys_table(&status.master_keys))?;
+        }
+        write!(f, "\n{}", groups_table(&status.groups))?;
+        write_findings(status, f, usize::MAX)
+    }
+}
+
+fn space<'a>(disks: impl Iterator<Item = &'a DiskStatus> + Clone) -> String {
+    let used = Size(disks.clone().map(|disk| disk.live_bytes).sum());
+    let free = Size(disks.map(|disk| disk.available_bytes).sum());
+    format!("{used} used, {free} free")
+}
+
+/// Writes a table of the first selected rows, or nothing if none is selected.
+fn write_some<T: Clone>(
+    f: &mut fmt::Formatter<'_>,
+    rows: &[T],
+    is_selected: impl Fn(&T) -> bool,
+    table: impl Fn(&[T]) -> String,
+) -> fmt::Result {
+    let mut selected = rows.iter().filter(|row| is_selected(row));
+    let shown: Vec<T> = selected.by_ref().take(SHORT_LEN).cloned().collect();
+    if !shown.is_empty() {
+        write!(f, "\n{}", table(&shown))?;
+    }
+    match selected.count() {
+        0 => Ok(()),
+        more => writeln!(f, "and {more} more (see --all)"),
+    }
+}
+
+/// Returns the first `limit` findings of each kind, and a line for the rest of each kind.
+fn lines_of(findings: &[&Finding], limit: usize) -> Vec<String> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut lines = Vec::new();
+    for finding in findings {
+        let count = counts.entry(&finding.kind).or_default();
+        *count += 1;
+        if *count <= limit {
+            lines.push(finding.text());
+        }
+    }
+    let long = counts.into_iter().filter(|(_, count)| *count > limit);
+    lines.extend(
+        long.map(|(kind, count)| format!("{} more of the kind {kind} (see --all)", count - limit)),
+    );
+    lines
+}
+
+/// Returns a cluster with a node that is down, a group without a leader and a failed disk.
+#[cfg(test)]
+fn example() -> ClusterStatus {
+    serde_json::from_str(include_str!("../../../admin/src/model/status/example.json")).unwrap()
+}
+
+impl Text for FeedsSummary {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{}, {} failing, ",
+            counted(self.consumers, "consumer"),
+            self.failing
+        )?;
+        match self.pending_changes {
+            0 => f.write_str("no backlog"),
+            count => write!(
+                f,
+                "{} pending for up to {}",
+                counted(count, "change"),
+                Seconds(self.seconds_behind)
+            ),
+        }
+    }
+}
+
+impl Text for ClusterStatus {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_summary(self, f)?;
+        let is_down = |node: &NodeStatus| node.state == NodeState::Down;
+        write_some(f, &self.nodes, is_down, nodes_table)?;
+        write_some(f, &self.disks, DiskStatus::needs_attention, disks_table)?;
+        let is_leaderless = |group: &GroupStatus| group.leader.is_none();
+        write_some(f, &self.groups, is_leaderless, groups_table)?;
+        let mut keys = self.master_keys.iter();
+        if keys.any(|key| key.state != MasterKeyState::Current) {
+            write!(f, "\n{}", master_keys_table(&self.master_keys))?;
+        }
+        write_findings(self, f, SHORT_LEN)
+    }
+}
+
+impl Text for RepairStatus {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let report = &self.report;
+        let mut parts = Vec::new();
+        if self.is_paused {
+            parts.push("paused".to_owned());
+        }
+        if report.pending_shards > 0 {
+            let shards = counted(report.pending_shards, "shard");
+            parts.push(format!(
+                "{shards} ({}) to rebuild or copy",
+                Size(report.pending_bytes)
+            ));
+        }
+        if report.open_moves > 0 {
+            parts.push(counted(report.open_moves, "open move"));
+        }
+        if let Some(seconds) = self.seconds_left {
+            let rate = Size(report.bytes_per_second);
+            parts.push(format!("done in about {} at {rate}/s", Seconds(seconds)));
+        }
+        if !report.stuck.is_empty() {
+            parts.push("waiting for an operator".to_owned());
+        }
+        if parts.is_empty() {
+            parts.push("idle".to_owned());
+        }
+        if self.is_rebalancing_paused {
+            parts.push("rebalancing is paused".to_owned());
+        }
+        f.write_str(&parts.join(", "))
+    }
+}
+
+impl Text for Finding {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)?;
+        match self.since_ms {
+            Some(since) => write!(f, " (since {})", Time(since)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Text for PoolStatus {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "pool {}", self.name)?;
+        if !self.name.contains(&self.profile) {
+            write!(f, " {}", self.profile)?;
+        }
+        if !self.storage_classes.is_empty() {
+            write!(f, " ({})", self.storage_classes.join(", "))?;
+        }
+        write!(
+            f,
+            ": {} of {} placement groups have all disks in service",
+            self.whole_placement_groups, self.placement_groups
+        )
+    }
+}
+
+/// Returns the lines of which `cairn admin watch` reports changes, each with a key that names its subject.
+/// They contain neither ages nor free space, which change all the time.
+pub(super) fn headlines(status: &ClusterStatus) -> Vec<(String, String)> {
+    let mut lines = vec![
+        ("nodes".to_owned(), nodes_line(status)),
+        ("disks".to_owned(), disks_line(status)),
+    ];
+    let census = status.census.as_ref();
+    let census = census.map(|census| format!("census: {}", summary(&census.counts)));
+    lines.extend(census.map(|line| ("census".to_owned(), line)));
+    let repair = status.repair.as_ref();
+    lines.extend(repair.map(|repair| ("repair".to_owned(), format!("repair: {}", repair.text()))));
+    lines.extend(conversion_line(status).map(|line| ("conversion".to_owned(), line)));
+    for finding in &status.findings {
+        let level = if finding.warning {
+            "warning"
+        } else {
+            "problem"
+        };
+        let key = format!("{} {}", finding.kind, finding.subject);
+        lines.push((key, format!("{level}: {}", finding.message)));
+    }
+    let verdict = match status.problems.len() {
+        0 => "healthy".to_owned(),
+        problems => counted(problems as u64, "problem"),
+    };
+    lines.push(("verdict".to_owned(), verdict));
+    lines
+}
+
+fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    writeln!(f, "cluster {} (cairn {})", status.cluster, status.version)?;
+    if let Some(format) = &status.format {
+        writeln!(f, "metadata format {}", format.active)?;
+    }
+    writeln!(f, "{}", nodes_line(status,))?;
+    write_space(status, f)?;
+    for pool in status.pools.iter().filter(|pool| pool.placement_groups > 0) {
+        writeln!(f, "{}", pool.text())?;
+    }
+    match &status.encryption {
+        Some(state) if state.is_on => writeln!(f, "encryption of new objects: on")?,
+        Some(state) => writeln!(
+            f,
+            "encryption of new objects: off, because {}",
+            state.reason
+        )?,
+        None => {}
+    }
+    match &status.census {
+        Some(census) => {
+            let (counts, age) = (summary(&census.counts), Seconds(census.age_ms / 1000));
+            let remark = if census.is_outdated {
+                ", before the present losses"
+            } else {
+                ""
+            };
+            writeln!(f, "census: {counts} (counted {age} ago{remark})")?;
+        }
+        None if status.repair.is_some() => writeln!(f, "census: none yet")?,
+        None => {}
+    }
+    if let Some(repair) = &status.repair {
+        writeln!(f, "repair: {}", repair.text())?;
+    }
+    if let Some(line) = conversion_line(status) {
+        writeln!(f, "{line}")?;
+    }
+    if let Some(feeds) = status.feeds.filter(|feeds| feeds.consumers > 0) {
+        writeln!(f, "change feeds: {}", feeds.text())?;
+    }
+    status
+        .hints
+        .iter()
+        .try_for_each(|hint| writeln!(f, "hint: {hint}"))
+}
+
+/// Writes the use of all disks. If they have several classes, adds a line for each, because free space of
+/// one class is of no use to another.
+fn write_space(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    writeln!(f, "{}; {}", disks_line(status,), space(status.disks.iter()))?;
+    let classes: BTreeSet<&str> = status
+        .disks
+        .iter()
+        .map(|disk| disk.class.as_str())
+        .collect();
+    for class in classes.iter().filter(|_| classes.len() > 1) {
+        let disks = status.disks.iter().filter(|disk| disk.class == *class);
+        let count = counted(disks.clone().count() as u64, "disk");
+        let name = disk_class_name(class);
+        writeln!(f, "  class {name}: {count}; {}", space(disks))?;
+    }
+    Ok(())
+}
+
+fn conversion_line(status: &ClusterStatus) -> Option<String> {
+    let (first, queued) = status.conversions.split_first()?;
+    let bucket = first.bucket.as_deref().unwrap_or("all buckets");
+    let (converted, due) = (Size(first.converted.bytes), Size(first.due.bytes));
+    let mut parts = vec![match first.state {
+        ConversionState::Converting => format!("{converted} of {due}"),
+        _ => "preparing".to_owned(),
+    }];
+    parts.extend((!first.note.is_empty()).then(|| first.note.clone()));
+    parts.extend((!queued.is_empty()).then(|| format!("{} more queued", queued.len())));
+    Some(format!("conversion of {bucket}: {}", parts.join(", ")))
+}
+
+fn nodes_line(status: &ClusterStatus) -> String {
+    let up = |role| {
+        let nodes = || status.nodes.iter().filter(|node| node.role == role);
+        let up = nodes().filter(|node| node.state == NodeState::Up);
+        format!("{} of {} {role}", up.count(), nodes().count())
+    };
+    let line = format!(
+        "nodes up: {}, {}",
+        up(NodeRole::Meta),
+        up(NodeRole::Storage)
+    );
+    match status.gateways.len() {
+        0 => line,
+        gateways => format!("{line}, {}", counted(gateways as u64, "gateway")),
+    }
+}
+
+fn disks_line(status: &ClusterStatus) -> String {
+    let mut states: BTreeMap<&str, usize> = BTreeMap::new();
+    for disk in &status.disks {
+        // Servers of earlier releases send no condition.
+        let state = if disk.condition.is_empty() {
+            &disk.state
+        } else {
+            &disk.condition
+        };
+        *states.entry(state).or_default() += 1;
+    }
+    let states = states
+        .iter()
+        .map(|(state, disks)| format!("{disks} {state}"));
+    match states.collect::<Vec<_>>().join(", ").as_str() {
+        "" => "disks: none".to_owned(),
+        states => format!("disks: {states}"),
+    }
+}
+
+/// Writes warnings and problems, at most `limit` of each kind, or `healthy`.
+fn write_findings(status: &ClusterStatus, f: &mut fmt::Formatter<'_>, limit: usize) -> fmt::Result {
+    writeln!(f)?;
+    let (warnings, problems): (Vec<_>, Vec<_>) =
+        status.findings.iter().partition(|finding| finding.warning);
+    for line in lines_of(&warnings, limit) {
+        writeln!(f, "warning: {line}")?;
+    }
+    if status.problems.is_empty() {
+        return write!(f, "healthy");
+    }
+    write!(f, "problems:")?;
+    // Servers of earlier releases send no findings.
+    let lines = match problems.as_slice() {
+        [] => status.problems.clone(),
+        problems => lines_of(problems, limit),
+    };
+    lines.iter().try_for_each(|line| write!(f, "\n  {line}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_admin::status::FindingKind;
+
+    use super::*;
+
+    #[test]
+    fn status_of_a_large_broken_cluster_is_short_and_the_full_one_is_complete() {
+        let mut status = example();
+        status.disks = vec![status.disks[0].clone(); 500];
+        status.findings = vec![FindingKind::DiskOutOfService.about("", "broken"); 500];
+        let text = status.text();
+        assert!(text.lines().count() < 30, "{text}");
+        assert!(text.ends_with("496 more of the kind disk-out-of-service (see --all)"));
+        let full = FullStatus(&status).to_string();
+        assert_eq!(full.matches("\n  broken").count(), 500);
+        assert_eq!(full.matches("a sync failed").count(), 500);
+    }
+}

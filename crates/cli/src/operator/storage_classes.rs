@@ -1,0 +1,107 @@
+//! `cairn admin storage-class`.
+
+use std::fmt;
+
+use anyhow::Result;
+use cairn_admin::storage_classes::{ClassChange, ClassMapping, LIST_PATH, MAP_PATH, Target};
+use cairn_census::storage_classes::disk_class_name;
+use clap::{ArgGroup, Subcommand};
+
+use super::{Cli, report_line, request};
+use crate::text::{Text, table};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum StorageClassCommand {
+    /// Show where the objects of each storage class are stored.
+    List,
+    /// Map a storage class to a pool of disks, or to a cold tier.
+    ///
+    /// With a pool, new objects of the class are written there, and `cairn admin convert` moves the existing
+    /// ones. With a tier, all objects of the class move there, and clients must restore them before reading.
+    #[command(group(ArgGroup::new("place").args(["profile", "tier"]).required(true)))]
+    Set {
+        /// Storage class other than STANDARD, such as GLACIER.
+        class: String,
+        /// Erasure profile (data+parity) of the pool: 1+0, 1+1, 2+1, 2+2, 4+2 or 8+4.
+        #[arg(long, value_name = "K+M")]
+        profile: Option<String>,
+        /// Class of the pool's disks, as in the setting `storage.disk_class` [default: the disks without one].
+        #[arg(long, value_name = "NAME", conflicts_with = "tier")]
+        disk_class: Option<String>,
+        /// Name of a tier that all metadata nodes have in their settings, as `[tiers.NAME]`.
+        #[arg(long, value_name = "NAME")]
+        tier: Option<String>,
+    },
+    /// Store new objects of a storage class like those of STANDARD. Existing objects stay where they are.
+    Unset {
+        /// Storage class, such as GLACIER.
+        class: String,
+    },
+}
+
+/// Runs a subcommand of `cairn admin storage-class`.
+pub(super) fn run(cli: &Cli, command: &StorageClassCommand) -> Result<()> {
+    let (class, target) = match command {
+        StorageClassCommand::List => {
+            let all: Vec<ClassMapping> = request(cli.api.get(LIST_PATH))?;
+            all.iter().for_each(warn);
+            return cli.print(&all, || classes_table(&all));
+        }
+        StorageClassCommand::Set {
+            class,
+            profile,
+            disk_class,
+            tier,
+        } => {
+            let pool = profile.clone().map(|profile| Target::Pool {
+                profile,
+                disk_class: disk_class.clone().unwrap_or_default(),
+            });
+            (class.clone(), pool.or(tier.clone().map(Target::Tier)))
+        }
+        StorageClassCommand::Unset { class } => (class.clone(), None),
+    };
+    let body = ClassChange { class, target };
+    let mapping: ClassMapping = request(cli.api.post(MAP_PATH, &body))?;
+    warn(&mapping);
+    cli.print(&mapping, || mapping.text())
+}
+
+fn warn(mapping: &ClassMapping) {
+    if let Some(warning) = &mapping.warning {
+        report_line(&format!("warning: {warning}"));
+    }
+}
+
+/// Returns a table with a header line and one line per storage class.
+pub(crate) fn classes_table(mappings: &[ClassMapping]) -> String {
+    let head = ["CLASS", "TARGET", "PROFILE", "DISK-CLASS", "TIER"];
+    table(head, mappings, |one| {
+        let (target, disk_class) = match (one.pool, &one.tier) {
+            (_, Some(_)) => ("tier", ""),
+            (Some(_), None) => ("pool", disk_class_name(&one.disk_class)),
+            (None, None) => ("write-pool", disk_class_name("")),
+        };
+        let tier = one.tier.as_deref().unwrap_or_default();
+        [&one.class, target, &one.profile, disk_class, tier].map(str::to_owned)
+    })
+}
+
+impl Text for ClassMapping {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { class, profile, .. } = self;
+        match (self.pool, &self.tier) {
+            (_, Some(tier)) => write!(f, "new and existing objects of {class} move to tier {tier}"),
+            (Some(_), None) => write!(
+                f,
+                "new objects of {class} are stored as {profile} on disks of class {}; `cairn admin convert --all` moves \
+                 existing ones",
+                disk_class_name(&self.disk_class)
+            ),
+            (None, None) => write!(
+                f,
+                "new objects of {class} are stored like those of STANDARD; existing ones stay where they are"
+            ),
+        }
+    }
+}

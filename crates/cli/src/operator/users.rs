@@ -1,0 +1,141 @@
+//! `cairn admin user`.
+
+use std::io;
+
+use anyhow::{Context, Result, bail};
+use cairn_admin::listener::users::{
+    ADD_KEY, ADD_USER, EDIT_USER, KeyReference, NewKey, REMOVE_KEY, REMOVE_USER, USERS,
+    UserReference,
+};
+use cairn_admin::users::{Key, Subject, User, UserChangeResult, UserEdit, UserSpec};
+use cairn_runtime::text;
+use serde::Serialize;
+
+use super::{Cli, quotas, report_line, request};
+use crate::arguments::{KeyArguments, UserCommand};
+use crate::text::table;
+
+/// Maximum length of a secret key file in bytes.
+const SECRET_LEN_MAX: u64 = 4096;
+
+/// Runs a subcommand of `cairn admin user`.
+pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
+    match command {
+        UserCommand::List => {
+            let users: Vec<User> = request(cli.api.query(USERS))?;
+            cli.print(&users, || users_table(&users))
+        }
+        UserCommand::Show { id } => {
+            let users: Vec<User> = request(cli.api.query(USERS))?;
+            let Some(user) = users.into_iter().find(|user| user.is_named(id)) else {
+                bail!("user {id} does not exist");
+            };
+            cli.print(&user, || users_table(std::slice::from_ref(&user)))
+        }
+        UserCommand::Quota { id, limits } => quotas::run(cli, Subject::User, id, limits),
+        UserCommand::Add {
+            id,
+            display_name,
+            email,
+            tenant,
+            key,
+        } => {
+            let spec = UserSpec {
+                id: id.clone(),
+                tenant: tenant.clone(),
+                display_name: display_name.clone(),
+                email: email.clone(),
+                access_key: key.access_key.clone(),
+                secret_key: secret(key)?,
+                quota: None,
+            };
+            change(cli, ADD_USER, &spec)
+        }
+        UserCommand::Set {
+            id,
+            display_name,
+            email,
+            suspended,
+        } => {
+            let body = UserEdit {
+                id: id.clone(),
+                display_name: display_name.clone(),
+                email: email.clone(),
+                suspended: *suspended,
+            };
+            change(cli, EDIT_USER, &body)
+        }
+        UserCommand::Remove { id } => {
+            let body = UserReference { id: id.clone() };
+            change(cli, REMOVE_USER, &body)
+        }
+        UserCommand::KeyAdd { id, key } => {
+            let body = NewKey {
+                id: id.clone(),
+                access_key: key.access_key.clone(),
+                secret_key: secret(key)?,
+            };
+            change(cli, ADD_KEY, &body)
+        }
+        UserCommand::KeyRemove { access_key } => {
+            let body = KeyReference {
+                access_key: access_key.clone(),
+            };
+            change(cli, REMOVE_KEY, &body)
+        }
+    }
+}
+
+/// Changes a user or an account, and prints the result.
+pub(super) fn change(cli: &Cli, path: &'static str, body: &impl Serialize) -> Result<()> {
+    let done: UserChangeResult = request(cli.api.post(path, body))?;
+    cli.print(&done, || done.done.clone())
+}
+
+/// Reads a secret key from a file. Secrets are not accepted as command-line arguments, because other users of
+/// the machine could see them in the process list.
+pub(super) fn secret(key: &KeyArguments) -> Result<Option<String>> {
+    let Some(path) = &key.secret_key_file else {
+        return Ok(None);
+    };
+    let read = if path.as_os_str() == "-" {
+        text::read(io::stdin(), SECRET_LEN_MAX)
+    } else {
+        text::read_file(path, SECRET_LEN_MAX)
+    };
+    let content =
+        read.with_context(|| format!("cannot read the secret from {}", path.display()))?;
+    let secret = content.trim_end_matches('\n');
+    if text::unquote(secret) != secret {
+        report_line(
+            "cairn: warning: the spaces or quotes around the secret are part of the secret",
+        );
+    }
+    Ok(Some(secret.to_owned()))
+}
+
+/// Returns the table for `cairn admin user list`.
+pub(crate) fn users_table(users: &[User]) -> String {
+    let head = ["USER", "NAME", "E-MAIL", "TENANT", "STATE", "KEYS"];
+    table(head, users, |user| {
+        [
+            user.id.clone(),
+            user.display_name.clone(),
+            user.email.clone(),
+            user.tenant.clone(),
+            state(user.suspended),
+            key_ids(&user.keys),
+        ]
+    })
+}
+
+/// Returns the text of the column `STATE`.
+pub(crate) fn state(is_suspended: bool) -> String {
+    if is_suspended { "suspended" } else { "active" }.to_owned()
+}
+
+/// Returns the text of the column `KEYS`.
+pub(crate) fn key_ids(keys: &[Key]) -> String {
+    let ids: Vec<&str> = keys.iter().map(|key| key.access_key.as_str()).collect();
+    ids.join(",")
+}

@@ -1,0 +1,92 @@
+//! Settings of the active storage API: the section `[active_storage]`.
+
+use std::net::SocketAddr;
+
+use cairn_engine::ReduceLimits;
+use cairn_runtime::process;
+use cairn_s3::endpoint::Endpoint;
+use serde::{Deserialize, Serialize};
+
+use crate::{BUDGET_BYTES_MIN, Config, ConfigError, values};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ActiveStorageSection {
+    /// Address of a listener for this API alone; empty for none. The S3 address serves the API in any case.
+    address: String,
+    /// Whether HTTP Basic authentication, which sends the secret key, and signatures that do not cover the
+    /// body are accepted without TLS.
+    pub allow_basic_without_tls: bool,
+    /// Further names of this cluster in the URLs of objects.
+    endpoints: Vec<String>,
+    /// Maximum length of an array after decompression.
+    pub(crate) max_decoded_bytes: u64,
+    /// Memory for all reductions of the process. 0 selects it by the memory limit of the process.
+    pub memory_bytes: u64,
+    /// Number of threads that compute reductions; 0 uses one per CPU.
+    pub threads: usize,
+}
+
+impl Default for ActiveStorageSection {
+    fn default() -> Self {
+        Self {
+            address: String::new(),
+            allow_basic_without_tls: false,
+            endpoints: Vec::new(),
+            max_decoded_bytes: ReduceLimits::default().decoded_len_max,
+            memory_bytes: 0,
+            threads: 0,
+        }
+    }
+}
+
+impl ActiveStorageSection {
+    /// Returns the further hosts that count as this cluster in the URLs of objects.
+    pub fn endpoints(&self) -> Vec<Endpoint> {
+        // Invalid entries were refused by `check`.
+        let typed = self.endpoints.iter();
+        typed.filter_map(|typed| Endpoint::parse(typed)).collect()
+    }
+
+    /// Returns the address of the API's own listener, if it has one. Blocks while it resolves a host name.
+    pub fn address(&self) -> Result<Option<SocketAddr>, ConfigError> {
+        let typed = Some(self.address.as_str()).filter(|typed| !typed.is_empty());
+        let address = typed.map(values::address).transpose();
+        address.map_err(|expected| ConfigError::Value {
+            setting: "active_storage.address",
+            reason: format!("must be {expected}, not {:?}", self.address),
+        })
+    }
+
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        self.address()?;
+        let is_invalid = |typed: &&String| Endpoint::parse(typed).is_none();
+        match self.endpoints.iter().find(is_invalid) {
+            None => Ok(()),
+            Some(typed) => Err(ConfigError::Value {
+                setting: "active_storage.endpoints",
+                reason: format!(
+                    "must be a list of hosts or URLs such as [\"s3.example.com\", \"http://10.0.0.7:9000\"], \
+                     but contains {typed:?}"
+                ),
+            }),
+        }
+    }
+}
+
+impl Config {
+    /// Returns the limits of the reductions in this process.
+    pub fn reduce_limits(&self) -> ReduceLimits {
+        let section = &self.active_storage;
+        let memory_max = ReduceLimits::default().memory_bytes;
+        let share = |limit: u64| (limit / 4).clamp(BUDGET_BYTES_MIN, memory_max);
+        ReduceLimits {
+            decoded_len_max: section.max_decoded_bytes,
+            memory_bytes: match section.memory_bytes {
+                0 => process::memory_limit_bytes().map_or(memory_max, share),
+                bytes => bytes,
+            },
+            threads: section.threads,
+        }
+    }
+}

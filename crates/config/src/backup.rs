@@ -1,0 +1,153 @@
+//! Settings of the metadata's backup: the section `[backup]`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::remote_bucket::{DEFAULT_REGION, invalid};
+use crate::{ConfigError, Period, RemoteBucket};
+
+/// The section `[backup]`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct BackupSection {
+    /// Absolute path of a directory that all metadata nodes share, or `s3://bucket/prefix`; empty for no backup.
+    pub url: String,
+    /// Time between two shipments of the log.
+    pub interval: Period,
+    /// Time between two snapshots.
+    pub snapshot_interval: Period,
+    /// Age at which a snapshot is deleted, if a newer one is verified.
+    pub retention: Period,
+    /// URL of the S3 server.
+    pub endpoint: String,
+    /// Region for the signatures of S3 requests.
+    pub region: String,
+    /// Access key for the S3 server.
+    pub access_key: String,
+    /// File with the secret key for the S3 server.
+    pub secret_key_file: PathBuf,
+    /// File with the CA certificates of the S3 server; empty for those of the system.
+    pub ca_file: PathBuf,
+}
+
+/// Parsed form of `backup.url`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BackupLocation {
+    /// Directory on this machine.
+    Directory(PathBuf),
+    /// Prefix in a bucket of another server.
+    Bucket(RemoteBucket),
+}
+
+impl Default for BackupSection {
+    fn default() -> Self {
+        Self {
+            url: String::new(),
+            interval: Period::from_secs(10),
+            snapshot_interval: Period::from_secs(86_400),
+            retention: Period::from_secs(3 * 86_400),
+            endpoint: String::new(),
+            region: DEFAULT_REGION.to_owned(),
+            access_key: String::new(),
+            secret_key_file: PathBuf::new(),
+            ca_file: PathBuf::new(),
+        }
+    }
+}
+
+impl BackupSection {
+    /// Returns the place of the backup; `None` if there is none.
+    ///
+    /// # Errors
+    /// When a setting is invalid.
+    pub fn location(&self) -> Result<Option<BackupLocation>, ConfigError> {
+        if self.url.is_empty() {
+            return Ok(None);
+        }
+        if self.url.starts_with('/') {
+            return Ok(Some(BackupLocation::Directory(self.url.clone().into())));
+        }
+        if !self.url.starts_with("s3://") {
+            let expected = "an absolute path, or s3://bucket/prefix of letters, digits, -, _ and .";
+            return Err(invalid("backup.url", expected, &self.url));
+        }
+        let bucket = RemoteBucket {
+            section: "backup".to_owned(),
+            url: self.url.clone(),
+            endpoint: self.endpoint.clone(),
+            region: self.region.clone(),
+            access_key: self.access_key.clone(),
+            secret_key_file: self.secret_key_file.clone(),
+            ca_file: self.ca_file.clone(),
+        };
+        bucket.address()?;
+        Ok(Some(BackupLocation::Bucket(bucket)))
+    }
+
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        for (setting, period, shortest, expected) in [
+            ("backup.interval", self.interval, 100, "100ms or more"),
+            (
+                "backup.snapshot_interval",
+                self.snapshot_interval,
+                1000,
+                "1s or more",
+            ),
+        ] {
+            if period.get() < Duration::from_millis(shortest) {
+                return Err(invalid(setting, expected, &period.to_string()));
+            }
+        }
+        self.location().map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    ///
+    /// # Errors
+    /// When a setting is invalid.
+    fn location(url: &str, endpoint: &str) -> Result<Option<BackupLocation>, ConfigError> {
+        let section = BackupSection {
+            url: url.to_owned(),
+            endpoint: endpoint.to_owned(),
+            access_key: "key".to_owned(),
+            secret_key_file: "secret".into(),
+            ..BackupSection::default()
+        };
+        section.location()
+    }
+
+    #[test]
+    fn url_is_an_absolute_path_or_a_bucket_with_an_endpoint() {
+        for (url, expected) in [("s3://b", ""), ("s3://b/", ""), ("s3://b/x/y.z/", "x/y.z/")] {
+            let parsed = location(url, "https://s3.example.com").unwrap();
+            let Some(BackupLocation::Bucket(bucket)) = parsed else {
+                panic!("{url} must be a bucket");
+            };
+            assert_eq!(bucket.address().unwrap().prefix, expected);
+        }
+        for url in [
+            "backup",
+            "s3://",
+            "s3://b//x",
+            "s3://b/../x",
+            "s3://b/a b",
+            "gs://b",
+        ] {
+            assert!(location(url, "https://s3.example.com").is_err(), "{url}");
+        }
+        for endpoint in [
+            "",
+            "s3.example.com",
+            "https://s3.example.com/b",
+            "ftp://s3.example.com",
+        ] {
+            assert!(location("s3://b", endpoint).is_err(), "{endpoint}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Settings of `cairn dev`: the section `[dev]`, and the defaults inside a container.
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+
+use cairn_types::cluster::Profile;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::parse_profile;
+use crate::{Config, ConfigError, LogOutputName, RootKeys, Switch};
+
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each field is an independent setting"
+)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct DevSection {
+    /// Data directories of `cairn dev`, one per disk. Depending on their number, one, three or five of them
+    /// also hold a metadata replica.
+    pub directories: Vec<PathBuf>,
+    /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of directories. A
+    /// changed profile applies to new objects only.
+    pub profile: String,
+    /// Whether the process runs in the container image. This selects drop-in mode and other defaults.
+    pub container: bool,
+    /// Whether all data is kept in memory and lost when the server stops.
+    pub in_memory: bool,
+    /// Memory in bytes that the process may use with `dev.in_memory`. 0 means the memory limit of the process's
+    /// control group, or else the memory of the machine.
+    pub memory_limit_bytes: u64,
+    /// Buckets that are created at startup if they are missing, each as `name` or `name:policy`.
+    pub default_buckets: Vec<String>,
+    /// Whether a missing bucket is created when a request first uses it.
+    pub auto_create_buckets: bool,
+    /// TOML or YAML file with users and buckets, which is applied at startup and on SIGHUP.
+    pub provision_file: PathBuf,
+    /// Directory with provisioning files and shell scripts, which are applied and run at startup.
+    pub init_directory: PathBuf,
+    /// File with rules that make selected requests fail on purpose.
+    pub faults_file: PathBuf,
+    /// Whether the calls that reset the store and change the fault rules are enabled.
+    pub(crate) test_controls: Switch,
+    /// Additional ports of the S3 API, on the same interface as `s3.address`.
+    pub extra_ports: Vec<u16>,
+    /// Whether the console listens on the interface in `console.address`. If not, it listens on loopback.
+    pub expose_console: bool,
+    /// URL at which clients reach the S3 API. It is only shown in the startup banner.
+    pub public_url: String,
+}
+
+impl Default for DevSection {
+    fn default() -> Self {
+        Self {
+            directories: Vec::new(),
+            profile: String::new(),
+            container: false,
+            in_memory: false,
+            memory_limit_bytes: 0,
+            default_buckets: Vec::new(),
+            auto_create_buckets: false,
+            provision_file: PathBuf::new(),
+            init_directory: PathBuf::new(),
+            faults_file: PathBuf::new(),
+            test_controls: Switch::Auto,
+            extra_ports: Vec::new(),
+            expose_console: true,
+            public_url: String::new(),
+        }
+    }
+}
+
+impl DevSection {
+    /// Whether the test controls are enabled. By default, they are enabled only on a server that is evidently
+    /// meant for tests, because a reset deletes all objects, even locked ones.
+    pub fn has_test_controls(&self, root: &RootKeys) -> bool {
+        match self.test_controls {
+            Switch::On => true,
+            Switch::Off => false,
+            Switch::Auto => {
+                let has_faults = !self.faults_file.as_os_str().is_empty();
+                self.in_memory || has_faults || root.primary.is_well_known()
+            }
+        }
+    }
+}
+
+impl Config {
+    /// Returns the defaults that apply if `dev.container` is set.
+    pub(super) fn container_defaults() -> Self {
+        let mut config = Self::default();
+        config.s3.address.set_ip(Ipv4Addr::UNSPECIFIED.into());
+        config.console.address.set_ip(Ipv4Addr::UNSPECIFIED.into());
+        config.log.output = LogOutputName::Stdout;
+        config.dev.directories = vec![PathBuf::from("/data")];
+        config.dev.init_directory = PathBuf::from("/docker-entrypoint-init.d");
+        config
+    }
+
+    /// Returns the configured erasure profile of `cairn dev`.
+    ///
+    /// # Errors
+    /// When a setting is invalid.
+    pub fn profile(&self) -> Result<Option<Profile>, ConfigError> {
+        parse_profile("dev.profile", &self.dev.profile)
+    }
+}

@@ -1,0 +1,128 @@
+//! Settings of encryption at rest: the sections `[encryption]` and `[vault]`.
+
+use std::path::PathBuf;
+
+use cairn_keys::key_name;
+use cairn_types::encryption::KmsParameters;
+use http::Uri;
+use serde::{Deserialize, Serialize};
+
+use crate::remote_bucket::invalid;
+use crate::{ConfigError, values};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct EncryptionSection {
+    /// Whether objects are encrypted if neither the request nor the bucket calls for it.
+    pub enabled: bool,
+    /// Name, alias or ARN of the key for SSE-KMS requests that name none; empty for the built-in key.
+    pub default_kms_key: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct VaultSection {
+    /// URL of the server; empty if there is none.
+    address: String,
+    /// File with the token, which is read for each call.
+    pub token_file: PathBuf,
+    /// Path of the transit engine.
+    mount: String,
+    /// Namespace of the engine; empty for none.
+    namespace: String,
+    /// File with the CA certificates of the server; empty for those of the system.
+    pub ca_file: PathBuf,
+}
+
+impl Default for EncryptionSection {
+    fn default() -> Self {
+        Self {
+            enabled: true,
+            default_kms_key: String::new(),
+        }
+    }
+}
+
+impl Default for VaultSection {
+    fn default() -> Self {
+        Self {
+            address: String::new(),
+            token_file: PathBuf::new(),
+            mount: "transit".to_owned(),
+            namespace: String::new(),
+            ca_file: PathBuf::new(),
+        }
+    }
+}
+
+impl EncryptionSection {
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        let id = &self.default_kms_key;
+        // Responses carry the id in a header.
+        let fits = id.len() <= KmsParameters::KEY_ID_LEN_MAX
+            && id.bytes().all(|byte| byte.is_ascii_graphic());
+        if id.is_empty() || (fits && key_name(id).is_some()) {
+            return Ok(());
+        }
+        let expected = "the name, alias or ARN of a key";
+        Err(invalid("encryption.default_kms_key", expected, id))
+    }
+}
+
+impl VaultSection {
+    /// Checks all settings, and returns the URL of the server; `None` if Vault is not configured.
+    pub fn server(&self) -> Result<Option<Uri>, ConfigError> {
+        let has_token = !self.token_file.as_os_str().is_empty();
+        if self.address.is_empty() && !has_token {
+            return Ok(None);
+        }
+        let Some(server) = values::server_url(&self.address) else {
+            let expected = "the URL of the server, such as https://vault.example.com:8200";
+            return Err(invalid("vault.address", expected, &self.address));
+        };
+        if !has_token {
+            return Err(invalid("vault.token_file", "the file with the token", ""));
+        }
+        let expected = "a path of letters, digits, -, _ and .";
+        if !values::is_plain_path(self.mount()) {
+            return Err(invalid("vault.mount", expected, &self.mount));
+        }
+        if !self.namespace().is_empty() && !values::is_plain_path(self.namespace()) {
+            return Err(invalid("vault.namespace", expected, &self.namespace));
+        }
+        Ok(Some(server))
+    }
+
+    /// Returns the path of the engine without the slash that Vault's tools print after it.
+    pub fn mount(&self) -> &str {
+        self.mount.trim_matches('/')
+    }
+
+    /// Returns the namespace without slashes around it.
+    pub fn namespace(&self) -> &str {
+        self.namespace.trim_matches('/')
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::load;
+
+    #[test]
+    fn each_invalid_setting_is_named() {
+        let file = "[vault]\naddress = 'http://vault.invalid'\ntoken_file = 't'\nmount = 'a/b/'";
+        assert_eq!(load(file, &[]).unwrap().vault.mount(), "a/b");
+        for (name, value) in [
+            ("CAIRN_VAULT_ADDRESS", ""),
+            ("CAIRN_VAULT_ADDRESS", "vault.invalid:8200"),
+            ("CAIRN_VAULT_ADDRESS", "http://vault.invalid/v1"),
+            ("CAIRN_VAULT_TOKEN_FILE", ""),
+            ("CAIRN_VAULT_MOUNT", "../sys"),
+            ("CAIRN_VAULT_NAMESPACE", "a b"),
+            ("CAIRN_ENCRYPTION_DEFAULT_KMS_KEY", "a/b"),
+        ] {
+            let error = load(file, &[(name, value)]).unwrap_err().to_string();
+            assert!(error.contains(name), "{error}");
+        }
+    }
+}

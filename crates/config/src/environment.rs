@@ -1,0 +1,363 @@
+//! Reads the environment variables whose names begin with `CAIRN_`.
+
+use cairn_runtime::text;
+
+use crate::federation::OIDC;
+use crate::load::{Assignment, Origin};
+use crate::named::{FAMILIES, NamedAssignment, NamedSetting};
+use crate::settings::{RawValue, SETTINGS, Setting};
+use crate::{ConfigError, toml_file, values};
+
+/// Environment variables whose names begin with `CAIRN_`, in any case.
+#[derive(Debug, Clone, Default)]
+pub struct Environment(Vec<(String, String)>);
+
+/// Variables that contain the root keys or name files with them, without the prefix `CAIRN_`.
+const ROOT_KEYS: [&str; 4] = [
+    "ROOT_ACCESS_KEY",
+    "ROOT_SECRET_KEY",
+    "ROOT_ACCESS_KEY_FILE",
+    "ROOT_SECRET_KEY_FILE",
+];
+
+/// Variable with the master key, without the prefix `CAIRN_`.
+const MASTER_KEY: &str = "MASTER_KEY";
+
+/// Variables of Cairn's development tools, which servers ignore.
+const TOOL_VARIABLES: [&str; 2] = ["BIN", "CACHE"];
+
+/// Hints for unknown variables. Each entry maps words that other servers use in their variable names to the
+/// equivalent variable of Cairn. The first matching entry is used.
+const SYNONYMS: [(&[&str], &str); 7] = [
+    (&["SECRET", "PASSWORD"], "CAIRN_ROOT_SECRET_KEY"),
+    (&["USER", "USERNAME", "ACCESS"], "CAIRN_ROOT_ACCESS_KEY"),
+    (&["LEVEL", "LOGLEVEL"], "CAIRN_LOG_FILTER"),
+    (&["CERT", "CERTIFICATE"], "CAIRN_S3_TLS_CERTIFICATE_FILE"),
+    (&["CONSOLE"], "CAIRN_CONSOLE_ADDRESS"),
+    (&["PORT", "LISTEN"], "CAIRN_S3_ADDRESS"),
+    (
+        &["VOLUMES", "DATA"],
+        "CAIRN_DEV_DIRECTORIES or CAIRN_STORAGE_DIRECTORIES",
+    ),
+];
+
+/// Classification of an environment variable by its name.
+enum Meaning {
+    Setting(&'static Setting),
+    Named(NamedSetting),
+    /// A valid variable that is not a setting: it holds a root key or the master key, or it belongs to
+    /// Kubernetes or to the development tools.
+    Known,
+    /// An unknown variable that is evidently meant as a setting. The string is advice for the user.
+    Mistyped(String),
+    /// A variable that resembles no setting, or whose prefix is not exactly `CAIRN_`.
+    Foreign,
+}
+
+impl Environment {
+    /// Reads the environment of the process.
+    ///
+    /// # Errors
+    /// When a value is not UTF-8.
+    pub fn of_process() -> Result<Self, ConfigError> {
+        let mut variables = Vec::new();
+        for (name, value) in std::env::vars_os() {
+            let name = name.to_string_lossy();
+            // The name is trimmed because the first name in a `.env` file may begin with a byte-order mark.
+            // Such a variable is collected so that it causes a warning.
+            if text::trim(&name).to_ascii_uppercase().starts_with("CAIRN_") {
+                if name.starts_with("CAIRN_") && value.to_str().is_none() {
+                    return Err(ConfigError::named(&name, "must be UTF-8"));
+                }
+                variables.push((name.into_owned(), value.to_string_lossy().into_owned()));
+            }
+        }
+        Ok(Self(variables))
+    }
+
+    /// Creates an environment with these variables.
+    pub fn from_pairs(pairs: &[(&str, &str)]) -> Self {
+        Self(
+            pairs
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+                .collect(),
+        )
+    }
+
+    /// Returns the value of `CAIRN_<name>`, unless it is empty: Docker Compose passes unset variables as
+    /// empty ones.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.raw(&format!("CAIRN_{name}"))
+            .filter(|value| !text::unquote(value).is_empty())
+    }
+
+    /// Whether `CAIRN_DEV_CONTAINER` is true, as it is in the container image.
+    pub fn is_container(&self) -> bool {
+        let value = self.get("DEV_CONTAINER").map(text::unquote);
+        value.is_some_and(|value| values::boolean(value) == Ok(true))
+    }
+
+    /// Returns the value of the variable with this full name, even if the value is empty.
+    pub(super) fn raw(&self, name: &str) -> Option<&str> {
+        self.0
+            .iter()
+            .find(|(full, _)| full == name)
+            .map(|(_, value)| value.as_str())
+    }
+
+    /// Checks all variables, and returns the settings other than those of named sections.
+    ///
+    /// # Errors
+    /// When a value is invalid, or the name of a variable is mistyped.
+    pub(super) fn assignments(&self) -> Result<Vec<Assignment>, ConfigError> {
+        let mut assignments = Vec::new();
+        for (name, typed) in &self.0 {
+            let setting = match Meaning::of(name, typed) {
+                Meaning::Setting(setting) => Some(setting),
+                Meaning::Named(_) => None,
+                Meaning::Known | Meaning::Foreign => continue,
+                Meaning::Mistyped(advice) => {
+                    return Err(ConfigError::named(
+                        name,
+                        format!("there is no such setting: {advice}"),
+                    ));
+                }
+            };
+            // Misplaced quotes can put a secret variable inside the value of another one. Such a value is
+            // rejected here, before it can appear in an error or in the log.
+            if typed.contains("CAIRN_ROOT_SECRET_KEY=") || typed.contains("CAIRN_MASTER_KEY=") {
+                return Err(ConfigError::named(
+                    name,
+                    "contains another variable: set each one separately",
+                ));
+            }
+            let Some(setting) = setting else {
+                continue;
+            };
+            let value = setting.read(&RawValue::Text(typed.clone()), &format!("{typed:?}"));
+            if let Some(value) = value.map_err(|reason| ConfigError::named(name, reason))? {
+                let origin = Origin::Variable(name.clone());
+                assignments.push(Assignment {
+                    setting,
+                    value,
+                    origin,
+                });
+            }
+        }
+        Ok(assignments)
+    }
+
+    /// Returns the settings of named sections.
+    pub(super) fn named_assignments(&self) -> impl Iterator<Item = NamedAssignment> {
+        let variables = self.0.iter();
+        variables.filter_map(|(name, typed)| match Meaning::of(name, typed) {
+            Meaning::Named(setting) => Some(NamedAssignment {
+                setting,
+                typed: typed.clone(),
+                origin: Origin::Variable(name.clone()),
+            }),
+            _ => None,
+        })
+    }
+
+    /// Warns about ignored variables.
+    pub(super) fn log_warnings(&self) {
+        for (name, value) in &self.0 {
+            if matches!(Meaning::of(name, value), Meaning::Foreign) {
+                tracing::warn!(
+                    name,
+                    "ignored an environment variable: settings are named CAIRN_<SECTION>_<KEY>, in capitals"
+                );
+            }
+        }
+    }
+}
+
+impl Meaning {
+    fn of(name: &str, value: &str) -> Self {
+        let Some(short) = name.strip_prefix("CAIRN_") else {
+            return Self::Foreign;
+        };
+        let is_named =
+            |setting: &&Setting| setting.variable().eq_ignore_ascii_case(text::trim(name));
+        if let Some(setting) = SETTINGS.iter().find(is_named) {
+            Self::Setting(setting)
+        } else if is_special(short) || is_service_link(name, value) {
+            Self::Known
+        } else if let Some((family, rest)) = FAMILIES
+            .into_iter()
+            .find_map(|family| Some((family, short.strip_prefix(&family.variable_prefix())?)))
+        {
+            match family.of_variable(rest) {
+                Ok(setting) => Self::Named(setting),
+                // Earlier releases started with such a variable.
+                Err(_) if family.section == OIDC.section && advice(short).is_none() => {
+                    Self::Foreign
+                }
+                Err(advice) => Self::Mistyped(advice),
+            }
+        } else {
+            advice(&short.to_ascii_uppercase()).map_or(Self::Foreign, Self::Mistyped)
+        }
+    }
+}
+
+/// Returns advice for an unknown variable, or `None` if it resembles no known one. `short` is the variable's
+/// name without `CAIRN_`.
+fn advice(short: &str) -> Option<String> {
+    let words: Vec<&str> = short.split('_').collect();
+    let synonym = SYNONYMS
+        .iter()
+        .find(|(synonyms, _)| synonyms.iter().any(|word| words.contains(word)));
+    // The users and passwords of these sections have nothing to do with the root keys.
+    if let (Some(_), [section @ ("IAM" | "LDAP"), ..]) = (synonym, words.as_slice()) {
+        return related_variables(section);
+    }
+    if short.starts_with("ACCESS_LOG") {
+        return related_variables("access_log");
+    }
+    let meant = toml_file::closest(short, ROOT_KEYS.into_iter().chain([MASTER_KEY]))
+        .map(|key| format!("CAIRN_{key}"))
+        .or_else(|| {
+            let setting = Setting::closest(short);
+            setting
+                .filter(|setting| !was_accepted(short, setting))
+                .map(Setting::variable)
+        })
+        .or_else(|| synonym.map(|&(_, variable)| variable.to_owned()));
+    if let Some(meant) = meant {
+        return Some(format!("did you mean {meant}?"));
+    }
+    match *words.first()? {
+        "CONFIG" => Some("pass the configuration file with --config".to_owned()),
+        // Earlier releases had no such sections, and started with these variables.
+        "AUDIT" | "BACKUP" | "ENCRYPTION" | "IAM" | "LDAP" | "LIFECYCLE" | "OUTBOUND" | "VAULT" => {
+            None
+        }
+        "ROOT" | "MASTER" => Some(
+            "the keys are CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and CAIRN_MASTER_KEY"
+                .to_owned(),
+        ),
+        section => related_variables(section),
+    }
+}
+
+/// Lists the variables of a section; `None` if there is no such section.
+fn related_variables(section: &str) -> Option<String> {
+    let settings = SETTINGS
+        .iter()
+        .filter(|setting| setting.section.eq_ignore_ascii_case(section));
+    let variables: Vec<String> = settings.map(Setting::variable).collect();
+    (!variables.is_empty()).then(|| format!("related variables: {}", variables.join(", ")))
+}
+
+/// Whether earlier releases started with a variable that resembles `setting`, because they did not have that
+/// setting. Such a variable, for example `CAIRN_PUBLIC_URL`, must not stop the start now. `short` is its name
+/// without `CAIRN_`.
+fn was_accepted(short: &str, setting: &Setting) -> bool {
+    let is_newer = match setting.section.as_str() {
+        "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
+        "console" => setting.key != "address",
+        "active_storage" | "tls" => true,
+        "access_log" | "audit" | "backup" | "encryption" | "iam" | "ldap" | "lifecycle"
+        | "outbound" | "vault" => {
+            return true;
+        }
+        _ => matches!(
+            setting.name.as_str(),
+            "log.output"
+                | "meta.scrub_period"
+                | "storage.scrub_period"
+                | "storage.disk_class"
+                | "storage.disk_classes"
+                | "cluster.away_grace"
+                | "cluster.abort_uploads_after"
+                | "cluster.provision_file"
+                | "s3.trusted_proxies"
+                | "s3.proxy_protocol"
+        ),
+    };
+    is_newer && !short.starts_with(&format!("{}_", setting.section.to_ascii_uppercase()))
+}
+
+/// Whether a variable is valid even though it is not a setting. `short` is its name without `CAIRN_`.
+fn is_special(short: &str) -> bool {
+    ROOT_KEYS.contains(&short)
+        || short == MASTER_KEY
+        || TOOL_VARIABLES.contains(&short)
+        || short.starts_with("TEST_")
+}
+
+/// Whether this is a variable that Kubernetes sets for a service named `cairn…`. Kubernetes sets such
+/// variables for every service, in every container. Source: Kubernetes, "Service: environment variables".
+fn is_service_link(name: &str, value: &str) -> bool {
+    let has_port = |text: &str| {
+        let (number, rest) = text.split_once('_').unwrap_or((text, ""));
+        !rest.is_empty() && !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
+    };
+    name.ends_with("_SERVICE_HOST")
+        || name.ends_with("_SERVICE_PORT")
+        || name.contains("_SERVICE_PORT_")
+        // The value is a URL such as `tcp://10.0.0.1:9000`, not a port number.
+        || (name.ends_with("_PORT") && value.contains("://"))
+        || name.split("_PORT_").skip(1).any(has_port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variables_that_kubernetes_sets_are_ignored() {
+        for (name, value) in [
+            ("CAIRN_META_SERVICE_HOST", "10.0.0.1"),
+            ("CAIRN_META_SERVICE_PORT", "9100"),
+            ("CAIRN_S3_SERVICE_PORT_HTTP", "9000"),
+            ("CAIRN_S3_PORT", "tcp://10.0.0.1:9000"),
+            ("CAIRN_S3_PORT_9000_TCP", "tcp://10.0.0.1:9000"),
+            ("CAIRN_S3_PORT_9000_TCP_ADDR", "10.0.0.1"),
+            ("CAIRN_PORT_9000_TCP_PORT", "9000"),
+            ("CAIRN_SERVICE_HOST", "10.0.0.1"),
+        ] {
+            let environment = Environment::from_pairs(&[(name, value)]);
+            assert!(environment.assignments().unwrap().is_empty(), "{name}");
+        }
+    }
+
+    #[test]
+    fn mistyped_variables_are_refused() {
+        for name in [
+            "CAIRN_STORGE_READ_GRACE_MS",
+            "CAIRN_ROOT_ACCES_KEY",
+            "CAIRN_S3_PORT",
+            "CAIRN_S3_PORT_NUMBER",
+            "CAIRN_S3_NONSENSE",
+        ] {
+            let environment = Environment::from_pairs(&[(name, "9000")]);
+            let refused = environment.assignments().unwrap_err().to_string();
+            assert!(refused.contains(name), "{refused}");
+        }
+        for name in [
+            "CAIRN_ROOT_ACCESS_KEY",
+            "CAIRN_CACHE",
+            "CAIRN_TEST_SEED",
+            "CAIRN_PUBLIC_URL",
+            "CAIRN_PAGES",
+            "CAIRN_CONTAINER",
+            "CAIRN_OUTPUT",
+            "CAIRN_ENABLED",
+            "CAIRN_NAMESPACE",
+            "CAIRN_VAULT_ROLE",
+            "CAIRN_OIDC_CLIENT_ID",
+            "CAIRN_LDAP_HOST",
+            "CAIRN_AUDIT_ENABLED",
+            "CAIRN_TARGET",
+            "CAIRN_EVENTS_QUEUE",
+            "CAIRN_REPLICATION_FACTOR",
+        ] {
+            let environment = Environment::from_pairs(&[(name, "x")]);
+            assert!(environment.assignments().unwrap().is_empty());
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! Keys of the root user: from Cairn's own variables, from aliases, or the well-known defaults.
+
+use std::path::{Path, PathBuf};
+
+use cairn_policy::AccessKey;
+use cairn_runtime::{Secret, text};
+
+use crate::aliases::KeyNames;
+use crate::{Aliases, Config, ConfigError, Environment};
+
+/// Default value of both the access key and the secret key in `cairn dev`.
+const DEV_KEY: &str = "cairnadmin";
+
+/// Default keys of other S3 servers. Each is both an access key and its secret key.
+const OTHER_DEFAULT_KEYS: [&str; 3] = ["minioadmin", "rustfsadmin", "test"];
+
+const OWN_NAMES: KeyNames = KeyNames {
+    access_key: "CAIRN_ROOT_ACCESS_KEY",
+    secret_key: "CAIRN_ROOT_SECRET_KEY",
+    are_shared: false,
+};
+
+/// Minimum length of `CAIRN_ROOT_SECRET_KEY`. Aliases may have shorter secret keys, such as `test`.
+const OWN_SECRET_LEN_MIN: usize = 8;
+
+/// Maximum length of a secret key.
+const SECRET_LEN_MAX: usize = 256;
+
+/// Maximum length of a key file in bytes.
+const FILE_LEN_MAX: u64 = 4096;
+
+/// Directory in which Docker and Podman mount secrets.
+const SECRETS_DIRECTORY: &str = "/run/secrets";
+
+/// Access key and secret key that sign requests as the root user.
+#[derive(Debug, Clone)]
+pub struct RootCredentials {
+    /// Access key id.
+    pub access_key: String,
+    /// Secret of the key.
+    pub secret_key: Secret<String>,
+    /// Name of the variable or option that set the secret key; `None` for default keys.
+    source: Option<&'static str>,
+}
+
+/// All key pairs of the root user.
+#[derive(Debug, Clone)]
+pub struct RootKeys {
+    /// The configured pair, or `cairnadmin` if none is configured.
+    pub primary: RootCredentials,
+    /// Additional pairs, which `cairn dev` accepts only if no pair is configured.
+    pub further: Vec<RootCredentials>,
+}
+
+impl RootCredentials {
+    /// Whether this pair is the published default of Cairn or of another S3 server.
+    pub(crate) fn is_well_known(&self) -> bool {
+        let key = self.access_key.as_str();
+        self.secret_key.expose() == key && (key == DEV_KEY || OTHER_DEFAULT_KEYS.contains(&key))
+    }
+
+    /// Returns the name of the alias that set the secret key, or `None` if no alias set it.
+    pub fn alias(&self) -> Option<&'static str> {
+        self.source.filter(|name| *name != OWN_NAMES.secret_key)
+    }
+
+    fn well_known(key: &str) -> Self {
+        Self {
+            access_key: key.to_owned(),
+            secret_key: Secret::new(key.to_owned()),
+            source: None,
+        }
+    }
+}
+
+impl RootKeys {
+    /// Returns the keys of `cairn dev`. The first pair that is set wins: options of other servers, then Cairn's
+    /// own variables, then aliases. If none is set, all well-known pairs are accepted. Blocks.
+    ///
+    /// # Errors
+    /// When the winning pair is incomplete, empty or malformed. Otherwise, a secret that failed to load would
+    /// make the server accept the well-known pairs.
+    pub fn of_dev(
+        config: &Config,
+        environment: &Environment,
+        aliases: &Aliases,
+    ) -> Result<Self, ConfigError> {
+        let read_alias = |names| read_pair(names, 1, |name| aliases.raw(name));
+        let is_for_clients = |names: &KeyNames| names.are_shared && !config.is_drop_in;
+        let variables = KeyNames::of_variables().filter(|names| !is_for_clients(names));
+        let configured = KeyNames::of_flags()
+            .map(read_alias)
+            .chain([read_own_pair(environment)])
+            .chain(variables.map(read_alias))
+            .find_map(Result::transpose);
+        if let Some(primary) = configured.transpose()? {
+            return Ok(Self::only(primary));
+        }
+        let mut keys = Self::only(RootCredentials::well_known(DEV_KEY));
+        let of_clients = KeyNames::of_variables().filter(is_for_clients);
+        let of_clients = of_clients.filter_map(|names| read_alias(names).ok().flatten());
+        for pair in of_clients.chain(OTHER_DEFAULT_KEYS.map(RootCredentials::well_known)) {
+            if keys.all().all(|known| known.access_key != pair.access_key) {
+                keys.further.push(pair);
+            }
+        }
+        Ok(keys)
+    }
+
+    /// Returns the keys of a cluster. Blocks.
+    ///
+    /// # Errors
+    /// When the keys are not set or malformed, or one of them is the default key of `cairn dev`. In a
+    /// container, the default keys of other S3 servers are rejected too.
+    pub fn of_cluster(config: &Config, environment: &Environment) -> Result<Self, ConfigError> {
+        let is_forbidden = |pair: &RootCredentials| {
+            pair.access_key == DEV_KEY
+                || pair.secret_key.expose() == DEV_KEY
+                || (config.dev.container && pair.is_well_known())
+        };
+        match read_own_pair(environment)? {
+            Some(pair) if !is_forbidden(&pair) => Ok(Self::only(pair)),
+            _ => Err(ConfigError::named(
+                OWN_NAMES.access_key,
+                "set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY to your own keys, the same for all processes of the cluster",
+            )),
+        }
+    }
+
+    /// Returns the primary pair, followed by the additional ones.
+    pub fn all(&self) -> impl Iterator<Item = &RootCredentials> {
+        [&self.primary].into_iter().chain(&self.further)
+    }
+
+    /// Warns about well-known keys, and about spaces or quotes around the secret key.
+    pub fn log_warnings(&self) {
+        if self.primary.is_well_known() {
+            let pairs = self.all().filter(|pair| pair.is_well_known());
+            let pairs: Vec<String> = pairs
+                .map(|pair| format!("{0}/{0}", pair.access_key))
+                .collect();
+            tracing::warn!(
+                "using the default keys {}: everyone who can reach this server has full access; \
+                 set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY to your own keys",
+                pairs.join(", ")
+            );
+        }
+        let secret_key = self.primary.secret_key.expose();
+        if let Some(name) = self.primary.source
+            && text::unquote(secret_key) != secret_key
+        {
+            tracing::warn!("{name} has spaces or quotes around it: they count as part of it");
+        }
+    }
+
+    const fn only(primary: RootCredentials) -> Self {
+        Self {
+            primary,
+            further: Vec::new(),
+        }
+    }
+}
+
+fn read_own_pair(environment: &Environment) -> Result<Option<RootCredentials>, ConfigError> {
+    read_pair(OWN_NAMES, OWN_SECRET_LEN_MIN, |name| environment.raw(name))
+}
+
+/// Reads and checks a pair of keys. Returns `None` if neither key is set. `look_up` returns the value of a
+/// variable or option.
+fn read_pair<'a>(
+    names: KeyNames,
+    secret_len_min: usize,
+    look_up: impl Fn(&str) -> Option<&'a str>,
+) -> Result<Option<RootCredentials>, ConfigError> {
+    let incomplete = |missing, present| {
+        ConfigError::named(missing, format!("must be set together with {present}"))
+    };
+    let access_key = read_key(names.access_key, &look_up)?;
+    let (access_key, secret_key) = match (access_key, read_key(names.secret_key, &look_up)?) {
+        (None, None) => return Ok(None),
+        (Some(_), None) => return Err(incomplete(names.secret_key, names.access_key)),
+        (None, Some(_)) => return Err(incomplete(names.access_key, names.secret_key)),
+        (Some(access_key), Some(secret_key)) => (access_key, secret_key),
+    };
+    // Spaces or quotes may be a real part of a secret key. They are removed only if the access key is invalid
+    // as typed, which suggests that a `.env` file added them to both values.
+    let (access_key, secret_key) = match AccessKey::parse(&access_key) {
+        Ok(_) => (access_key.as_str(), secret_key.as_str()),
+        Err(_) => (text::unquote(&access_key), text::unquote(&secret_key)),
+    };
+    if let Err(error) = AccessKey::parse(access_key) {
+        return Err(ConfigError::named(names.access_key, error.to_string()));
+    }
+    if !(secret_len_min..=SECRET_LEN_MAX).contains(&secret_key.len()) {
+        let reason = format!("must have {secret_len_min} to {SECRET_LEN_MAX} characters");
+        return Err(ConfigError::named(names.secret_key, reason));
+    }
+    Ok(Some(RootCredentials {
+        access_key: access_key.to_owned(),
+        secret_key: Secret::new(secret_key.to_owned()),
+        source: Some(names.secret_key),
+    }))
+}
+
+/// Returns the value of the variable `name`, or the content of the file that `<name>_FILE` names.
+fn read_key<'a>(
+    name: &str,
+    look_up: impl Fn(&str) -> Option<&'a str>,
+) -> Result<Option<String>, ConfigError> {
+    let file_variable = format!("{name}_FILE");
+    let invalid = |reason: String| ConfigError::named(&file_variable, reason);
+    let (value, file) = (look_up(name), look_up(&file_variable).map(text::unquote));
+    // Docker Compose passes unset variables as empty ones, so one form may be empty if the other is set.
+    match (value, file) {
+        (_, None) | (Some(_), Some("")) => Ok(value.map(str::to_owned)),
+        (None, Some("")) => Err(invalid("must not be empty".to_owned())),
+        (None | Some(""), Some(file)) => {
+            let path = key_file_path(Path::new(file));
+            let content = text::read_file(&path, FILE_LEN_MAX)
+                .map_err(|error| invalid(format!("cannot read {}: {error}", path.display())))?;
+            Ok(Some(text::trim(&content).to_owned()))
+        }
+        (Some(_), Some(_)) => Err(invalid(format!("{name} is set too: remove one of them"))),
+    }
+}
+
+/// Returns the path of a key file. As in MinIO, a relative path may also be the name of a Docker secret.
+fn key_file_path(typed: &Path) -> PathBuf {
+    let secret = Path::new(SECRETS_DIRECTORY).join(typed);
+    if !typed.exists() && secret.exists() {
+        secret
+    } else {
+        typed.to_owned()
+    }
+}

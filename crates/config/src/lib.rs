@@ -1,0 +1,311 @@
+//! Configuration: a TOML file, overridden by the environment, overridden by the command line. `cairn dev` also
+//! reads the variables of other S3 servers (see the module `aliases`).
+//!
+//! `CAIRN_<SECTION>_<KEY>` overrides `key` of `[section]`: `CAIRN_STORAGE_READ_GRACE_MS=500`. Unknown
+//! settings are errors, in the file and in the environment: a failed start is better than a setting that is
+//! silently ignored. The module `settings` describes how to add a setting.
+
+mod active_storage;
+mod aliases;
+pub mod atomic_file;
+mod backup;
+mod cluster;
+mod console;
+mod dev;
+mod disk_classes;
+pub mod document;
+mod encryption;
+mod environment;
+mod events;
+mod federation;
+mod file;
+mod frontend;
+mod iam;
+mod keys;
+mod lifecycle;
+mod limits;
+mod load;
+mod log;
+mod named;
+mod period;
+pub mod provisioning;
+mod remote_bucket;
+mod replication;
+mod request_logs;
+mod settings;
+mod store;
+mod tiers;
+mod tls;
+pub mod toml_file;
+pub mod values;
+
+use std::collections::BTreeMap;
+
+use cairn_federation::OidcConfig;
+use cairn_targets::TargetSettings;
+use serde::{Deserialize, Serialize};
+
+use active_storage::ActiveStorageSection;
+pub use aliases::{Aliases, FlagValue, ForeignCommand, foreign_flag};
+pub use backup::{BackupLocation, BackupSection};
+use cluster::{ClusterSection, NodeSection, PoolSection};
+pub use cluster::{Member, Role};
+use console::ConsoleSection;
+use dev::DevSection;
+pub use disk_classes::DiskClasses;
+use encryption::{EncryptionSection, VaultSection};
+pub use environment::Environment;
+use federation::{LdapSection, OutboundSection};
+pub use frontend::S3Section;
+use iam::IamSection;
+pub use keys::{RootCredentials, RootKeys};
+use lifecycle::LifecycleSection;
+pub use load::ConfigError;
+use load::Origins;
+use log::LogSection;
+pub use log::{LogFormatName, LogOutputName};
+pub use period::Period;
+pub use remote_bucket::RemoteBucket;
+use replication::RemoteSection;
+use request_logs::{AccessLogSection, AuditSection};
+use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
+pub use tls::TlsSection;
+
+/// Minimum of `engine.budget_bytes`, enough for the bodies of a few requests with the widest erasure profile.
+pub const BUDGET_BYTES_MIN: u64 = 32 * 1024 * 1024;
+
+/// All settings, by section. `Default` has the default values.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
+#[serde(deny_unknown_fields, default)]
+pub struct Config {
+    /// Logging.
+    pub log: LogSection,
+    /// The S3 API.
+    pub s3: S3Section,
+    /// The active storage API, and the reductions that it computes.
+    pub active_storage: ActiveStorageSection,
+    /// Console: web pages, health checks, metrics and the admin API.
+    pub console: ConsoleSection,
+    /// Metadata nodes.
+    pub meta: MetaSection,
+    /// Backup of the metadata.
+    pub backup: BackupSection,
+    /// Storage nodes and their disks.
+    pub storage: StorageSection,
+    /// Object I/O.
+    pub engine: EngineSection,
+    /// Background removal of data.
+    pub workers: WorkersSection,
+    /// Settings of `cairn dev`.
+    pub dev: DevSection,
+    /// Identity and addresses of this process in a cluster.
+    pub node: NodeSection,
+    /// Settings that all processes of a cluster share.
+    pub cluster: ClusterSection,
+    /// TLS between the processes of a cluster.
+    pub tls: TlsSection,
+    /// Pool for new objects of a cluster.
+    pub pool: PoolSection,
+    /// Encryption of objects.
+    pub encryption: EncryptionSection,
+    /// Provider of keys outside the cluster.
+    pub vault: VaultSection,
+    /// Lifecycle rules.
+    pub lifecycle: LifecycleSection,
+    /// Limits of IAM.
+    pub iam: IamSection,
+    /// Directory for logins with a password.
+    ldap: LdapSection,
+    /// Requests to URLs that users have given.
+    outbound: OutboundSection,
+    /// Server access logs of buckets.
+    pub access_log: AccessLogSection,
+    /// Audit log.
+    pub audit: AuditSection,
+    /// Receivers of events by name, which the module `events` reads.
+    #[serde(skip)]
+    pub targets: BTreeMap<String, TargetSettings>,
+    /// Servers for replicas by name, which the module `replication` reads.
+    #[serde(skip)]
+    pub remotes: BTreeMap<String, RemoteSection>,
+    /// OIDC providers by name, which the module `federation` reads.
+    #[serde(skip)]
+    oidc: BTreeMap<String, OidcConfig>,
+    /// Cold tiers by name, which the module `tiers` reads.
+    #[serde(skip)]
+    pub tiers: BTreeMap<String, RemoteBucket>,
+    #[serde(skip)]
+    origins: Origins,
+    /// Problems that were found before logging started, and that do not stop the start.
+    #[serde(skip)]
+    warnings: Vec<String>,
+    /// Whether `cairn dev` runs in place of another S3 server and follows that server's conventions. See
+    /// `docs/test/drop-in.md`.
+    #[serde(skip)]
+    pub is_drop_in: bool,
+}
+
+/// Value of a setting that can be forced on or off, or be left to the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Switch {
+    /// The server decides.
+    Auto,
+    /// Always on.
+    On,
+    /// Always off.
+    Off,
+}
+
+impl Config {
+    /// Whether the file or a variable sets a setting, given as `section.key`.
+    pub fn is_set(&self, setting: &str) -> bool {
+        self.origins.contains_key(setting)
+    }
+
+    /// Returns the value of a setting, given as `section.key`.
+    fn value(&self, setting: &str) -> Option<toml::Value> {
+        let (section, key) = setting.split_once('.')?;
+        let config = toml::Value::try_from(self).ok()?;
+        config.get(section)?.get(key).cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::frontend::DialectName;
+    use super::*;
+
+    pub(super) fn load(file: &str, variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("cairn.toml");
+        std::fs::write(&path, file).unwrap();
+        Config::load(Some(&path), &Environment::from_pairs(variables))
+    }
+
+    #[test]
+    fn empty_file_means_the_defaults() {
+        assert_eq!(load("", &[]).unwrap(), Config::default());
+    }
+
+    /// Returns the name and the documented default of each setting in the manual's tables.
+    fn manual() -> Vec<(String, String)> {
+        let page = include_str!("../../../docs/reference/settings.md");
+        let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
+        let rows = rows.filter_map(|row| {
+            let (setting, rest) = row.split_once("` | ")?;
+            let (default, _) = rest.split_once('|')?;
+            Some((setting.to_owned(), default.trim().to_owned()))
+        });
+        rows.filter(|(setting, _)| setting.contains('.')).collect()
+    }
+
+    #[test]
+    fn manual_lists_every_setting_with_its_default() {
+        let toml::Value::Table(sections) = toml::Value::try_from(Config::default()).unwrap() else {
+            panic!("the configuration must be a table");
+        };
+        let mut settings = Vec::new();
+        for (section, values) in &sections {
+            for (key, value) in values.as_table().unwrap() {
+                settings.push((format!("{section}.{key}"), value.clone()));
+            }
+        }
+        let manual = manual();
+        for (setting, value) in &settings {
+            let rows: Vec<_> = manual.iter().filter(|(name, _)| name == setting).collect();
+            let [(_, default)] = rows.as_slice() else {
+                panic!("{setting} must have one row, not {}", rows.len());
+            };
+            let values = match value {
+                toml::Value::Array(items) => items.clone(),
+                value => vec![value.clone()],
+            };
+            let texts = values.iter().map(|value| match value {
+                toml::Value::String(text) => text.clone(),
+                value => value.to_string(),
+            });
+            let texts: Vec<String> = texts.filter(|text| !text.is_empty()).collect();
+            // Empty defaults are not compared: they mean that the setting is unset, or is determined at
+            // startup.
+            if !texts.is_empty() {
+                assert_eq!(*default, format!("`{}`", texts.join("`, `")), "{setting}");
+            }
+        }
+        assert_eq!(manual.len(), settings.len());
+    }
+
+    #[test]
+    fn environment_overrides_the_file() {
+        let file = "[storage]\nread_grace_ms = 7\n[s3]\nregion = 'eu-1'\n";
+        let config = load(
+            file,
+            &[
+                ("CAIRN_STORAGE_READ_GRACE_MS", "500"),
+                ("CAIRN_S3_DOMAINS", "a.test, b.test"),
+                ("CAIRN_LOG_FORMAT", "json"),
+                ("CAIRN_S3_DIALECT", "ceph"),
+            ],
+        )
+        .unwrap();
+        assert_eq!(config.storage.read_grace_ms, 500);
+        assert_eq!(config.s3.region, "eu-1");
+        assert_eq!(config.s3.domains, ["a.test", "b.test"]);
+        assert_eq!(config.log.format, LogFormatName::Json);
+        assert_eq!(config.s3.dialect, DialectName::Ceph);
+    }
+
+    #[test]
+    fn unknown_and_invalid_settings_are_refused_in_one_line() {
+        for (file, variables, names) in [
+            ("[storage]\nread_grace = 7", &[][..], "read_grace"),
+            ("[storag]\nread_grace_ms = 7", &[], "storag"),
+            ("[storage\n", &[], "line 1"),
+            (
+                "",
+                &[("CAIRN_STORAGE_READ_GRACE", "7")],
+                "CAIRN_STORAGE_READ_GRACE",
+            ),
+            (
+                "",
+                &[("CAIRN_STORAGE_READ_GRACE_MS", "soon")],
+                "CAIRN_STORAGE_READ_GRACE_MS",
+            ),
+            ("[dev]\nprofile = '5+3'", &[], "dev.profile"),
+            ("[lifecycle]\nday = '2d'", &[], "100ms to 1d"),
+            ("[s3]\ndialect = 'minio'", &[], "minio"),
+            ("[s3]\ntls_key_file = 'k'", &[], "s3.tls_key_file"),
+            ("[tls]\nkey_file = 'k'", &[], "tls.ca_file is missing"),
+            ("[s3]\ntrusted_proxies = 'lb'", &[], "10.0.0.0/8"),
+            ("[s3]\nproxy_protocol = true", &[], "s3.trusted_proxies"),
+            ("[active_storage]\naddress = '8080'", &[], "HOST:PORT"),
+            (
+                "[active_storage]\nendpoints = 'a/b'",
+                &[],
+                "active_storage.endpoints",
+            ),
+            ("[active_storage]\nmemory_bytes = 1000", &[], "32 MiB"),
+            ("[engine]\ninline_limit_bytes = 65537", &[], "65536"),
+            ("[engine]\nbudget_bytes = 1000", &[], "engine.budget_bytes"),
+            (
+                "[s3]\nidle_timeout_ms = 5",
+                &[],
+                "must be 100 or more, not 5",
+            ),
+            (
+                "[s3]\nregion = 'eu-1'",
+                &[("CAIRN_S3_ADDRESS", "nowhere")],
+                "CAIRN_S3_ADDRESS",
+            ),
+            (
+                "[s3]\naddress = 'nowhere'",
+                &[("CAIRN_S3_REGION", "eu-1")],
+                "cairn.toml",
+            ),
+        ] {
+            let error = load(file, variables).unwrap_err().to_string();
+            assert!(error.contains(names), "{error}");
+            assert!(!error.contains('\n'), "{error}");
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Merges the settings from the configuration file, the aliases and the environment. The origin of each value
+//! is recorded for error messages and for the log.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use cairn_runtime::text::Position;
+use cairn_runtime::trace::{self, TraceError};
+use toml::{Table, Value};
+
+use crate::settings::Setting;
+use crate::toml_file::Mistake;
+use crate::{Aliases, Config, Environment, RemoteBucket, file, values};
+
+/// Reason why a configuration is rejected. Each message is one line that names the file, variable or setting.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the fields")]
+pub enum ConfigError {
+    #[error("cannot read the configuration file {}", path.display())]
+    Unreadable {
+        path: PathBuf,
+        source: std::io::Error,
+    },
+    /// The file is not valid TOML, or has an unknown setting or an invalid value.
+    #[error("invalid configuration file {}: {mistake}", path.display())]
+    File { path: PathBuf, mistake: Mistake },
+    /// A variable names no setting, or has an invalid value.
+    #[error("invalid environment variable {name}: {reason}")]
+    Variable { name: String, reason: String },
+    /// A command-line option of another S3 server has an invalid value.
+    #[error("invalid option {name}: {reason}")]
+    Flag { name: String, reason: String },
+    /// A setting is missing or invalid. `Config::locate` adds the origin of its value.
+    #[error("invalid configuration: {setting} {reason}")]
+    Value {
+        /// Name as `section.key`.
+        setting: &'static str,
+        /// Description of the problem, worded to follow the setting's name in the message.
+        reason: String,
+    },
+    /// Like `Value`, for a setting whose section may have any name.
+    #[error("invalid configuration: {setting} {reason}")]
+    Named { setting: String, reason: String },
+}
+
+impl ConfigError {
+    /// Creates the error for an environment variable, or for a command-line option if `name` begins with `--`.
+    pub(super) fn named(name: &str, reason: impl Into<String>) -> Self {
+        let (name, reason) = (name.to_owned(), reason.into());
+        if name.starts_with("--") {
+            Self::Flag { name, reason }
+        } else {
+            Self::Variable { name, reason }
+        }
+    }
+}
+
+/// Value for a setting, already converted to the setting's type.
+#[derive(Debug)]
+pub(super) struct Assignment {
+    pub(super) setting: &'static Setting,
+    pub(super) value: Value,
+    pub(super) origin: Origin,
+}
+
+/// Place where a value was set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Origin {
+    File(PathBuf, Position),
+    /// Name of an environment variable, or of a command-line option of another S3 server.
+    Variable(String),
+}
+
+/// Origin of each setting that was set explicitly, keyed by `section.key`.
+pub(super) type Origins = BTreeMap<String, Origin>;
+
+/// Values of all settings while their sources are applied, from the lowest precedence to the highest.
+pub(super) struct Draft {
+    sections: Table,
+    origins: Origins,
+    /// Problems that do not stop the start.
+    pub(super) warnings: Vec<String>,
+}
+
+impl Draft {
+    fn new(defaults: &Config) -> Self {
+        Self {
+            sections: Table::try_from(defaults).expect("the defaults are valid TOML values"),
+            origins: Origins::new(),
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Returns the current value of a setting.
+    pub(super) fn value(&self, setting: &Setting) -> Option<&Value> {
+        self.sections.get(&setting.section)?.get(&setting.key)
+    }
+
+    /// Replaces the value of a setting.
+    pub(super) fn assign(&mut self, assignment: Assignment) {
+        let Assignment {
+            setting,
+            value,
+            origin,
+        } = assignment;
+        setting.insert(&mut self.sections, value);
+        self.origins.insert(setting.name.clone(), origin);
+    }
+
+    fn assign_all(&mut self, assignments: Vec<Assignment>) {
+        for assignment in assignments {
+            self.assign(assignment);
+        }
+    }
+}
+
+impl Config {
+    /// Reads the file, if one is given, and applies the `CAIRN_` variables on top. Blocks.
+    ///
+    /// # Errors
+    /// When the file cannot be read, or a setting is unknown or invalid.
+    pub fn load(file: Option<&Path>, environment: &Environment) -> Result<Self, ConfigError> {
+        Self::load_with_aliases(file, environment, &Aliases::default())
+    }
+
+    /// Like `load`, but also applies the variables and command-line options of other S3 servers. Blocks.
+    ///
+    /// # Errors
+    /// See `load`.
+    pub fn load_with_aliases(
+        file: Option<&Path>,
+        environment: &Environment,
+        aliases: &Aliases,
+    ) -> Result<Self, ConfigError> {
+        let (from_file, named_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
+        let from_environment = environment.assignments()?;
+        // `dev.container` selects the defaults, so it is needed before all other settings.
+        let mut assignments = from_file.iter().chain(&from_environment);
+        let container = assignments.rfind(|assignment| assignment.setting.name == "dev.container");
+        let is_container = container.is_some_and(|last| last.value.as_bool() == Some(true));
+        let defaults = if is_container {
+            Self::container_defaults()
+        } else {
+            Self::default()
+        };
+        let is_drop_in = is_container || aliases.select_drop_in_mode();
+
+        let mut draft = Draft::new(&defaults);
+        draft.assign_all(from_file);
+        aliases.apply_variables(&mut draft, is_drop_in)?;
+        draft.assign_all(from_environment);
+        aliases.apply_flags(&mut draft)?;
+        let values = draft.sections.try_into();
+        let mut config = Self {
+            origins: draft.origins,
+            warnings: draft.warnings,
+            is_drop_in,
+            ..values.expect("each value was checked against its field")
+        };
+        config.assign_named(
+            named_of_file
+                .into_iter()
+                .chain(environment.named_assignments()),
+        );
+        config.check().map_err(|error| config.locate(error))?;
+        Ok(config)
+    }
+
+    /// Starts logging. Then logs the parsed value of each setting from the file and the environment, and
+    /// warns about values that are valid but probably not intended.
+    ///
+    /// # Errors
+    /// When `log.filter` is invalid.
+    pub fn start_logging(&self, environment: &Environment) -> Result<(), TraceError> {
+        let silenced = cairn_targets::LIBRARIES.join("=off,");
+        trace::start(
+            self.log.format.into(),
+            self.log.output.into(),
+            &format!("{},{silenced}=off", self.log.filter),
+        )?;
+        let describe = |name: &String| Some(format!("{name}={}", self.value(name)?));
+        let settings: Vec<String> = self.origins.keys().filter_map(describe).collect();
+        if !settings.is_empty() {
+            tracing::info!(settings = %settings.join("; "), "read the configuration");
+        }
+        for (tier, RemoteBucket { url, endpoint, .. }) in &self.tiers {
+            tracing::info!(tier, url, endpoint, "read the settings of a cold tier");
+        }
+        for (remote, settings) in &self.remotes {
+            let endpoint = &settings.server.endpoint;
+            tracing::info!(remote, endpoint, "read the settings of a remote");
+        }
+        for (provider, settings) in &self.oidc {
+            let audiences = settings.audiences.join(",");
+            tracing::info!(provider, audiences, "read the settings of an OIDC provider");
+        }
+        environment.log_warnings();
+        for warning in &self.warnings {
+            tracing::warn!(%warning, "ignored a setting of another S3 server");
+        }
+        let region = &self.s3.region;
+        if region.contains(char::is_uppercase) {
+            tracing::warn!(
+                region,
+                "s3.region has capital letters: clients must spell it the same way"
+            );
+        }
+        Ok(())
+    }
+
+    /// Checks `s3.region` before a cluster is created with it. An existing cluster may have any region.
+    ///
+    /// # Errors
+    /// When the name is not plain.
+    pub fn check_new_region(&self) -> Result<(), ConfigError> {
+        let region = &self.s3.region;
+        if values::is_plain_name(region) {
+            return Ok(());
+        }
+        Err(self.locate(ConfigError::Value {
+            setting: "s3.region",
+            reason: format!(
+                "must be a name such as us-east-1 (letters, digits, -, _ and .), not {region:?}"
+            ),
+        }))
+    }
+
+    /// Adds the origin of an invalid value to its error: the file and line, or the environment variable.
+    /// Other errors, and errors about default values, are returned unchanged.
+    pub(super) fn locate(&self, error: ConfigError) -> ConfigError {
+        let (setting, reason) = match &error {
+            ConfigError::Value { setting, reason } => (*setting, reason),
+            ConfigError::Named { setting, reason } => (setting.as_str(), reason),
+            _ => return error,
+        };
+        let reason = format!("{setting} {reason}");
+        match self.origins.get(setting).cloned() {
+            Some(Origin::File(path, position)) => ConfigError::File {
+                path,
+                mistake: Mistake { position, reason },
+            },
+            Some(Origin::Variable(name)) => ConfigError::named(&name, reason),
+            None => error,
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Sections that the operator names, such as `[tiers.NAME]`, and their variables, such as
+//! `CAIRN_TIERS_<NAME>_<KEY>`. These settings cannot be in the fixed list of the module `settings`.
+
+use cairn_runtime::text;
+use cairn_types::cluster::is_node_name;
+
+use crate::Config;
+use crate::events::TARGETS;
+use crate::federation::OIDC;
+use crate::load::Origin;
+use crate::replication::REMOTES;
+use crate::tiers::TIERS;
+
+/// All kinds of named sections.
+pub(super) const FAMILIES: [&Family; 4] = [&TARGETS, &OIDC, &REMOTES, &TIERS];
+
+/// Function that stores a value. Its arguments are the name of the section, one of its keys and the typed value.
+type Setter = fn(&mut Config, &str, &str, &str);
+
+/// Kind of named section.
+#[derive(Debug)]
+pub(super) struct Family {
+    /// Section that contains the named ones. It may be nested, as in `events.targets`.
+    pub(super) section: &'static str,
+    /// Word for one named section in messages.
+    pub(super) noun: &'static str,
+    /// All keys. A key precedes those that are its suffix.
+    pub(super) keys: &'static [&'static str],
+    /// Keys whose value is a list. The setter gets the items separated by commas.
+    pub(super) lists: &'static [&'static str],
+    pub(super) set: Setter,
+}
+
+/// Setting of a section with a valid name.
+#[derive(Debug)]
+pub(super) struct NamedSetting {
+    section: &'static str,
+    name: String,
+    key: &'static str,
+    set: Setter,
+}
+
+/// Value for a setting of a named section.
+#[derive(Debug)]
+pub(super) struct NamedAssignment {
+    pub(super) setting: NamedSetting,
+    pub(super) typed: String,
+    pub(super) origin: Origin,
+}
+
+impl Family {
+    /// Looks up a key of the section `name`. The error describes the valid names or keys.
+    pub(super) fn find(&self, name: &str, key: &str) -> Result<NamedSetting, String> {
+        let noun = self.noun;
+        // The name of a variable cannot have a dot.
+        if !is_node_name(name) || name.contains('.') {
+            return Err(format!(
+                "the name of a {noun} must be 1 to 63 characters of a-z, 0-9 and -, not {name:?}"
+            ));
+        }
+        let found = self.keys.iter().find(|known| **known == key);
+        let key = found.ok_or_else(|| format!("a {noun} has {}", self.key_names()))?;
+        Ok(NamedSetting {
+            section: self.section,
+            name: name.to_owned(),
+            key,
+            set: self.set,
+        })
+    }
+
+    /// Looks up a variable by the end of its name, `<NAME>_<KEY>`. In the name, `_` stands for `-`.
+    pub(super) fn of_variable(&self, rest: &str) -> Result<NamedSetting, String> {
+        let rest = rest.to_ascii_lowercase();
+        let split = |&key| Some((rest.strip_suffix(key)?.strip_suffix('_')?, key));
+        match self.keys.iter().find_map(split) {
+            Some((name, key)) => self.find(&name.replace('_', "-"), key),
+            None => Err(format!(
+                "write CAIRN_{}<NAME>_<KEY> with one of the keys {}",
+                self.variable_prefix(),
+                self.key_names().to_ascii_uppercase()
+            )),
+        }
+    }
+
+    /// Returns the part of the variables' names between `CAIRN_` and `<NAME>`.
+    pub(super) fn variable_prefix(&self) -> String {
+        self.section.to_ascii_uppercase().replace('.', "_") + "_"
+    }
+
+    fn key_names(&self) -> String {
+        self.keys.join(", ")
+    }
+}
+
+impl Config {
+    /// Applies values in rising order of precedence. An empty value counts as not set.
+    pub(super) fn assign_named(&mut self, assignments: impl Iterator<Item = NamedAssignment>) {
+        for assignment in assignments.filter(|one| !plain(&one.typed).is_empty()) {
+            let setting = assignment.setting;
+            let full_name = [setting.section, &setting.name, setting.key].join(".");
+            self.origins.insert(full_name, assignment.origin);
+            (setting.set)(self, &setting.name, setting.key, &assignment.typed);
+        }
+    }
+}
+
+/// Removes the spaces and quotes around a value.
+pub(super) fn plain(typed: &str) -> String {
+    text::unquote(typed).to_owned()
+}

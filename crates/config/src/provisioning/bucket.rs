@@ -1,0 +1,258 @@
+//! Reads a bucket of a provisioning file.
+
+use std::num::NonZeroU32;
+
+use cairn_admin::Conflict;
+use cairn_admin::buckets::{
+    BucketSpec, CannedPolicy, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec,
+    VersioningSpec,
+};
+use cairn_admin::provision::Declaration;
+use cairn_runtime::text;
+use cairn_s3::dialect::Dialect;
+
+use crate::document::{Entry, Field, Fields, Mistake, Node, Schema, Value};
+use crate::values::{self, Parsed};
+
+pub(super) const SCHEMA: Schema = Schema {
+    subject: "a bucket",
+    keys: &[
+        "name",
+        "owner",
+        "versioning",
+        "lock",
+        "policy",
+        "cors",
+        "tags",
+        "quota",
+        "absent",
+    ],
+    aliases: &[("object_lock", "lock")],
+};
+
+const RETENTION: Schema = Schema {
+    subject: "a lock",
+    keys: &["mode", "days", "years"],
+    aliases: &[],
+};
+
+const CORS_RULE: Schema = Schema {
+    subject: "a CORS rule",
+    keys: &[
+        "allowed_origins",
+        "allowed_methods",
+        "allowed_headers",
+        "expose_headers",
+        "max_age_seconds",
+        "id",
+    ],
+    aliases: &[
+        ("origins", "allowed_origins"),
+        ("methods", "allowed_methods"),
+        ("headers", "allowed_headers"),
+    ],
+};
+
+const QUOTA: Schema = Schema {
+    subject: "a quota",
+    keys: &["bytes", "objects", "requests_per_second"],
+    aliases: &[("size", "bytes")],
+};
+
+/// Converts the short form of a bucket, which is only its name, to a table. Other values are not changed.
+pub(super) fn as_table(node: &Node) -> Node {
+    let Value::Text(_) = node.value else {
+        return node.clone();
+    };
+    let name = Entry {
+        key: "name".into(),
+        position: node.position,
+        node: node.clone(),
+    };
+    Node {
+        position: node.position,
+        value: Value::Table([name].into()),
+    }
+}
+
+pub(super) fn read(fields: &Fields<'_>, dialect: Dialect) -> Result<Declaration, Mistake> {
+    let name = fields.required("name")?.word()?;
+    let mut spec = BucketSpec {
+        name: name.to_owned(),
+        ..BucketSpec::default()
+    };
+    spec.check(dialect)
+        .map_err(|error| fields.mistake(Some("name"), format!("{error}; found {name:?}")))?;
+    if fields.optional("absent", Field::boolean)? == Some(true) {
+        return Ok(Declaration::AbsentBucket(spec.name));
+    }
+    spec.owner = fields.optional("owner", Field::word)?.map(str::to_owned);
+    spec.versioning = fields.optional("versioning", |field| field.parse(versioning))?;
+    spec.lock = fields.optional("lock", lock)?;
+    spec.policy = fields.optional("policy", policy)?;
+    spec.cors = fields.optional("cors", cors)?;
+    spec.tags = fields.optional("tags", tags)?;
+    spec.quota = fields.optional("quota", quota)?;
+    spec.check(dialect)
+        .map_err(|conflict| mistake(fields, &conflict))?;
+    Ok(Declaration::Bucket(Box::new(spec)))
+}
+
+/// Parses a limit on requests per second, like `quota_limit`.
+///
+/// # Errors
+/// A description of the accepted values.
+pub fn rate_limit(typed: &str) -> Parsed<Option<NonZeroU32>> {
+    let Some(count) = quota_limit(typed, values::count)? else {
+        return Ok(None);
+    };
+    let rate = u32::try_from(count).ok().and_then(NonZeroU32::new);
+    Ok(Some(rate.ok_or("a number from 1 to 4294967295")?))
+}
+
+/// Parses one limit of a quota with `parse`. Returns `None` for a word that means that there is no limit.
+///
+/// # Errors
+/// A description of the accepted values.
+pub fn quota_limit(typed: &str, parse: fn(&str) -> Parsed<i64>) -> Parsed<Option<u64>> {
+    if is_none(typed) || typed.eq_ignore_ascii_case("unlimited") {
+        return Ok(None);
+    }
+    parse(typed).map(|limit| Some(limit.unsigned_abs()))
+}
+
+fn mistake(fields: &Fields<'_>, conflict: &Conflict) -> Mistake {
+    match conflict.key.as_deref() {
+        Some(key) => fields.mistake(Some(key), format!("{key}: {conflict}")),
+        None => fields.mistake(None, conflict.to_string()),
+    }
+}
+
+/// Returns whether a word removes a setting.
+fn is_none(typed: &str) -> bool {
+    let typed = text::unquote(typed).to_ascii_lowercase();
+    matches!(typed.as_str(), "none" | "false" | "no" | "off")
+}
+
+/// Parses a boolean, also in the words of the S3 API.
+fn switch(typed: &str) -> Option<bool> {
+    match typed.to_ascii_lowercase().as_str() {
+        "enabled" => Some(true),
+        "disabled" | "none" => Some(false),
+        _ => values::boolean(typed).ok(),
+    }
+}
+
+fn versioning(typed: &str) -> Parsed<VersioningSpec> {
+    match switch(typed) {
+        Some(true) => Ok(VersioningSpec::Enabled),
+        Some(false) => Ok(VersioningSpec::Off),
+        None if typed.eq_ignore_ascii_case("suspended") => Ok(VersioningSpec::Suspended),
+        None => Err("true, false or suspended"),
+    }
+}
+
+fn lock(field: Field<'_>) -> Result<LockSpec, Mistake> {
+    let Value::Table(_) = field.node.value else {
+        return field.parse(|typed| match switch(typed) {
+            Some(true) => Ok(LockSpec::On(None)),
+            Some(false) => Ok(LockSpec::Off),
+            None => Err("true, false, or a table with mode and either days or years"),
+        });
+    };
+    let fields = RETENTION.read(field.node)?;
+    let count = |field: Field<'_>| field.parse(values::count);
+    Ok(LockSpec::On(Some(RetentionSpec {
+        mode: fields.required("mode")?.word()?.to_owned(),
+        days: fields.optional("days", count)?,
+        years: fields.optional("years", count)?,
+    })))
+}
+
+fn policy(field: Field<'_>) -> Result<PolicySpec, Mistake> {
+    if let Value::Table(_) = field.node.value {
+        return Ok(PolicySpec::Json(field.node.to_json()));
+    }
+    // The text is trimmed, because TOML and YAML differ in the line ends that they keep around a long text.
+    let typed = text::trim(field.text()?);
+    if typed.starts_with('{') {
+        return Ok(PolicySpec::Json(typed.to_owned()));
+    }
+    field.parse(|typed| {
+        let canned = CannedPolicy::parse(typed).map(PolicySpec::Canned);
+        canned.ok_or("none, download, upload, public, or a policy as JSON text or as a table")
+    })
+}
+
+fn cors(field: Field<'_>) -> Result<Vec<CorsRule>, Mistake> {
+    match &field.node.value {
+        Value::List(rules) => rules.iter().map(cors_rule).collect(),
+        Value::Table(_) => Ok(vec![cors_rule(field.node)?]),
+        Value::Text(typed) if is_none(typed) => Ok(Vec::new()),
+        Value::Text(_) | Value::Null => Err(field.mistake(
+            "must be none, or a list of rules that each have allowed_origins and allowed_methods",
+        )),
+    }
+}
+
+fn cors_rule(node: &Node) -> Result<CorsRule, Mistake> {
+    let fields = CORS_RULE.read(node)?;
+    let list = |field: Field<'_>| -> Result<Vec<String>, Mistake> {
+        Ok(field.words()?.into_iter().map(str::to_owned).collect())
+    };
+    let seconds = |typed: &str| {
+        let seconds = u32::try_from(values::count(typed)?);
+        seconds.map_err(|_| "at most 4294967295")
+    };
+    let rule = CorsRule {
+        id: fields.optional("id", Field::word)?.map(str::to_owned),
+        allowed_origins: list(fields.required("allowed_origins")?)?,
+        allowed_methods: list(fields.required("allowed_methods")?)?,
+        allowed_headers: fields
+            .optional("allowed_headers", list)?
+            .unwrap_or_default(),
+        expose_headers: fields.optional("expose_headers", list)?.unwrap_or_default(),
+        max_age_seconds: fields.optional("max_age_seconds", |field| field.parse(seconds))?,
+    };
+    rule.check()
+        .map_err(|conflict| mistake(&fields, &conflict))?;
+    Ok(rule)
+}
+
+fn tags(field: Field<'_>) -> Result<Vec<(String, String)>, Mistake> {
+    let tag = |entry: &Entry| match &entry.node.value {
+        Value::Text(value) => Ok((entry.key.to_string(), value.to_string())),
+        _ => Err(Mistake {
+            position: entry.position,
+            reason: format!(
+                "the value of the tag {:?} must be a text: write \"\" for an empty value, and put a key with a dot in quotes",
+                entry.key
+            ),
+        }),
+    };
+    match &field.node.value {
+        Value::Table(entries) => entries.iter().map(tag).collect(),
+        Value::List(items) if items.is_empty() => Ok(Vec::new()),
+        Value::Text(typed) if is_none(typed) => Ok(Vec::new()),
+        _ => Err(field.mistake("must be none, or a table with the key and the value of each tag")),
+    }
+}
+
+pub(super) fn quota(field: Field<'_>) -> Result<QuotaLimits, Mistake> {
+    let bytes = |field: Field<'_>| field.parse(|typed| quota_limit(typed, values::size));
+    let objects = |field: Field<'_>| field.parse(|typed| quota_limit(typed, values::count));
+    let Value::Table(_) = field.node.value else {
+        return Ok(QuotaLimits {
+            bytes: bytes(field)?,
+            ..QuotaLimits::default()
+        });
+    };
+    let fields = QUOTA.read(field.node)?;
+    Ok(QuotaLimits {
+        bytes: fields.optional("bytes", bytes)?.flatten(),
+        objects: fields.optional("objects", objects)?.flatten(),
+        requests_per_second: fields
+            .optional("requests_per_second", |field| field.parse(rate_limit))?
+            .flatten(),
+    })
+}

@@ -1,0 +1,216 @@
+//! Combines provisioning files and default buckets into one ordered list of entries.
+
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Result;
+use cairn_admin::buckets::{BucketSpec, CannedPolicy};
+use cairn_admin::provision::{Declaration, Rejection};
+use cairn_admin::users::Subject;
+use cairn_runtime::text::Position;
+use cairn_s3::dialect::Dialect;
+
+use super::{DefaultBucket, bucket, user};
+use crate::document::{self, Document, Fields, Mistake, Node, Section};
+
+const SECTIONS: [Section; 3] = [
+    Section {
+        singular: "account",
+        plural: "accounts",
+    },
+    Section {
+        singular: "user",
+        plural: "users",
+    },
+    Section {
+        singular: "bucket",
+        plural: "buckets",
+    },
+];
+
+/// Valid entries of all files.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// Entries in the order in which they must be applied.
+    pub declarations: Vec<Declaration>,
+    /// Place in a file of each entry of `declarations`; `None` for a default bucket.
+    origins: Vec<Option<Origin>>,
+    /// Warnings about values that are accepted as written, but are probably mistakes.
+    pub warnings: Vec<String>,
+}
+
+/// Place of an entry in its file.
+#[derive(Debug)]
+struct Origin {
+    path: Arc<Path>,
+    start: Position,
+    keys: Vec<(&'static str, Position)>,
+}
+
+/// Collects the entries of several files.
+#[derive(Default)]
+pub(super) struct PlanBuilder {
+    entries: Vec<(Declaration, Option<Origin>)>,
+    /// File that contains each value that must be unique, by the kind of the value and the value.
+    unique: HashMap<(&'static str, String), Arc<Path>>,
+    warnings: Vec<String>,
+}
+
+impl Plan {
+    /// Reads files and checks them as far as possible without a cluster. A file that is listed twice is read
+    /// once. Blocks.
+    ///
+    /// # Errors
+    /// When a file cannot be read or is invalid. The message is one line.
+    pub fn read(
+        files: &[PathBuf],
+        default_buckets: &[DefaultBucket],
+        dialect: Dialect,
+    ) -> Result<Self> {
+        let mut builder = PlanBuilder::default();
+        let mut seen = HashSet::new();
+        for path in files {
+            if seen.insert(path.canonicalize().unwrap_or_else(|_| path.clone())) {
+                let add = |text: &str| builder.add_file(path, text, dialect);
+                document::read_file("provisioning file", path, add)?;
+            }
+        }
+        for bucket in default_buckets {
+            builder.add_default_bucket(bucket);
+        }
+        Ok(builder.finish())
+    }
+
+    /// Returns the message for an entry that the cluster rejects, with the entry's file and line.
+    pub fn describe(&self, Rejection { index, conflict }: &Rejection) -> String {
+        let subject = self.declarations.get(*index).map(Declaration::subject);
+        let message = format!(
+            "cannot provision {}: {conflict}",
+            subject.unwrap_or_default()
+        );
+        let Some(Some(origin)) = self.origins.get(*index) else {
+            return message;
+        };
+        let mut keys = origin.keys.iter();
+        let key = keys.find(|(key, _)| Some(*key) == conflict.key.as_deref());
+        let position = key.map_or(origin.start, |(_, position)| *position);
+        format!("{message} ({}: {position})", origin.path.display())
+    }
+}
+
+impl PlanBuilder {
+    pub(super) fn add_file(
+        &mut self,
+        path: &Path,
+        text: &str,
+        dialect: Dialect,
+    ) -> Result<(), Mistake> {
+        let keys = [user::SCHEMA.keys, bucket::SCHEMA.keys].concat();
+        let document = Document::parse(text, Some(path), &keys)?;
+        let [accounts, users, buckets] = document.sections(&SECTIONS)?;
+        let path: Arc<Path> = path.into();
+        let mut warnings = Vec::new();
+        for (subject, schema, nodes) in [
+            (Subject::Account, user::ACCOUNT_SCHEMA, accounts),
+            (Subject::User, user::SCHEMA, users),
+        ] {
+            for node in nodes {
+                let fields = schema.read(node)?;
+                self.add(
+                    user::read(subject, &fields, &mut warnings)?,
+                    &path,
+                    node,
+                    &fields,
+                )?;
+            }
+        }
+        for node in buckets {
+            let node = bucket::as_table(node);
+            let fields = bucket::SCHEMA.read(&node)?;
+            self.add(bucket::read(&fields, dialect)?, &path, &node, &fields)?;
+        }
+        let located = |warning| format!("{}: {warning}", path.display());
+        self.warnings.extend(warnings.iter().map(located));
+        Ok(())
+    }
+
+    pub(super) fn finish(mut self) -> Plan {
+        self.entries.sort_by_key(|(entry, _)| entry.order());
+        let (declarations, origins) = self.entries.into_iter().unzip();
+        Plan {
+            declarations,
+            origins,
+            warnings: self.warnings,
+        }
+    }
+
+    fn add(
+        &mut self,
+        entry: Declaration,
+        path: &Arc<Path>,
+        node: &Node,
+        fields: &Fields<'_>,
+    ) -> Result<(), Mistake> {
+        for (kind, value) in unique_values(&entry) {
+            let Some(other) = self.unique.insert((kind, value.clone()), Arc::clone(path)) else {
+                continue;
+            };
+            return Err(node.mistake(if other == *path {
+                format!("{kind} {value} is in the file twice")
+            } else {
+                format!("{kind} {value} is also in {}", other.display())
+            }));
+        }
+        let keys = fields.iter().map(|field| (field.key, field.position));
+        let origin = Origin {
+            path: Arc::clone(path),
+            start: node.position,
+            keys: keys.collect(),
+        };
+        self.entries.push((entry, Some(origin)));
+        Ok(())
+    }
+
+    /// Adds a default bucket. If the bucket already has an entry, only that entry's initial policy is set.
+    fn add_default_bucket(&mut self, DefaultBucket { name, policy }: &DefaultBucket) {
+        for (entry, _) in &mut self.entries {
+            match entry {
+                Declaration::AbsentBucket(absent) if absent == name.as_str() => return,
+                Declaration::Bucket(spec) if spec.name == name.as_str() => {
+                    if spec.initial_policy == CannedPolicy::None {
+                        spec.initial_policy = *policy;
+                    }
+                    return;
+                }
+                _ => {}
+            }
+        }
+        let spec = BucketSpec {
+            name: name.to_string(),
+            initial_policy: *policy,
+            ..BucketSpec::default()
+        };
+        self.entries
+            .push((Declaration::Bucket(Box::new(spec)), None));
+    }
+}
+
+/// Returns the values of an entry that no other entry may have, each with its kind.
+fn unique_values(entry: &Declaration) -> Vec<(&'static str, String)> {
+    match entry {
+        Declaration::AbsentBucket(name) => vec![("bucket", name.clone())],
+        Declaration::Bucket(spec) => vec![("bucket", spec.name.clone())],
+        Declaration::AbsentUser(id) | Declaration::AbsentAccount(id) => vec![("id", id.clone())],
+        Declaration::User(spec) | Declaration::Account(spec) => {
+            let email = spec.email.as_deref().filter(|email| !email.is_empty());
+            let values = [
+                ("id", spec.id.clone()),
+                ("access_key", spec.access_key.clone()),
+                ("email", email.map(str::to_ascii_lowercase)),
+            ];
+            let present = |(kind, value): (_, Option<_>)| Some((kind, value?));
+            values.into_iter().filter_map(present).collect()
+        }
+    }
+}

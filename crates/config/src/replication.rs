@@ -1,0 +1,85 @@
+//! Settings of the servers to which buckets may be replicated: the sections `[replication.remotes.NAME]`.
+
+use cairn_policy::CanonicalId;
+
+use crate::named::Family;
+use crate::{Config, ConfigError, RemoteBucket, values};
+
+pub(super) const REMOTES: Family = Family {
+    section: "replication.remotes",
+    noun: "remote",
+    keys: &[
+        "endpoint",
+        "region",
+        "access_key",
+        "secret_key_file",
+        "ca_file",
+        "owners",
+    ],
+    lists: &["owners"],
+    set: |config, name, key, typed| {
+        let entry = config.remotes.entry(name.to_owned());
+        let remote = entry.or_insert_with(|| RemoteSection {
+            server: RemoteBucket::new(format!("replication.remotes.{name}")),
+            owners: Vec::new(),
+        });
+        if key == "owners" {
+            remote.owners = values::list(typed).into_iter().map(str::to_owned).collect();
+        } else {
+            remote.server.set(key, typed);
+        }
+    },
+};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteSection {
+    /// Address and keys. The rules of replication name the bucket.
+    pub server: RemoteBucket,
+    /// Canonical ids of those besides the root user whose buckets may use the remote, or `*` for everybody.
+    pub owners: Vec<String>,
+}
+
+impl Config {
+    pub(super) fn check_remotes(&self) -> Result<(), ConfigError> {
+        for RemoteSection { server, owners } in self.remotes.values() {
+            server.server()?;
+            let is_invalid = |owner: &&String| *owner != "*" && CanonicalId::parse(owner).is_err();
+            if let Some(owner) = owners.iter().find(is_invalid) {
+                return Err(ConfigError::Named {
+                    setting: format!("{}.owners", server.section),
+                    reason: format!("must be ids of users and accounts, or \"*\", not {owner:?}"),
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::load;
+
+    #[test]
+    fn variables_override_single_keys_and_are_checked() {
+        let file = "[replication.remotes.site-b]\nendpoint = 'https://b.invalid'\naccess_key = 'key'\n\
+                    secret_key_file = 'secret'\nowners = ['*']\n";
+        let with = |key, value| {
+            load(
+                file,
+                &[(&format!("CAIRN_REPLICATION_REMOTES_SITE_B_{key}"), value)],
+            )
+        };
+        assert_eq!(
+            with("OWNERS", "ann, bob").unwrap().remotes["site-b"].owners,
+            ["ann", "bob"]
+        );
+        for (key, value) in [
+            ("ENDPOINT", "https://key:hush@b.invalid"),
+            ("SECRET_KEY", "hush"),
+            ("OWNERS", "ann bob"),
+        ] {
+            let error = with(key, value).unwrap_err().to_string();
+            assert!(error.contains(key) && !error.contains("hush"), "{error}");
+        }
+    }
+}

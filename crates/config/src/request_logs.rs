@@ -1,0 +1,71 @@
+//! Settings of the logs of requests: the sections `[access_log]` and `[audit]`.
+
+use std::path::PathBuf;
+
+use cairn_request_log::AccessLogConfig;
+use serde::{Deserialize, Serialize};
+
+use crate::{Config, Period};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct AccessLogSection {
+    /// Age of its oldest line at which a log object is written, unless the bucket has a time of its own.
+    roll_time: Period,
+    /// Size at which a log object is written.
+    roll_bytes: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct AuditSection {
+    /// File to which the records are appended.
+    pub file: PathBuf,
+    /// Whether the records are written to standard output.
+    pub stdout: bool,
+    /// Name of the target to which the records are sent.
+    pub target: String,
+}
+
+impl Default for AccessLogSection {
+    fn default() -> Self {
+        let config = AccessLogConfig::default();
+        Self {
+            roll_time: Period::from_secs(config.roll_time.as_secs()),
+            roll_bytes: config.roll_bytes,
+        }
+    }
+}
+
+impl AccessLogSection {
+    pub fn for_gateway(&self) -> AccessLogConfig {
+        AccessLogConfig {
+            roll_time: self.roll_time.get(),
+            roll_bytes: self.roll_bytes,
+        }
+    }
+}
+
+impl Config {
+    /// Continues `ranges` for the sections of this module.
+    pub(super) fn request_log_ranges(&self) -> [(bool, &'static str, &'static str); 3] {
+        let (section, target) = (&self.access_log, &self.audit.target);
+        [
+            (
+                (1..=86_400).contains(&section.roll_time.get().as_secs()),
+                "access_log.roll_time",
+                "1s to 1d",
+            ),
+            (
+                (1 << 10..=128 << 20).contains(&section.roll_bytes),
+                "access_log.roll_bytes",
+                "1024 to 134217728 (128 MiB)",
+            ),
+            (
+                target.is_empty() || self.targets.contains_key(target),
+                "audit.target",
+                "the NAME of a section [events.targets.NAME]",
+            ),
+        ]
+    }
+}

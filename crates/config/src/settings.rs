@@ -1,0 +1,237 @@
+//! Looks up settings by name, and converts the user's input to the type of each setting.
+//!
+//! The list of settings is derived from `Config::default()`. A new setting needs only a field, a default and
+//! a row in `docs/reference/settings.md`. Its environment variable and its syntax are derived from its name and
+//! type (see `Kind::of`).
+
+use std::net::SocketAddr;
+use std::sync::LazyLock;
+
+use cairn_runtime::{log_filter, text};
+use toml::{Table, Value};
+
+use crate::values::{self, Parsed};
+use crate::{Config, toml_file};
+
+/// All settings, ordered by name.
+pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
+    let sections = Table::try_from(Config::default()).expect("the defaults are valid TOML values");
+    let mut settings = Vec::new();
+    for (section, defaults) in &sections {
+        for (key, default) in defaults.as_table().into_iter().flatten() {
+            settings.push(Setting {
+                name: format!("{section}.{key}"),
+                section: section.clone(),
+                key: key.clone(),
+                kind: Kind::of(key, default),
+                may_be_empty: default.is_array() || default.as_str() == Some(""),
+            });
+        }
+    }
+    settings
+});
+
+/// Name and type of a field in a section of `Config`.
+#[derive(Debug)]
+pub(super) struct Setting {
+    /// Name as `section.key`.
+    pub(super) name: String,
+    pub(super) section: String,
+    pub(super) key: String,
+    kind: Kind,
+    /// Whether the empty string is a valid value. If not, an empty string leaves the setting unchanged.
+    may_be_empty: bool,
+}
+
+/// Unparsed value of a setting, from an environment variable or from the configuration file.
+#[derive(Debug)]
+pub(super) enum RawValue {
+    Text(String),
+    List(Vec<String>),
+}
+
+/// Syntax of a setting's value.
+#[derive(Debug, Clone, Copy)]
+enum Kind {
+    Boolean,
+    Count,
+    Size,
+    Duration,
+    Address,
+    LogFilter,
+    Path,
+    /// Free text, or a variant of an enum.
+    Text,
+    Paths,
+    Domains,
+    Ports,
+    Buckets,
+    Networks,
+    Texts,
+}
+
+impl Kind {
+    fn of(key: &str, default: &Value) -> Self {
+        match default {
+            Value::Boolean(_) => Self::Boolean,
+            Value::Integer(_) if key.ends_with("_bytes") => Self::Size,
+            Value::Integer(_) if key.ends_with("_ms") => Self::Duration,
+            Value::Integer(_) => Self::Count,
+            Value::Array(_) if key.ends_with("directories") => Self::Paths,
+            Value::Array(_) if key == "domains" => Self::Domains,
+            Value::Array(_) if key.ends_with("_ports") => Self::Ports,
+            Value::Array(_) if key.ends_with("_buckets") => Self::Buckets,
+            Value::Array(_) if key.ends_with("_proxies") || key.ends_with("_networks") => {
+                Self::Networks
+            }
+            Value::Array(_) => Self::Texts,
+            Value::String(text) if text.parse::<SocketAddr>().is_ok() => Self::Address,
+            _ if key.ends_with("_file") || key.ends_with("directory") => Self::Path,
+            _ if key == "filter" => Self::LogFilter,
+            _ => Self::Text,
+        }
+    }
+
+    fn read_text(self, typed: &str) -> Parsed<Value> {
+        let plain = text::unquote(typed);
+        Ok(match self {
+            Self::Boolean => values::boolean(plain)?.into(),
+            Self::Count => values::count(plain)?.into(),
+            Self::Size => values::size(plain)?.into(),
+            Self::Duration => values::duration(plain)?.into(),
+            Self::Address => values::address(plain)?.to_string().into(),
+            Self::LogFilter => log_filter::normalize(plain)
+                .ok_or(log_filter::EXPECTED)?
+                .into(),
+            Self::Path => values::path(typed).into(),
+            Self::Text => plain.into(),
+            Self::Paths => values::paths(typed).into(),
+            Self::Domains | Self::Ports | Self::Buckets | Self::Networks | Self::Texts => {
+                self.read_list(&[typed.to_owned()])?
+            }
+        })
+    }
+
+    fn read_list(self, typed: &[String]) -> Parsed<Value> {
+        let typed = typed.iter().map(String::as_str);
+        match self {
+            Self::Paths => Ok(typed.map(values::path).collect::<Vec<_>>().into()),
+            Self::Texts => Ok(typed.flat_map(values::list).collect::<Vec<_>>().into()),
+            Self::Domains => {
+                let domains = typed.flat_map(values::list).map(values::domain);
+                Ok(domains.collect::<Parsed<Vec<_>>>()?.into())
+            }
+            Self::Ports => {
+                let ports = typed.flat_map(values::words).map(values::port);
+                let ports = ports
+                    .map(|port| port.map(i64::from).ok())
+                    .collect::<Option<Vec<_>>>();
+                Ok(ports
+                    .ok_or("a list of ports from 1 to 65535, such as [4566, 8333]")?
+                    .into())
+            }
+            Self::Buckets => {
+                let buckets = typed.flat_map(values::words);
+                let buckets = buckets.map(|bucket| values::default_bucket(bucket).map(|_| bucket));
+                Ok(buckets.collect::<Parsed<Vec<_>>>()?.into())
+            }
+            Self::Networks => {
+                let networks = typed.flat_map(values::words);
+                let networks = networks.map(|network| values::network(network).map(|_| network));
+                Ok(networks.collect::<Parsed<Vec<_>>>()?.into())
+            }
+            _ => Err("a single value"),
+        }
+    }
+}
+
+impl Setting {
+    /// Returns the setting with a name that is written in the code, as `section.key`.
+    ///
+    /// Panics: if there is no such setting.
+    pub(super) fn named(name: &str) -> &'static Self {
+        let found = SETTINGS.iter().find(|setting| setting.name == name);
+        found.expect("the code names only settings that exist")
+    }
+
+    /// Returns the setting that the user probably meant by a mistyped name. The name may also be that of a
+    /// variable, without `CAIRN_`.
+    pub(super) fn closest(typed: &str) -> Option<&'static Self> {
+        let names = SETTINGS.iter().map(|setting| setting.name.as_str());
+        let name = toml_file::closest(typed, names)?;
+        SETTINGS.iter().find(|setting| setting.name == name)
+    }
+
+    /// Returns the name of the setting's environment variable.
+    pub(super) fn variable(&self) -> String {
+        format!("CAIRN_{}_{}", self.section, self.key).to_ascii_uppercase()
+    }
+
+    /// Converts a value to the setting's type. Returns `None` for an empty value that leaves the setting
+    /// unchanged. `found` is the text that error messages show for the value.
+    pub(super) fn read(&self, raw: &RawValue, found: &str) -> Result<Option<Value>, String> {
+        let value = match raw {
+            RawValue::Text(typed) if !self.may_be_empty && text::unquote(typed).is_empty() => {
+                return Ok(None);
+            }
+            RawValue::Text(typed) => self.kind.read_text(typed),
+            RawValue::List(typed) => self.kind.read_list(typed),
+        };
+        match value
+            .map_err(str::to_owned)
+            .and_then(|value| self.fit(value))
+        {
+            Ok(value) => Ok(Some(value)),
+            Err(expected) => Err(format!("{} must be {expected}, not {found}", self.name)),
+        }
+    }
+
+    /// Inserts a value of this setting into a table of sections.
+    pub(super) fn insert(&self, sections: &mut Table, value: Value) {
+        let section = sections.entry(&self.section).or_insert(Table::new().into());
+        if let Value::Table(section) = section {
+            section.insert(self.key.clone(), value);
+        }
+    }
+
+    /// Normalizes a value to the spelling that the field accepts, for example `JSON` to `json` and `true` to
+    /// `on`. The error describes the accepted values.
+    fn fit(&self, value: Value) -> Result<Value, String> {
+        let check = |value: Value| {
+            let mut sections = Table::new();
+            self.insert(&mut sections, value.clone());
+            sections.try_into::<Config>().map(|_| value)
+        };
+        let Value::String(word) = &value else {
+            // The only possible error here is a number that is too large for the type of its field.
+            let range = Config::allowed_range(&self.name).unwrap_or("a smaller number");
+            return check(value).map_err(|_| range.to_owned());
+        };
+        let variant = match values::boolean(word) {
+            Ok(true) => "on".to_owned(),
+            Ok(false) => "off".to_owned(),
+            Err(_) => word.to_lowercase(),
+        };
+        check(value)
+            .or_else(|_| check(variant.into()))
+            .map_err(|error| {
+                // Serde lists the variants: "unknown variant `x`, expected `text` or `json`".
+                let variants = error.message().rsplit("expected ").next();
+                variants.unwrap_or_default().trim_end().replace('`', "")
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_setting_reads_its_own_default() {
+        for setting in SETTINGS.iter() {
+            let default = Config::default().value(&setting.name).unwrap();
+            let raw = RawValue::Text(default.to_string());
+            assert_eq!(setting.read(&raw, "the default"), Ok(Some(default)));
+        }
+    }
+}
