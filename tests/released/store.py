@@ -1,5 +1,6 @@
 """Runs `cairn dev` on stored data, and describes its contents in the form of a manifest."""
 
+import base64
 import hashlib
 import json
 from collections.abc import Callable, Iterator
@@ -41,7 +42,11 @@ RULES_BUCKET = "with-rules"
 HISTORY_BUCKET = "with-history"
 # Key of the objects that are encrypted with SSE-C, and the arguments that read them.
 CUSTOMER_OBJECT = "customer"
-CUSTOMER_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": b"k" * 32}
+CUSTOMER_KEY = {
+    "SSECustomerAlgorithm": "AES256",
+    "SSECustomerKey": base64.b64encode(b"k" * 32).decode(),
+    "SSECustomerKeyMD5": base64.b64encode(hashlib.md5(b"k" * 32).digest()).decode(),
+}
 
 
 class Server(DevServer):
