@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_dev_tests::server::binary;
-use cairn_dev_tests::tool;
+use cairn_dev_tests::{skip, tool};
 
 #[test]
 fn every_replayed_caller_starts_the_server_and_uses_the_store() {
@@ -17,6 +17,9 @@ fn every_replayed_caller_starts_the_server_and_uses_the_store() {
             .env("CAIRN_BIN", binary().unwrap());
     };
     let output = tool::run(&tool::python(), configure, Duration::from_mins(5));
-    print!("{}", output.stdout);
+    match output.stdout.strip_prefix("skipped: ") {
+        Some(reason) => skip::report(reason.trim_end()),
+        None => print!("{}", output.stdout),
+    }
     assert!(output.status.success(), "{}", output.stderr);
 }
