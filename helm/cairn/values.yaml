@@ -65,7 +65,7 @@ tiers: {}
 #    caEntry: ""
 
 events:
-  # Receivers of notifications by name, with the settings of docs/use/event-targets.md in camel case. Each setting that
+  # Receivers of notifications by name, with the settings of docs/use/events.md in camel case. Each setting that
   # names a file is an entry of your own Secret instead: tokenEntry, passwordEntry, secretKeyEntry, caEntry,
   # certEntry and keyEntry.
   targets: {}

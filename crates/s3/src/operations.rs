@@ -310,15 +310,14 @@ impl OperationSelector {
     }
 }
 
-/// Formats the operations for the manual in Markdown: a table of the implemented operations, and the names of
-/// the others.
+/// Formats the operations in Markdown: a table of those that have a handler, and the names of the others.
 pub fn compatibility_markdown() -> String {
     let mut rows: Vec<&OperationRow> = ROWS.iter().collect();
     rows.sort_by_key(|row| row.name);
     let (implemented, missing): (Vec<_>, Vec<_>) =
         rows.into_iter().partition(|row| row.is_implemented);
     let mut text = format!(
-        "{} of {} operations are implemented:\n\n| operation | request | permission |\n|---|---|---|\n",
+        "{} of {} operations have a handler:\n\n| operation | request | permission |\n|---|---|---|\n",
         implemented.len(),
         ROWS.len()
     );

@@ -6,7 +6,7 @@
 //! - `published-table.tsv` was published in 2021 and has a row per test of that time.
 //! - `s3-tests.results.tsv` contains Cairn's results, written by `make conformance SUITE=…`.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write;
 
 /// Path of the published results from the root of the repository.
@@ -22,10 +22,8 @@ const NEWER: &str = "Added since 2021";
 /// Results of both files, joined by test.
 #[derive(Debug)]
 pub struct Compatibility<'a> {
+    /// One row for each test of the current suite.
     rows: Vec<Row<'a>>,
-    /// Number of tests in the current suite. Two tests of 2021 may map to the same current test.
-    test_count: usize,
-    passed_count: usize,
 }
 
 #[derive(Debug)]
@@ -42,8 +40,6 @@ enum Own<'a> {
     Pass,
     Fail(&'a str),
     Skip(&'a str),
-    /// Removed from the suite since 2021.
-    Removed,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -57,7 +53,7 @@ impl<'a> Compatibility<'a> {
     /// Parses both files. Returns `None` if a column is missing, or if a result is neither `pass`, `fail` nor
     /// `skip`.
     pub fn read(published: &'a str, results: &'a str) -> Option<Self> {
-        let mut own = HashMap::new();
+        let mut unmatched = HashMap::new();
         let mut order = Vec::new();
         for [test, result, reason] in columns(results, ["test", "result", "reason"])? {
             let result = match result {
@@ -66,66 +62,67 @@ impl<'a> Compatibility<'a> {
                 "skip" => Own::Skip(reason),
                 _ => return None,
             };
-            own.insert(test, result);
+            unmatched.insert(test, result);
             order.push(test);
         }
         let names = ["category", "test", "aws_2021", "current_test"];
         let mut rows = Vec::new();
-        let mut seen = HashSet::new();
         for [category, published, aws, current] in columns(published, names)? {
-            seen.insert(current);
-            rows.push(Row {
+            // The published table has tests that the suite has dropped since, and lists one test twice.
+            rows.extend(unmatched.remove(current).map(|own| Row {
                 category,
                 test: published.rsplit('.').next().unwrap_or(published),
                 aws,
-                own: own.get(current).copied().unwrap_or(Own::Removed),
-            });
+                own,
+            }));
         }
-        let test_count = order.len();
-        let passed_count = own.values().filter(|result| **result == Own::Pass).count();
-        let newer = order.into_iter().filter(|test| !seen.contains(test));
-        rows.extend(newer.map(|test| Row {
-            category: NEWER,
-            test,
-            aws: "",
-            own: own.get(test).copied().unwrap_or(Own::Removed),
-        }));
-        Some(Self {
-            rows,
-            test_count,
-            passed_count,
-        })
+        for test in order {
+            rows.extend(unmatched.remove(test).map(|own| Row {
+                category: NEWER,
+                test,
+                aws: "",
+                own,
+            }));
+        }
+        Some(Self { rows })
     }
 
-    /// Formats the number of passed tests by category as a Markdown table.
-    pub fn summary(&self) -> String {
+    /// Formats the numbers of passed, failed and skipped tests as one sentence.
+    pub fn headline(&self) -> String {
+        let (mut passed, mut failed, mut skipped) = (0_usize, 0_usize, 0_usize);
+        for row in &self.rows {
+            match row.own {
+                Own::Pass => passed += 1,
+                Own::Fail(_) => failed += 1,
+                Own::Skip(_) => skipped += 1,
+            }
+        }
+        format!(
+            "With the dialect `ceph`, Cairn passes {passed} of {} tests; {failed} fail and {skipped} are not run.",
+            self.rows.len()
+        )
+    }
+
+    /// Formats the headline, and the number of passed tests by category as a Markdown table.
+    fn summary(&self) -> String {
         let mut counts: BTreeMap<&str, Count> = BTreeMap::new();
         let mut total = Count::default();
         for row in &self.rows {
-            let count = counts.entry(row.category).or_default();
-            count.add(row);
+            counts.entry(row.category).or_default().add(row);
             total.add(row);
         }
         let newer = counts.remove(NEWER);
-        let mut text = format!(
-            "Cairn passes {} of {} tests.\n\n\
-             | category | tests | passed by AWS S3 in 2021 | passed by Cairn |\n|---|---|---|---|\n",
-            self.passed_count, self.test_count
-        );
-        let published = Count {
-            rows: total.rows - newer.unwrap_or_default().rows,
-            own: total.own - newer.unwrap_or_default().own,
-            ..total
-        };
-        for (category, count) in counts.iter().chain([(&"**all**", &published)]) {
-            let Count { rows, aws, own } = count;
+        let mut text = self.headline()
+            + "\n\n| category | tests | passed by AWS S3 in 2021 | passed by Cairn |\n|---|---|---|---|\n";
+        for (category, Count { rows, aws, own }) in counts {
             push(
                 &mut text,
                 format_args!("| {category} | {rows} | {aws} | {own} |"),
             );
         }
-        if let Some(Count { rows, own, .. }) = newer {
-            push(&mut text, format_args!("| {NEWER} | {rows} | | {own} |"));
+        for (category, count) in [(NEWER, newer.unwrap_or_default()), ("**all**", total)] {
+            let Count { rows, own, .. } = count;
+            push(&mut text, format_args!("| {category} | {rows} | | {own} |"));
         }
         text
     }
@@ -153,7 +150,6 @@ impl<'a> Compatibility<'a> {
                 Own::Pass => "ok".to_owned(),
                 Own::Fail(reason) => format!("FAIL: {}", cell(reason)),
                 Own::Skip(reason) => format!("not run: {}", cell(reason)),
-                Own::Removed => "no longer in the suite".to_owned(),
             };
             push(
                 &mut text,
@@ -208,6 +204,7 @@ mod tests {
     const TABLE: &str = "category\trow\ttest\ts3_gw_2021\taws_2021\tcurrent_test\tstatus\n\
         Tagging\t1\tsuite.test_a\tFAIL\tok\ttest_a\tpresent\n\
         Tagging\t2\tsuite.test_old\tok\tok\ttest_new\trenamed\n\
+        Tagging\t3\tsuite.test_a\tFAIL\tok\ttest_a\tpresent\n\
         CORS\t1\tsuite.test_c\tERROR\tok\t-\tgone\n";
     const OWN: &str = "test\tresult\treason\n\
         test_a\tpass\t\n\
@@ -223,7 +220,6 @@ mod tests {
         for line in [
             "| test_a | ok | ok |",
             "| test_old | ok | FAIL: expected a\\|b |",
-            "| test_c | ok | no longer in the suite |",
             "| test_z |  | not run: not built |",
         ] {
             assert!(page.contains(line), "{line}\n{page}");
@@ -231,15 +227,14 @@ mod tests {
     }
 
     #[test]
-    fn summary_counts_passed_tests() {
+    fn summary_counts_each_current_test_once() {
         let summary = Compatibility::read(TABLE, OWN).unwrap().summary();
 
         for line in [
-            "| CORS | 1 | 1 | 0 |",
             "| Tagging | 2 | 2 | 1 |",
-            "| **all** | 3 | 3 | 1 |",
+            "| **all** | 3 | | 1 |",
             "| Added since 2021 | 1 | | 0 |",
-            "Cairn passes 1 of 3 tests.",
+            "Cairn passes 1 of 3 tests; 1 fail and 1 are not run.",
         ] {
             assert!(summary.contains(line), "{line}\n{summary}");
         }

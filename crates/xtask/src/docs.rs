@@ -2,6 +2,10 @@
 
 use cairn_runtime::metrics::{MetricKind, MetricRow, TABLE};
 
+mod s3_operations;
+
+pub use s3_operations::operations;
+
 /// Width at which the manual's prose is wrapped.
 const COLUMNS: usize = 100;
 
@@ -16,14 +20,20 @@ pub struct GeneratedTable {
     pub end: &'static str,
 }
 
-/// Table of S3 operations.
+/// Implemented S3 operations with their permissions, and the missing ones.
 pub const OPERATIONS: GeneratedTable = GeneratedTable {
     page: "docs/reference/s3-compatibility.md",
     begin: "<!-- operations:begin -->",
     end: "<!-- operations:end -->",
 };
 
-/// Results of the public S3 test suite, by category.
+/// Request and permission of each S3 operation that has a handler. Tests generate their cases from it.
+pub const REQUESTS: GeneratedTable = GeneratedTable {
+    page: "tests/conformance/OPERATIONS.md",
+    ..OPERATIONS
+};
+
+/// Result of the public S3 test suite.
 pub const TEST_SUITE: GeneratedTable = GeneratedTable {
     page: "docs/reference/s3-compatibility.md",
     begin: "<!-- compatibility:begin -->",
@@ -52,8 +62,8 @@ impl GeneratedTable {
     }
 }
 
-/// Formats the table of S3 operations as Markdown.
-pub fn operations() -> String {
+/// Formats the table of S3 requests as Markdown.
+pub fn requests() -> String {
     cairn_s3::operations::compatibility_markdown()
 }
 
@@ -68,18 +78,23 @@ pub fn metrics() -> String {
 
 /// Formats an item of a Markdown list, wrapped at [`COLUMNS`].
 fn list_item(text: &str) -> String {
-    let mut lines = String::new();
-    let mut line = "-".to_owned();
+    wrap(&format!("- {text}"), "  ")
+}
+
+/// Wraps text at [`COLUMNS`], with `indent` before each further line and a line break at the end.
+fn wrap(text: &str, indent: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
-        if line.len() + 1 + word.len() > COLUMNS {
-            lines.push_str(&line);
-            lines.push('\n');
-            " ".clone_into(&mut line);
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < COLUMNS => {
+                line.push(' ');
+                line.push_str(word);
+            }
+            Some(_) => lines.push(format!("{indent}{word}")),
+            None => lines.push(word.to_owned()),
         }
-        line.push(' ');
-        line.push_str(word);
     }
-    format!("{lines}{line}\n")
+    lines.join("\n") + "\n"
 }
 
 #[cfg(test)]
@@ -117,7 +132,7 @@ mod tests {
 
     #[test]
     fn tables_contain_operations_and_metrics() {
-        assert!(operations().contains("PutObject"));
+        assert!(requests().contains("| PutObject | "));
         assert!(metrics().contains("- `cairn_http_connections`: Open connections"));
     }
 

@@ -71,8 +71,9 @@ fn run_docs(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
     })?;
     for (place, table) in [
         (docs::OPERATIONS, docs::operations()),
+        (docs::REQUESTS, docs::requests()),
         (docs::METRICS, docs::metrics()),
-        (docs::TEST_SUITE, results.summary()),
+        (docs::TEST_SUITE, results.headline()),
     ] {
         let current = place.fill(&read(place.page)?, &table).ok_or_else(|| {
             let docs::GeneratedTable { page, begin, end } = place;

@@ -140,9 +140,8 @@ fn every_implemented_operation_has_error_cases() {
         .chain(settings::cases(&bucket))
         .chain(uploads::cases(&bucket));
     let tested: BTreeSet<&str> = cases.map(|case| case.operation).collect();
-    let page =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/s3-compatibility.md");
-    let page = fs::read_to_string(page).expect("read docs/reference/s3-compatibility.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("OPERATIONS.md");
+    let page = fs::read_to_string(page).expect("read OPERATIONS.md");
     let (_, table) = page
         .split_once("<!-- operations:begin -->")
         .expect("the page has a table of operations");

@@ -1,7 +1,7 @@
 //! Every implemented operation of S3 with every kind of missing permission.
 //!
-//! The cases are generated from the manual's table of operations, which is generated from the product's. A new
-//! operation therefore gets a case, which fails until its request is valid and its effect is observed.
+//! The cases are generated from `tests/conformance/OPERATIONS.md`, which is generated from the product's table.
+//! A new operation therefore gets a case, which fails until its request is valid and its effect is observed.
 
 mod bucket;
 mod callers;

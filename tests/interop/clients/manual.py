@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import sys
+import textwrap
 from pathlib import Path
 
 import boto3
@@ -14,8 +15,14 @@ DOCS = REPOSITORY / "docs/use"
 
 
 def blocks(page: str, language: str) -> list[str]:
-    found = re.findall(r"(?ms)^```(\w*)\n(.*?)^```$", (DOCS / page).read_text())
-    return [code for label, code in found if label == language]
+    found = re.findall(r"(?ms)^ *```(\w*)\n(.*?)^ *```$", (DOCS / page).read_text())
+    return [textwrap.dedent(code) for label, code in found if label == language]
+
+
+def example(page: str, text: str) -> str:
+    """Returns the shell block that contains `text`, without the lines that `export_variables` replaces."""
+    [block] = [block for block in blocks(page, "sh") if text in block]
+    return re.sub(r"(?m)^export AWS_(ACCESS_KEY_ID|DEFAULT_REGION)=.*\n", "", block)
 
 
 def shell(commands: str) -> None:
@@ -23,14 +30,14 @@ def shell(commands: str) -> None:
 
 
 def export_variables() -> None:
-    """Sets the variables of the first shell block of docs/use/identity.md, with the values of the server under test."""
+    """Sets the variables that the examples use, with the values of the server under test."""
     sources = {
+        "S3": "ENDPOINT",
         "AWS_ENDPOINT_URL": "ENDPOINT",
         "AWS_DEFAULT_REGION": "REGION",
         "AWS_ACCESS_KEY_ID": "ACCESS_KEY",
         "AWS_SECRET_ACCESS_KEY": "SECRET_KEY",
     }
-    assert re.findall(r"(\w+)=", blocks("identity.md", "sh")[0]) == list(sources)
     os.environ.update({name: os.environ[source] for name, source in sources.items()})
     # Old clients ignore the variable, and would call AWS. The CLI of this environment has the same botocore.
     assert boto3.client("iam").meta.endpoint_url == os.environ["ENDPOINT"]

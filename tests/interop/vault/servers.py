@@ -54,7 +54,7 @@ def vault(directory: Path) -> Iterator[Vault]:
             )
             server = Vault(process, directory, environment, started[1])
             [setup] = [block for block in MANUAL.read_text().split("```") if "vault secrets enable" in block]
-            server.shell(setup)
+            server.shell(setup.removeprefix("sh\n"))
             yield server
         finally:
             process.kill()

@@ -19,6 +19,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
 fn generated_tables(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(outdated(tree, docs::OPERATIONS, &docs::operations()));
+    found.extend(outdated(tree, docs::REQUESTS, &docs::requests()));
     found.extend(outdated(tree, docs::METRICS, &docs::metrics()));
     let text = |path| tree.file(path).map_or("", |file| file.text.as_str());
     let results = (text(compatibility::PUBLISHED), text(compatibility::RESULTS));
@@ -31,7 +32,7 @@ fn generated_tables(tree: &Tree) -> Vec<Finding> {
             ),
         )),
         Some(read) => {
-            found.extend(outdated(tree, docs::TEST_SUITE, &read.summary()));
+            found.extend(outdated(tree, docs::TEST_SUITE, &read.headline()));
             if text(compatibility::PAGE) != read.page() {
                 let message = "out of date: run `xtask docs`".to_owned();
                 found.push(Finding::at(compatibility::PAGE, message));
@@ -67,15 +68,18 @@ mod tests {
         let marks = |place: GeneratedTable| format!("{}{}\n", place.begin, place.end);
         let s3 = marks(docs::OPERATIONS) + &marks(docs::TEST_SUITE);
         let s3 = docs::OPERATIONS.fill(&s3, &docs::operations()).unwrap();
-        let s3 = docs::TEST_SUITE.fill(&s3, &read.summary()).unwrap();
+        let s3 = docs::TEST_SUITE.fill(&s3, &read.headline()).unwrap();
         let operations = marks(docs::METRICS);
         let operations = docs::METRICS.fill(&operations, &docs::metrics()).unwrap();
+        let requests = marks(docs::REQUESTS);
+        let requests = docs::REQUESTS.fill(&requests, &docs::requests()).unwrap();
         vec![
             (docs::OPERATIONS.page, s3),
             (docs::METRICS.page, operations),
             (compatibility::PUBLISHED, PUBLISHED.to_owned()),
             (compatibility::RESULTS, RESULTS.to_owned()),
             (compatibility::PAGE, read.page()),
+            (docs::REQUESTS.page, requests),
         ]
     }
 
@@ -95,6 +99,7 @@ mod tests {
             (1, "cairn_http_connections", 1),
             (3, "pass", 2),
             (4, "test_a", 1),
+            (5, "PutObject", 1),
         ] {
             let mut files = manual();
             let (_, text) = files.get_mut(at).unwrap();
@@ -105,6 +110,6 @@ mod tests {
 
     #[test]
     fn missing_pages_are_found() {
-        assert_eq!(check(&Tree::made_of(&[])).len(), 3);
+        assert_eq!(check(&Tree::made_of(&[])).len(), 4);
     }
 }

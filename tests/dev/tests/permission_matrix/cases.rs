@@ -6,7 +6,7 @@ use cairn_dev_tests::request::Request;
 
 use super::bucket::{BucketState, TestBucket, with_body};
 
-const MANUAL: &str = include_str!("../../../../docs/reference/s3-compatibility.md");
+const OPERATIONS: &str = include_str!("../../../conformance/OPERATIONS.md");
 
 /// Requests that need other or further permissions than their plain operation: the operation, the additional
 /// parameters and headers, and all actions. `replica` stands for the headers of a replica.
@@ -42,7 +42,7 @@ pub(super) struct Case {
     pub(super) operation: &'static str,
     pub(super) method: &'static str,
     path: &'static str,
-    /// Parameters (`?name=value`) and headers (`name:value`), as in the manual.
+    /// Parameters (`?name=value`) and headers (`name:value`), as in the table of operations.
     selectors: Vec<&'static str>,
     /// Actions with their resources, which are `*` or start with `/bucket`.
     pub(super) permissions: Vec<(String, &'static str)>,
@@ -61,7 +61,7 @@ impl Signature {
 
 /// Returns the cases of all implemented operations, except for CORS preflight requests, which have no caller.
 pub(super) fn all() -> Vec<Case> {
-    let (_, table) = MANUAL.split_once("<!-- operations:begin -->").unwrap();
+    let (_, table) = OPERATIONS.split_once("<!-- operations:begin -->").unwrap();
     let (table, _) = table.split_once("<!-- operations:end -->").unwrap();
     let rows = table.lines().filter(|line| line.contains(" | `"));
     let mut cases: Vec<_> = rows.map(Case::of_row).collect();

@@ -7,7 +7,7 @@ import json
 import os
 import queue
 import re
-import subprocess
+import shutil
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -15,7 +15,7 @@ from pathlib import Path
 from urllib.parse import unquote_plus, urlsplit
 
 import boto3
-from manual import blocks, export_variables, shell, use_terraform
+from manual import blocks, example, export_variables, shell, use_terraform
 from waiting import wait_until
 
 HOOK_URL = os.environ["CAIRN_EVENTS_TARGETS_HOOK_URL"]
@@ -68,7 +68,7 @@ def replicate_as_documented() -> None:
         s3.create_bucket(Bucket=bucket)
         s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     s3.put_object(Bucket="demo", Key="existing")
-    [setup] = [block for block in blocks("replication.md", "") if "put-bucket-replication" in block]
+    setup = example("replication.md", "put-bucket-replication")
     shell(ADMIN + setup.replace("west/demo", "west/copy"))
     check_replica("existing")
 
@@ -83,19 +83,20 @@ def check_replica(key: str) -> None:
 
 
 def boto3_round() -> None:
-    for_target, for_topic = blocks("events.md", "python")
-    subprocess.run([sys.executable, "-c", for_target], check=True)
+    shell(example("events.md", "put-bucket-notification-configuration"))
     check_documented_rule()
-    for_topic, count = re.subn(r'https://[^"]+', HOOK_URL, for_topic)
+    for_topic, count = re.subn(r"https://\S+", HOOK_URL, example("events.md", "create-topic"))
     assert count == 1
-    subprocess.run([sys.executable, "-c", for_topic], check=True)
+    shell(for_topic)
+    [topic] = boto3.client("sns").list_topics()["Topics"]
+    rule = {"TopicArn": topic["TopicArn"], "Events": ["s3:ObjectCreated:*"]}
+    s3.put_bucket_notification_configuration(Bucket="photos", NotificationConfiguration={"TopicConfigurations": [rule]})
     assert messages.get_nowait()["Event"] == "s3:TestEvent"
     s3.put_object(**PHOTO)
     assert list(expect("ObjectCreated:Put")) == ["Records"]
 
     replicate_as_documented()
-    [comparison] = [block for block in blocks("replication.md", "") if "replication compare" in block]
-    shell(ADMIN + comparison)
+    shell(ADMIN + example("replication.md", "replication compare"))
 
 
 def mc_round(installation: Path) -> None:
@@ -105,9 +106,9 @@ def mc_round(installation: Path) -> None:
         MC_HOST_cairn=os.environ["ENDPOINT"].replace("//", login),
         MC_UPDATE="off",
     )
-    [add] = blocks("events.md", "sh")
+    add = "mc event add cairn/photos arn:cairn:sqs::hook:webhook --event put,delete --suffix .jpg"
     shell(add)
-    shell(f"{add.strip()} --ignore-existing")
+    shell(f"{add} --ignore-existing")
     check_documented_rule()
     shell("""mc event ls cairn/photos --json | grep '"suffix":".jpg"'""")
     shell(add.replace(" add ", " rm "))
@@ -134,7 +135,8 @@ def terraform_round(installation: Path) -> None:
     use_terraform(installation)
     replicate_as_documented()
     s3.delete_bucket_replication(Bucket="demo")
-    Path("main.tf").write_text(blocks("events.md", "hcl")[0] + Path(__file__).with_name("replication.tf").read_text())
+    for name in ("notification.tf", "replication.tf"):
+        shutil.copy(Path(__file__).with_name(name), ".")
     shell("terraform init; terraform apply; terraform plan -detailed-exitcode")
     check_documented_rule()
     s3.put_object(Bucket="demo", Key="new")

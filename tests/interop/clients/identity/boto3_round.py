@@ -1,4 +1,4 @@
-"""Workload for IAM with boto3: sets up the team of docs/use/identity.md, inspects it, and deletes it."""
+"""Workload for IAM with boto3: sets up the team of docs/use/team.tf, inspects it, and deletes it."""
 
 import json
 import runpy
@@ -46,9 +46,7 @@ def delete(example: dict) -> None:
 
 manual.export_variables()
 before = team.entity_counts()
-[program] = team.blocks("python")
-Path("example.py").write_text(program)
-variables = runpy.run_path("example.py")
+variables = runpy.run_path(str(Path(__file__).with_name("create_team.py")))
 team.check((variables["sessions"] | {"uploader": variables["uploader"]}).get)
 inspect(variables)
 delete(variables)

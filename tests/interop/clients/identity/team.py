@@ -1,16 +1,11 @@
-"""Blocks of docs/use/identity.md, and checks of the team that they set up."""
+"""Checks of the team that docs/use/team.tf describes."""
 
 from collections.abc import Callable
 
 import boto3
-import manual
 from botocore.exceptions import ClientError
 
 UPLOADED = {"Bucket": "reports", "Key": "incoming/today.csv"}
-
-
-def blocks(language: str) -> list[str]:
-    return manual.blocks("identity.md", language)
 
 
 def is_allowed(operation: Callable, **parameters) -> bool:

@@ -1,4 +1,4 @@
-"""Workload for IAM with Terraform and the AWS CLI: sets up the team of docs/use/identity.md, changes it, and destroys it.
+"""Workload for IAM with Terraform and the AWS CLI: sets up the team of docs/use/team.tf, changes it, and destroys it.
 
 The argument is the folder of Terraform's installation.
 """
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import boto3
 import team
-from manual import export_variables, shell, use_terraform
+from manual import DOCS, example, export_variables, shell, use_terraform
 
 
 def apply(commands: str = "terraform apply") -> None:
@@ -22,10 +22,12 @@ def apply(commands: str = "terraform apply") -> None:
 export_variables()
 use_terraform(Path(sys.argv[1]))
 before = team.entity_counts()
-[configuration] = team.blocks("hcl")
+configuration = (DOCS / "team.tf").read_text()
 Path("team.tf").write_text(configuration)
-apply(team.blocks("sh")[1])
+shell("aws s3 mb s3://reports")
+apply(example("identity.md", "terraform init"))
 os.environ["AWS_CONFIG_FILE"] = str(Path("team.config").resolve())
+shell("echo 1,2,3 | aws --profile uploader s3 cp - s3://reports/incoming/today.csv")
 team.check(lambda name: boto3.Session(profile_name=name))
 
 shutil.copy(Path(__file__).with_name("further.tf"), ".")
