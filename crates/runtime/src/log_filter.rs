@@ -21,7 +21,25 @@ const CRATES: [&str; 7] = [
 ];
 
 /// Modules that had another path in a release, with their current paths. Longer paths come first.
+#[rustfmt::skip]
 const RENAMED: &[(&str, &str)] = &[
+    ("cairn_admin::feeds::metrics", "cairn_admin::gauges::feeds"),
+    ("cairn_admin::quotas::metrics", "cairn_admin::gauges::quotas"),
+    ("cairn::config", "cairn_config"),
+    ("cairn_admin::bucket_metrics", "cairn_admin::gauges"),
+    ("cairn_admin::collect", "cairn_admin::inspect"),
+    ("cairn_admin::collector", "cairn_admin::commands::orphan_collector"),
+    ("cairn_admin::console", "cairn_admin::listener"),
+    ("cairn_admin::drain", "cairn_admin::commands::drain"),
+    ("cairn_admin::feeds", "cairn_admin::commands::feeds"),
+    ("cairn_admin::keys", "cairn_admin::commands::keys"),
+    ("cairn_admin::provision", "cairn_admin::commands::provision"),
+    ("cairn_admin::quotas", "cairn_admin::commands::quotas"),
+    ("cairn_admin::rebalance", "cairn_admin::commands::rebalance"),
+    ("cairn_admin::removal", "cairn_admin::commands::removal"),
+    ("cairn_admin::repair", "cairn_admin::commands::repair"),
+    ("cairn_admin::replication", "cairn_admin::commands::replication"),
+    ("cairn_admin::storage_classes", "cairn_admin::commands::storage_classes"),
     ("cairn_iam", "cairn_policy"),
     ("cairn_kms", "cairn_crypto"),
     ("cairn_logging", "cairn_request_log"),
@@ -125,6 +143,11 @@ mod tests {
         for (filter, added) in [
             ("info,cairn=debug,cairn_meta=off", ""),
             ("info,cairn_logging=debug", "cairn_request_log=debug,"),
+            ("info,cairn_admin=off", ""),
+            (
+                "info,cairn_admin::feeds::metrics::a",
+                "cairn_admin::gauges::feeds::a,",
+            ),
             ("info,cairn_log", "cairn_request_log,"),
             ("off,cairn_kms::body[a]=warn", "cairn_crypto::body[a]=warn,"),
         ] {
