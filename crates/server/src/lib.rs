@@ -1,4 +1,7 @@
-//! `cairn`: an S3-compatible distributed object store.
+//! The roles of a Cairn process, and their composition.
+//!
+//! This is a library, because Cargo compiles a library at the same time as its dependencies, but a binary only
+//! after them.
 
 mod backup;
 mod certificate;
@@ -35,10 +38,6 @@ use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
 
-/// Also replaces `malloc` for RocksDB.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 const SERVER_COMMANDS: ServerCommands = ServerCommands {
     restore_metadata: restore::run,
     read_faults: |file| {
@@ -48,7 +47,8 @@ const SERVER_COMMANDS: ServerCommands = ServerCommands {
     faults_text: testing::faults_text,
 };
 
-fn main() -> ExitCode {
+/// Runs the command that the arguments of this process name.
+pub fn run() -> ExitCode {
     let arguments = Arguments::of_process();
     let done = match &arguments.command {
         Command::Dev(dev) => exit(dev::run(dev)),

@@ -13,14 +13,15 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::tls::NodeName;
+use cairn_runtime::Backoff;
 use cairn_types::id::{ClusterId, NodeId};
 use futures::future::join_all;
 
 /// Timeout for a metadata node to identify itself.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Initial and maximum interval between two attempts. The interval doubles after each attempt.
-const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+/// Intervals between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// Time without a response from any metadata node after which rediscovery starts. It is longer than an
 /// election takes.
@@ -61,20 +62,20 @@ pub(super) struct Rediscovery {
 }
 
 /// Exponential backoff between attempts.
-pub(super) struct Backoff {
-    next_interval: Duration,
-    attempts: u32,
+pub(super) struct Attempts {
+    backoff: Backoff,
+    count: u32,
 }
 
 /// Queries all members until one of them belongs to an existing cluster.
 pub(super) async fn find_cluster(members: &[Member], dialer: &Dialer) -> Result<DiscoveredCluster> {
-    let mut backoff = Backoff::new();
+    let mut attempts = Attempts::new();
     loop {
         let responses = identify_members(members.iter().cloned(), dialer).await?;
         if let Some(cluster) = existing_cluster(&responses)? {
             return Ok(cluster);
         }
-        if backoff.should_warn() {
+        if attempts.should_warn() {
             let answering = responses
                 .iter()
                 .filter(|response| response.identity.is_some())
@@ -86,7 +87,7 @@ pub(super) async fn find_cluster(members: &[Member], dialer: &Dialer) -> Result<
                 "waiting for the metadata nodes to create or open the cluster"
             );
         }
-        backoff.wait().await;
+        attempts.wait().await;
     }
 }
 
@@ -258,22 +259,21 @@ impl DiscoveredCluster {
     }
 }
 
-impl Backoff {
+impl Attempts {
     pub(super) fn new() -> Self {
         Self {
-            next_interval: RETRY_INTERVALS.0,
-            attempts: 0,
+            backoff: BACKOFF,
+            count: 0,
         }
     }
 
     pub(super) async fn wait(&mut self) {
-        self.attempts += 1;
-        tokio::time::sleep(self.next_interval).await;
-        self.next_interval = (self.next_interval * 2).min(RETRY_INTERVALS.1);
+        self.count += 1;
+        tokio::time::sleep(self.backoff.next_delay()).await;
     }
 
     /// Whether to log a warning now. Only every few attempts cause one, because a short wait is normal.
     pub(super) fn should_warn(&self) -> bool {
-        self.attempts > 0 && self.attempts.is_multiple_of(ATTEMPTS_BETWEEN_WARNINGS)
+        self.count > 0 && self.count.is_multiple_of(ATTEMPTS_BETWEEN_WARNINGS)
     }
 }

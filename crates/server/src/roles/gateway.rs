@@ -188,10 +188,10 @@ async fn load_keys(clients: &Clients, identities: &IdentityService) {
         identities.latest().await?;
         anyhow::Ok(clients.cluster_keys.refresh().await?)
     };
-    let mut backoff = discovery::Backoff::new();
+    let mut attempts = discovery::Attempts::new();
     while let Err(error) = load().await {
         tracing::warn!(%error, "waiting for the metadata nodes to respond");
-        backoff.wait().await;
+        attempts.wait().await;
     }
 }
 

@@ -23,7 +23,7 @@ use cairn_workers::IsResponsible;
 use tonic::Code;
 use tonic::service::interceptor::InterceptedService;
 
-use super::discovery::{self, Backoff, DiscoveredCluster, MemberResponse};
+use super::discovery::{self, Attempts, DiscoveredCluster, MemberResponse};
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, registration, reporting, unless_stopped};
 use crate::clients::{self, Clients};
@@ -193,7 +193,7 @@ async fn become_voter(clients: &Clients, node: NodeId) -> Result<()> {
         return Ok(());
     }
     tracing::info!("becoming a voter, because cluster.members lists this node");
-    let mut backoff = Backoff::new();
+    let mut attempts = Attempts::new();
     loop {
         let change = RootMutation::SetMetaVoter {
             node,
@@ -206,7 +206,7 @@ async fn become_voter(clients: &Clients, node: NodeId) -> Result<()> {
             }
             Err(error) => tracing::warn!(%error, "failed to become a voter; retrying"),
         }
-        backoff.wait().await;
+        attempts.wait().await;
     }
 }
 
@@ -237,7 +237,7 @@ impl<'a> JoiningNode<'a> {
     /// - Otherwise it joins the cluster of the other configured members.
     /// - If all members are available and none has a cluster, the first member creates one.
     async fn join_cluster(&self) -> Result<DiscoveredCluster> {
-        let mut backoff = Backoff::new();
+        let mut attempts = Attempts::new();
         loop {
             let others = self.others.iter().cloned();
             let mut responses = discovery::identify_members(others, self.dialer).await?;
@@ -251,7 +251,7 @@ impl<'a> JoiningNode<'a> {
             if let Some(cluster) = self.try_join(&responses).await? {
                 return Ok(cluster);
             }
-            if backoff.should_warn() {
+            if attempts.should_warn() {
                 let missing: Vec<&str> = missing(&responses).collect();
                 tracing::warn!(
                     ?missing,
@@ -259,7 +259,7 @@ impl<'a> JoiningNode<'a> {
                     "waiting for the other metadata nodes of cluster.members"
                 );
             }
-            backoff.wait().await;
+            attempts.wait().await;
         }
     }
 

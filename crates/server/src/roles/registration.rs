@@ -11,7 +11,7 @@ use cairn_types::cluster::{Disk, MetaNode, StorageNode};
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal, RootMutation};
 
-use super::discovery::{self, Backoff};
+use super::discovery::{self, Attempts};
 
 /// Interval at which roles check the topology for changes that concern them.
 pub(super) const TOPOLOGY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -116,33 +116,33 @@ pub(super) async fn register_storage(
 /// Waits until the metadata format can store these classes. A disk that was registered without its class would
 /// receive the data of the default class.
 pub(crate) async fn wait_for_class_support(client: &MetaClient, classes: &DiskClasses) {
-    let mut backoff = Backoff::new();
+    let mut attempts = Attempts::new();
     while classes.are_used() && !matches!(client.apply_version().await, Ok(LIFECYCLE_VERSION..)) {
-        if backoff.should_warn() {
+        if attempts.should_warn() {
             tracing::warn!(
                 format = LIFECYCLE_VERSION,
                 "waiting for the metadata format with classes of disks: finish the upgrade, or remove storage.disk_class and \
                  storage.disk_classes"
             );
         }
-        backoff.wait().await;
+        attempts.wait().await;
     }
 }
 
 /// Loads the topology. Waits indefinitely for the root group.
 pub(super) async fn topology(client: &MetaClient) -> TopologyCache {
-    let mut backoff = Backoff::new();
+    let mut attempts = Attempts::new();
     loop {
         match TopologyCache::load(client.clone()).await {
             Ok(topology) => return topology,
             Err(error) => tracing::warn!(%error, "waiting for the metadata nodes to respond"),
         }
-        backoff.wait().await;
+        attempts.wait().await;
     }
 }
 
 async fn register(client: &MetaClient, registration: RootMutation) -> Result<()> {
-    let mut backoff = Backoff::new();
+    let mut attempts = Attempts::new();
     loop {
         match client.mutate_root(registration.clone()).await {
             Ok(_) => return Ok(()),
@@ -156,7 +156,7 @@ async fn register(client: &MetaClient, registration: RootMutation) -> Result<()>
             }
             Err(error) => tracing::warn!(%error, "failed to register this node; retrying"),
         }
-        backoff.wait().await;
+        attempts.wait().await;
     }
 }
 
