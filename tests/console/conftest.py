@@ -15,8 +15,9 @@ from servers import Cluster, DevServer, unique
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """Prints the counts in the format of `cargo test`, which .ci/test sums up."""
-    passed, failed, errors = (len(terminalreporter.stats.get(kind, ())) for kind in ("passed", "failed", "error"))
-    terminalreporter.write_line(f"test result: {passed} passed; {failed + errors} failed;")
+    kinds = ("passed", "failed", "error", "skipped")
+    passed, failed, errors, skipped = (len(terminalreporter.stats.get(kind, ())) for kind in kinds)
+    terminalreporter.write_line(f"test result: {passed} passed; {failed + errors} failed; {skipped} skipped;")
 
 
 def starter(kind: type[DevServer | Cluster]) -> Iterator[Callable[..., Any]]:

@@ -8,7 +8,8 @@ import urllib.request
 # Opener that ignores the user's proxy settings.
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 # Below Linux's range for outgoing connections, which could otherwise take the port of a restarting server.
-PORTS = iter(random.sample(range(10_240, 32_000), 20_000))
+# The tests in Rust reserve the ports from 16,000 on.
+PORTS = iter(random.sample(range(10_240, 16_000), 5_760))
 
 
 def free_port(host: str = "127.0.0.1") -> int:

@@ -109,6 +109,7 @@ fn last_line_and_exit_code_report_every_failure() {
     install(&home.path().join("bin/cargo"), CARGO);
     for linter in [
         "venv/bin/ruff",
+        "venv/bin/python",
         "console-tools/node_modules/.bin/tsc",
         "console-tools/node_modules/.bin/prettier",
     ] {
@@ -140,6 +141,7 @@ fn last_line_and_exit_code_report_every_failure() {
             .env("CARGO_HOME", home.path())
             .env("CARGO_TARGET_DIR", home.path().join("target"))
             .env("CAIRN_CACHE", home.path())
+            .env_remove("CAIRN_TEST_PYTHON")
             .env("CAIRN_BIN", home.path().join("cairn"))
             .output()
             .expect("bash runs");

@@ -11,9 +11,9 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 // All test ports are below 32768, because the kernel assigns higher ones to outgoing connections. It could
 // assign such a port between the check that the port is free and the server's bind.
-const FIRST: u16 = 12_000;
+const FIRST: u16 = 16_000;
 const BLOCK_LEN: u16 = 200;
-const BLOCKS: u16 = 100;
+const BLOCKS: u16 = 80;
 
 /// Returns a loopback address with a free port. No two calls return the same port.
 ///
