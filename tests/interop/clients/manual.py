@@ -5,18 +5,14 @@ import re
 import shutil
 import subprocess
 import sys
-import textwrap
 from pathlib import Path
 
 import boto3
-from paths import REPOSITORY
-
-DOCS = REPOSITORY / "docs/use"
+from pages import DOCS, code_blocks
 
 
 def blocks(page: str, language: str) -> list[str]:
-    found = re.findall(r"(?ms)^ *```(\w*)\n(.*?)^ *```$", (DOCS / page).read_text())
-    return [textwrap.dedent(code) for label, code in found if label == language]
+    return [block.text for block in code_blocks(DOCS / "use" / page) if block.language == language]
 
 
 def example(page: str, text: str) -> str:
