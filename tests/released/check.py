@@ -35,6 +35,8 @@ from waiting import WaitFailed, wait_until
 
 # Keys of the unfinished uploads that were created without a checksum algorithm.
 UPLOADS_WITHOUT_ALGORITHM = ("unfinished", "open-plain")
+# Release whose manifest has the versions in the order of their writes, not in that of a listing.
+UNORDERED_RELEASE = "7e8c088"
 BACKGROUND_TIMEOUT_SECONDS = 60
 
 
@@ -67,10 +69,10 @@ def without(fields: Json, *names: str) -> Json:
     return {name: value for name, value in fields.items() if name not in names}
 
 
-def by_version(buckets: Json) -> Json:
+def by_version(buckets: Json, release: Path) -> Json:
     """Replaces each list of versions with a dictionary, so that a difference names its version."""
     return {
-        name: bucket | {"versions": rows, "order": list(rows)}
+        name: bucket | {"versions": rows, "order": None if release.name == UNORDERED_RELEASE else list(rows)}
         for name, bucket in buckets.items()
         for rows in [{f"{row['key']}@{row['version']}": row for row in bucket["versions"]}]
     }
@@ -219,7 +221,7 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     manifest = json.loads((release / "manifest.json").read_text())
     root, key_file = manifest["root"], release / "master.key"
     master_key = key_file.read_text().strip() if key_file.exists() else None
-    expected = by_version(corrected(manifest["buckets"]))
+    expected = by_version(corrected(manifest["buckets"]), release)
     subprocess.run(["tar", "-xJf", release / "data.tar.xz", "-C", scratch], check=True)
     server = Server(binary, scratch, sorted(scratch.iterdir()), root, master_key)
     # Only for the checks of expiration: in short days, even a rule of 30,000 days would expire its objects.
@@ -228,7 +230,7 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     for start in ("first start", "second start"):
         with server:
             yield from check_permissions(server, manifest)
-            yield from differences(expected, by_version(describe_buckets(server, manifest)), start)
+            yield from differences(expected, by_version(describe_buckets(server, manifest), release), start)
             yield from differences(manifest.get("identities", {}), describe_identities(server, manifest), start)
             if start == "first start" and "interface" in manifest:
                 yield from check_interface(server, manifest["interface"])
