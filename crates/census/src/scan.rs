@@ -96,7 +96,7 @@ impl GroupScan {
     /// # Errors
     /// When a metadata group does not reply. The scan must then be dropped; a new one can start at its
     /// position. An unreachable disk is no error.
-    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Page>, QueryError>> {
+    pub fn next_page(&mut self) -> BoxFuture<'_, Result<Option<Page>, QueryError>> {
         Box::pin(async move {
             let layout = Arc::clone(&self.layout);
             let (Some(from), Some(group)) = (self.position, layout.placement_group(self.group))

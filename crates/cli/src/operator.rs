@@ -162,7 +162,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Convert(convert) => return convert::run(&cli()?, convert),
         AdminCommand::Backup(backup) => return backup::run(&cli()?, backup),
         AdminCommand::RestoreMetadata(restore) => {
-            (server.restore_metadata)(&arguments.target, json, restore)?
+            (server.restore_metadata)(&arguments.target, json, restore)?;
         }
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
         AdminCommand::User(command) => users::run(&cli()?, command)?,

@@ -9,7 +9,6 @@ use crate::ConfigError;
 /// The section `[tls]`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
-#[expect(clippy::struct_field_names, reason = "the fields name the settings")]
 pub struct TlsSection {
     /// PEM file with the certificates of the CAs that this process trusts.
     pub ca_file: PathBuf,

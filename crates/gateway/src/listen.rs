@@ -205,7 +205,7 @@ pub fn reject_all<'a>(
             };
             match accepted {
                 Ok(accepted) => {
-                    connections.push(reject_requests(accepted, listener, shutdown.clone()))
+                    connections.push(reject_requests(accepted, listener, shutdown.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a connection");

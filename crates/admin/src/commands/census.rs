@@ -126,7 +126,7 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
                     end,
                 });
             }
-            let mut page = scan.next().await?.unwrap_or_default();
+            let mut page = scan.next_page().await?.unwrap_or_default();
             if let Some(bucket) = &bucket {
                 page.blobs.retain(|blob| blob.entry.bucket == bucket.bucket);
             }

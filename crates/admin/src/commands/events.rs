@@ -42,7 +42,7 @@ impl From<&cairn_targets::Target> for Target {
     }
 }
 
-pub(crate) async fn targets(admin: &Admin) -> Result<Vec<Target>, ChangeError> {
+pub(crate) fn targets(admin: &Admin) -> Result<Vec<Target>, ChangeError> {
     Ok(admin.outbound()?.targets.iter().map(Target::from).collect())
 }
 

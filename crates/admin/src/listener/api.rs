@@ -170,7 +170,7 @@ endpoints! {
         PlacementGroups = placement::PATH => placement::list(admin),
         Scrub = scrub::STATUS_PATH => scrub::show(admin),
         StorageClasses = storage_classes::LIST_PATH => storage_classes::list(admin),
-        Targets = events::TARGETS_PATH => events::targets(admin),
+        Targets = events::TARGETS_PATH => std::future::ready(events::targets(admin)),
     }
     POST, BODY_LIMIT {
         AddNode = ADD_NODE => change_cluster(admin.manager.add_node(&node(body)?)),

@@ -43,7 +43,7 @@ impl MasterKeys {
                         tracing::info!(count, %key, "sealed cluster keys with the new master key");
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "failed to seal cluster keys again; retrying")
+                        tracing::warn!(%error, "failed to seal cluster keys again; retrying");
                     }
                 }
                 let identities = match cache.refresh().await {
@@ -60,7 +60,7 @@ impl MasterKeys {
                 }
                 match accounts.change(AccountMutation::ResealKeys { keys }).await {
                     Ok(()) => {
-                        tracing::info!(secrets, %key, "sealed secrets with the new master key")
+                        tracing::info!(secrets, %key, "sealed secrets with the new master key");
                     }
                     Err(error) => tracing::warn!(%error, "failed to seal secrets again; retrying"),
                 }

@@ -314,7 +314,7 @@ fn nodes_line(status: &ClusterStatus) -> String {
 }
 
 fn disks_line(status: &ClusterStatus) -> String {
-    let mut states: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for disk in &status.disks {
         // Servers of earlier releases send no condition.
         let state = if disk.condition.is_empty() {
@@ -322,14 +322,14 @@ fn disks_line(status: &ClusterStatus) -> String {
         } else {
             &disk.condition
         };
-        *states.entry(state).or_default() += 1;
+        *counts.entry(state).or_default() += 1;
     }
-    let states = states
+    let counts = counts
         .iter()
         .map(|(state, disks)| format!("{disks} {state}"));
-    match states.collect::<Vec<_>>().join(", ").as_str() {
+    match counts.collect::<Vec<_>>().join(", ").as_str() {
         "" => "disks: none".to_owned(),
-        states => format!("disks: {states}"),
+        counts => format!("disks: {counts}"),
     }
 }
 

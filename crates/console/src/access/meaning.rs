@@ -83,14 +83,14 @@ pub(super) fn describe(statement: &Value) -> Sentence {
     sentence.named(statement.Sid)
 }
 
-fn principals(named: &Value) -> String {
+fn principals(element: &Value) -> String {
     let phrases = |kind: &str, names: &Value| -> Vec<String> {
         let names = Vec::<String>::read(names);
         names.iter().map(|name| principal(kind, name)).collect()
     };
-    match named.as_object() {
+    match element.as_object() {
         Some(kinds) => all_of(kinds.iter().flat_map(|(kind, names)| phrases(kind, names))),
-        None => all_of(phrases("AWS", named)),
+        None => all_of(phrases("AWS", element)),
     }
 }
 

@@ -180,7 +180,7 @@ async fn count_group(
     let scan = term.surveyor.scan(term.topology.current(), group);
     let mut scan = scan.following(term.topology.clone());
     let mut backlog = Backlog::default();
-    while let Some(page) = scan.next().await? {
+    while let Some(page) = scan.next_page().await? {
         tally.lock().add(&page);
         for blob in &page.blobs {
             for shard in &blob.shards {

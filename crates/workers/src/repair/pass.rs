@@ -158,7 +158,7 @@ async fn scan(
     };
     let mut result = ScanResult::default();
     let mut scan = term.surveyor.scan(Arc::clone(layout), group.id);
-    while let Some(page) = scan.next().await? {
+    while let Some(page) = scan.next_page().await? {
         let restoration = restore(term, group, &page.blobs, &is_selected).await?;
         fenced
             .copy_uncommitted(term, group, &page.unreferenced)
