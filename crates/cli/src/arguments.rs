@@ -1,4 +1,4 @@
-//! Command-line arguments. The doc comments are the help texts.
+//! Command-line arguments. The doc comments are the help texts, to which the module `help` adds examples.
 
 mod foreign;
 
@@ -9,11 +9,10 @@ use std::path::PathBuf;
 use cairn_config::{Environment, ForeignCommand, values};
 use cairn_runtime::text;
 use cairn_types::id::ClusterId;
-use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgGroup, Args, Parser, Subcommand};
 
-use crate::operator;
 use crate::operator::quotas::QuotaArguments;
+use crate::{help, operator};
 
 pub(crate) use foreign::is_program_name;
 
@@ -35,14 +34,8 @@ impl Arguments {
         // An invalid environment is reported later, by the command that reads it.
         let is_container =
             Environment::of_process().is_ok_and(|environment| environment.is_container());
-        Self::of_words(std::env::args_os().collect(), is_container).unwrap_or_else(|mut error| {
-            if error.kind() == ErrorKind::UnknownArgument {
-                // Removes clap's tip to write `-- --flag`. A user who followed it would create a directory or
-                // a user named `--flag`.
-                error.remove(ContextKind::Suggested);
-            }
-            error.exit()
-        })
+        Self::of_words(std::env::args_os().collect(), is_container)
+            .unwrap_or_else(|error| error.exit())
     }
 
     /// Parses a command line that begins with the name of the program. The command lines of other S3 servers
@@ -52,7 +45,11 @@ impl Arguments {
     /// When the words are invalid, or request the help or the version.
     pub fn of_words(words: Vec<OsString>, is_container: bool) -> Result<Self, clap::Error> {
         let (words, foreign) = foreign::translate(words, is_container);
-        let mut arguments = Self::try_parse_from(words)?;
+        let mut arguments = Self::try_parse_from(&words).map_err(|error| {
+            // The complete help is built only here, so that a valid command starts without that cost.
+            let complete = help::command().try_get_matches_from(&words).err();
+            help::with_tips(complete.unwrap_or(error), &words)
+        })?;
         if let Command::Dev(dev) = &mut arguments.command {
             dev.foreign = foreign;
         }
@@ -63,24 +60,28 @@ impl Arguments {
 /// Subcommand of `cairn`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a complete S3 server in one process, for one machine. Start here.
+    /// Run a complete S3 server on one machine. Start here.
     Dev(DevArguments),
-    /// Run an S3 gateway of a cluster. Gateways store nothing: run as many as you need.
+    /// Run an S3 gateway of a cluster.
+    ///
+    /// Gateways store nothing: run as many as you need.
     Gateway(RoleArguments),
     /// Run a metadata node of a cluster.
     Meta(RoleArguments),
-    /// Run a storage node of a cluster, which stores object data on its disks.
+    /// Run a storage node of a cluster, which holds the object data.
     Storage(RoleArguments),
-    /// Check whether a server is ready. Exits with 0 if it is, and with 1 if not.
+    /// Check whether a server is ready.
+    ///
+    /// Exits with 0 if it is, and with 1 if not.
     Healthcheck(ConsoleArguments),
-    /// Show and manage a running server or cluster: nodes, disks, users.
+    /// Show and manage a running server or cluster.
     Admin(AdminArguments),
     /// Rebuild damaged metadata that no other copy can replace.
     ///
     /// Stop the server first. The original files are kept. If changes would be lost, the command reports how
     /// many and changes nothing.
     Salvage(SalvageArguments),
-    /// Print a script that completes the commands and options of `cairn` in a shell.
+    /// Print a script that completes `cairn` commands in a shell.
     Completions {
         /// Shell for which the script is written.
         shell: clap_complete::Shell,
@@ -176,8 +177,8 @@ pub struct AdminArguments {
 /// Server or cluster to contact. Accepted before and after the subcommand.
 #[derive(Debug, Args)]
 pub struct TargetArguments {
-    /// Path of the cluster.json of a local cluster (deploy/local/cluster). The command tries the cluster's
-    /// processes in turn until one responds, and signs its requests with the keys from the file.
+    /// The cluster.json of a local cluster (deploy/local/cluster), with its addresses and keys. Its processes are
+    /// tried in turn until one responds.
     #[arg(long, value_name = "FILE", global = true)]
     pub cluster: Option<PathBuf>,
     /// Console address of a server, as HOST:PORT or :PORT [default: 127.0.0.1:9001]. Requests are signed with
@@ -191,123 +192,165 @@ pub struct TargetArguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AdminCommand {
-    /// Show whether the cluster is healthy, what is missing, what is being done, and what to do. Exits with 2
-    /// if there are problems.
+    /// Show whether the cluster is healthy, and what to do if not.
+    ///
+    /// Shows what is missing and what is being repaired. Exits with 2 if there are problems.
     Status {
         /// Also show every node, disk, master key and metadata group, and every finding.
         #[arg(long)]
         all: bool,
     },
-    /// Show the status until interrupted: redrawn on a terminal, otherwise as a line for each change.
+    /// Show the status continuously.
+    ///
+    /// On a terminal, the status is redrawn. Otherwise each change is printed as a line. Ctrl-C ends the command.
     Watch(operator::watch::WatchArguments),
-    /// Count the versions by the shards that they have lost. Exits with 2 unless all are whole; with --wait,
-    /// counts again until they are.
+    /// Count the objects that have lost shards.
+    ///
+    /// A shard is the part of an object that is on one disk. Each version of an object is counted. Exits with 2 if
+    /// any shard is lost. With --wait, the count is repeated until none is.
     Census(operator::census::CensusArguments),
-    /// List the versions that lack shards, and the shards that belong to no version. Changes nothing. Exits
-    /// with 2 if shards are missing.
+    /// List damaged objects and leftover shards.
+    ///
+    /// A shard is the part of an object that is on one disk. Lists the versions that lack shards, and the shards
+    /// that belong to no version. Changes nothing. Exits with 2 if shards are missing.
     Fsck(operator::census::FsckArguments),
-    /// Show what the loss of disks, nodes or zones would do. Changes nothing.
+    /// Show what the loss of disks, nodes or zones would do.
+    ///
+    /// Changes nothing.
     #[command(subcommand)]
     WhatIf(operator::census::ForecastCommand),
     /// Show the metadata and storage nodes.
     Nodes,
     /// Show the disks.
     Disks,
-    /// Show the metadata groups: leader, voters, progress of each replica, and pending removal of data.
+    /// Show the metadata groups and their leaders.
+    ///
+    /// The metadata is divided into groups, each with copies on several nodes. For each group, shows the node that
+    /// leads it, the nodes that vote on its changes, the progress of each copy, and the data that waits to be
+    /// removed.
     Groups,
-    /// Show the placement groups with their disks.
+    /// Show the sets of disks that hold objects together.
     PlacementGroups,
-    /// Show the used space of the disks over time, and when they will be full.
+    /// Show the used space, and when the disks will be full.
     Capacity,
-    /// Show the requests of the last day, and the newest warnings and failed requests of all processes.
+    /// Show recent traffic, warnings and failed requests.
+    ///
+    /// Covers all processes. The traffic is that of the last day.
     Activity,
-    /// Make a running metadata node a voter, and wait until it is a voter in every group. Storage nodes do
-    /// not need to be added.
+    /// Add a running metadata node to the cluster.
+    ///
+    /// Waits until the node votes on the changes of every metadata group. Storage nodes do not need to be added.
     AddNode {
         /// Name or id of the metadata node.
         name: String,
     },
-    /// Remove a node from the cluster permanently. With --wait, a storage node is drained first.
+    /// Remove a node from the cluster permanently.
+    ///
+    /// With --wait, the data of a storage node is first moved to other nodes.
     RemoveNode(operator::drain::RemoveNodeArguments),
-    /// Make a running storage node use an empty directory as a further disk.
+    /// Add an empty disk to a running storage node.
     AddDisk(operator::disks::AddDiskArguments),
-    /// Put an empty disk in place of a failed or missing one, while its node runs. Repair then rebuilds the data.
+    /// Replace a failed or missing disk with an empty one.
+    ///
+    /// The node keeps running. Repair then rebuilds the data of the old disk.
     ReplaceDisk(operator::disks::ReplaceDiskArguments),
-    /// Show, start or schedule the verification of all stored data and metadata.
+    /// Check all stored data and metadata for damage.
     Scrub {
         #[command(subcommand)]
         command: Option<operator::scrub::ScrubCommand>,
     },
-    /// Remove disks from the cluster permanently. With --wait, they are drained first.
+    /// Remove disks from the cluster permanently.
+    ///
+    /// With --wait, their data is first moved to other disks.
     RemoveDisk(operator::drain::RemoveDiskArguments),
-    /// Move all data off disks or storage nodes, and write no more to them.
+    /// Move all data off disks or storage nodes.
     ///
-    /// The command is refused if the data has no other place. The data of a disk or node that is down is rebuilt
-    /// at once, without waiting for the end of the grace.
+    /// No more data is written to them. The command is refused if the other disks cannot take the data. The data of
+    /// a disk or node that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`.
     Drain(operator::drain::DrainArguments),
-    /// Make a disk, or all disks of a storage node, hold more or less data than their capacity suggests.
-    SetWeight(operator::rebalance::WeightArguments),
-    /// Show, pause or resume the moves that fill the disks evenly. They begin by themselves.
-    Rebalance(operator::rebalance::RebalanceArguments),
-    /// Show, pause, resume or throttle repair, which begins by itself.
+    /// Make a disk or node hold more or less data.
     ///
-    /// With --wait, the command ends when a new census finds all shards.
+    /// By default, each disk holds data in proportion to its capacity.
+    SetWeight(operator::rebalance::WeightArguments),
+    /// Show, pause or resume the even filling of disks.
+    ///
+    /// Cairn moves data from fuller to emptier disks by itself.
+    Rebalance(operator::rebalance::RebalanceArguments),
+    /// Show, pause or slow down the rebuilding of lost data.
+    ///
+    /// Repair begins by itself. With --wait, the command ends when a new count finds that nothing is missing.
     Repair(operator::repair::RepairArguments),
-    /// Re-encode the older objects of a bucket like new objects of their storage class, in the background.
+    /// Rewrite older objects with the current erasure profile.
+    ///
+    /// The objects of a bucket are stored like new objects of their storage class. This runs in the background.
     ///
     /// Objects stay readable, and keep their version ids, times and locks. With --wait, the command exits with 2
     /// if data was left unconverted.
     Convert(operator::convert::ConvertArguments),
-    /// Let the cluster activate a new metadata format although a storage node stays down.
+    /// Finish an upgrade although a storage node stays down.
+    ///
+    /// The cluster then activates the new format of its metadata without waiting for that node.
     UpgradeWithout {
         /// Name or id of the storage node.
         name: String,
     },
-    /// Prepare one process for its stop, and wait until SIGTERM is harmless.
+    /// Wait until a process can be stopped safely.
     ///
-    /// A metadata or storage node first waits until no other node of its role is down or stopping. Then the
-    /// process reports that it is not ready, and hands over or finishes its work. It keeps running. Exits with 2
-    /// if the process went on without its turn, so that its stop may make requests fail.
+    /// A metadata or storage node first waits until no other node of its role is down or stopping. Then the process
+    /// reports that it is not ready, and hands over or finishes its work. It keeps running until you stop it.
+    ///
+    /// Exits with 2 if the process stopped waiting for other nodes, so that stopping it may make requests fail.
+    /// Exits with 1 if the console is unreachable or rejects the keys. `--timeout 0` ends the wait.
     PrepareStop(operator::stop::StopArguments),
-    /// Show the backup of the metadata, take a snapshot, or verify the backup. Exits with 2 if the backup is
-    /// failing, stale or not configured.
-    Backup(operator::backup::BackupArguments),
-    /// Rebuild the metadata after most metadata nodes are lost for good. Needs no server.
+    /// Show, make or verify the backup of the metadata.
     ///
-    /// Stop all processes of the cluster. Then run this once, on one metadata node, as the user of its server
-    /// and with its configuration (--config). Files in its directory are kept. The other metadata nodes then
-    /// start with empty directories. Changes after the backup, or that the replica lacks, are lost.
+    /// Exits with 2 if the backup is failing, out of date or not configured.
+    Backup(operator::backup::BackupArguments),
+    /// Rebuild the metadata after most of its nodes are lost.
+    ///
+    /// Needs no server. Stop all processes of the cluster. Then run this once, on one metadata node, as the user of
+    /// its server and with its configuration (--config). Files in its directory are kept. The other metadata nodes
+    /// then start with empty directories. Changes that the backup or this node's copy lacks are lost.
     RestoreMetadata(RestoreArguments),
-    /// Create the certificates for TLS between the roles of a cluster. Needs no server.
+    /// Create certificates for TLS inside a cluster.
+    ///
+    /// Needs no server.
     Ca(crate::ca::Arguments),
     /// Manage users and their access keys.
     #[command(subcommand)]
     User(UserCommand),
-    /// Manage accounts, each of which has its own root, IAM users, roles and buckets.
+    /// Manage accounts, which keep tenants apart.
+    ///
+    /// Each account has its own root user, IAM users, roles and buckets.
     #[command(subcommand)]
     Account(operator::accounts::AccountCommand),
-    /// Manage the groups, roles, policies and IAM users of the default account, with the words of `aws iam`.
+    /// Manage IAM users, groups, roles and policies.
+    ///
+    /// Acts on the default account. The commands and options are those of `aws iam`.
     #[command(subcommand)]
     Iam(operator::iam::IamCommand),
-    /// Show whether a request would be allowed, and which statement decides. Exits with 2 if it would be denied.
+    /// Show why a request would be allowed or denied.
+    ///
+    /// Names the statement of a policy that decides. Exits with 2 if the request would be denied.
     Explain(operator::explain::ExplainArguments),
     /// Manage the keys that encrypt objects.
     #[command(subcommand)]
     Key(operator::keys::KeyCommand),
-    /// Show or choose where the objects of each storage class are stored.
+    /// Show or choose where each storage class is stored.
     #[command(subcommand)]
     StorageClass(operator::storage_classes::StorageClassCommand),
-    /// Show the buckets and their usage, and show or set their quotas and the limits of their change feeds.
+    /// Show buckets and their usage, and set their limits.
     #[command(subcommand)]
     Bucket(operator::buckets::BucketCommand),
-    /// Show the backlog of notifications and logs, test a target, and replay or skip events.
+    /// Show, test, replay or skip event notifications.
     #[command(subcommand)]
     Events(operator::events::EventsCommand),
-    /// Show the backlog of replication, copy a bucket again, or compare it with its destination.
+    /// Show, repeat or verify the replication of buckets.
     #[command(subcommand)]
     Replication(operator::replication::ReplicationCommand),
-    /// Create or update the accounts, users and buckets of a TOML or YAML file. Everything that the file does not
-    /// mention stays as it is.
+    /// Create or update users and buckets from a file.
+    ///
+    /// The file is in TOML or YAML. Everything that it does not mention stays as it is.
     ///
     /// Each user (`[[user]]` in TOML, an item of `users:` in YAML) has `id`, `access_key` and `secret_key`, and
     /// optionally `display_name`, `email` and `tenant`. Each bucket (`[[bucket]]`, or an item of `buckets:`) has
@@ -318,21 +361,30 @@ pub(crate) enum AdminCommand {
         /// TOML or YAML file with the users and buckets.
         file: PathBuf,
     },
-    /// Show or switch the removal of orphaned data. A restore of the metadata switches it off.
+    /// Switch the removal of unused data on or off.
+    ///
+    /// The collector removes data on the disks that belongs to no object. A restore of the metadata switches it
+    /// off.
     Collector {
         #[arg(value_enum, default_value = "status")]
         action: operator::collector::CollectorAction,
     },
-    /// Delete all buckets, objects and IAM entities of a `cairn dev` test server, and restore its initial buckets
-    /// and fault rules.
-    Reset,
-    /// Show, replace or remove the fault rules of a `cairn dev` test server.
-    Faults(operator::controls::FaultsArguments),
-    /// Choose the metadata nodes that vote in a data group, and wait until one of them leads it.
+    /// Delete everything on a `cairn dev` test server.
     ///
-    /// Only these nodes then commit the group's writes and serve its requests. The others keep a copy.
+    /// Deletes all buckets, objects and IAM entities, and restores the initial buckets and fault rules.
+    Reset,
+    /// Make requests to a `cairn dev` test server fail.
+    ///
+    /// Shows, replaces or removes the rules that select the failing requests.
+    Faults(operator::controls::FaultsArguments),
+    /// Choose the nodes that serve a metadata group.
+    ///
+    /// Only these nodes then vote on the group's writes and serve its requests. The others keep a copy. The command
+    /// waits until one of the chosen nodes leads the group.
     MoveGroup(operator::move_group::MoveGroupArguments),
-    /// Transfer the leadership of a metadata group to another node, and wait until that node is the leader.
+    /// Make another node the leader of a metadata group.
+    ///
+    /// Waits until that node is the leader.
     TransferLeader {
         /// Number of the group; 0 is the root group.
         group: u16,
@@ -381,12 +433,16 @@ pub(crate) enum UserCommand {
         #[arg(long, value_name = "true|false", value_parser = parse_boolean)]
         suspended: Option<bool>,
     },
-    /// Remove a user with its access keys and policies. The user must not own any bucket.
+    /// Remove a user with its access keys and policies.
+    ///
+    /// The user must not own any bucket.
     Remove {
         /// Canonical id of the user, or the name or ARN of an IAM user.
         id: String,
     },
-    /// Create another access key for a user. The secret key is shown only once.
+    /// Create another access key for a user.
+    ///
+    /// The secret key is shown only once.
     KeyAdd {
         /// Canonical id of the user, or the name or ARN of an IAM user.
         id: String,
@@ -398,7 +454,9 @@ pub(crate) enum UserCommand {
         /// Access key to remove.
         access_key: String,
     },
-    /// Show or change the quota of a standalone user, over all its buckets. Only the given limits change.
+    /// Show or change the quota of a user.
+    ///
+    /// The quota covers all buckets of a user from `cairn admin user add`. Only the given limits change.
     Quota {
         /// Canonical id of the user.
         id: String,
@@ -433,7 +491,7 @@ pub struct RestoreArguments {
     /// Restore the newest state in a backup: an absolute path or `s3://bucket/prefix` [default: backup.url].
     #[arg(long, value_name = "URL", group = "source", num_args = 0..=1, default_missing_value = "")]
     pub from_backup: Option<String>,
-    /// Restore from the replica in this node's directory.
+    /// Restore from the copy of the metadata in this node's directory.
     #[arg(long, group = "source")]
     pub from_replica: bool,
     /// Cluster to restore, if the backup's location has several.

@@ -26,7 +26,9 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum CaCommand {
-    /// Create a certificate authority (CA) for a cluster; an existing one is kept
+    /// Create a certificate authority (CA) for a cluster.
+    ///
+    /// An existing one is kept.
     Init {
         /// Directory for ca.crt and the secret ca.key
         #[arg(long, value_name = "DIR")]

@@ -7,6 +7,7 @@ mod ca;
 mod client;
 mod cluster_file;
 pub mod configure;
+mod help;
 pub mod local_server;
 pub mod manual;
 pub mod operator;

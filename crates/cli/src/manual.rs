@@ -6,10 +6,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use clap::CommandFactory;
 use clap_complete::Shell;
 
-use crate::arguments::Arguments;
+use crate::help;
 
 /// Runs `cairn manpage`: writes `cairn.1`, and one page for each subcommand, into `directory`.
 ///
@@ -17,7 +16,7 @@ use crate::arguments::Arguments;
 /// When a file cannot be written.
 pub fn write_pages(directory: &Path) -> Result<ExitCode> {
     fs::create_dir_all(directory)
-        .and_then(|()| clap_mangen::generate_to(Arguments::command(), directory))
+        .and_then(|()| clap_mangen::generate_to(help::command(), directory))
         .with_context(|| format!("cannot write the manual pages into {}", directory.display()))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -29,7 +28,7 @@ pub fn write_pages(directory: &Path) -> Result<ExitCode> {
 pub fn print_completions(shell: Shell) -> Result<ExitCode> {
     // The script is buffered, because the generator panics if a write fails.
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Arguments::command(), "cairn", &mut script);
+    clap_complete::generate(shell, &mut help::command(), "cairn", &mut script);
     match io::stdout().write_all(&script) {
         // The reader, such as `head`, closed the pipe early. That must not change the command's exit code.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}

@@ -17,7 +17,9 @@ use crate::text::table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccountCommand {
-    /// Create an account with an access key for its root. The secret key is shown only once.
+    /// Create an account with an access key for its root user.
+    ///
+    /// The secret key is shown only once.
     Add {
         /// Name of the account, unique in the cluster.
         name: String,
@@ -30,7 +32,9 @@ pub(crate) enum AccountCommand {
         #[command(flatten)]
         key: KeyArguments,
     },
-    /// Show all accounts except the default one, 000000000000, which belongs to the root user.
+    /// Show all accounts except the default one.
+    ///
+    /// The default account, 000000000000, belongs to the root user.
     List,
     /// Change an account. Only the given options change.
     Set {
@@ -46,12 +50,16 @@ pub(crate) enum AccountCommand {
         #[arg(long, value_name = "true|false", value_parser = parse_boolean)]
         suspended: Option<bool>,
     },
-    /// Remove an account with all its users, groups, roles and policies. It must not own any bucket.
+    /// Remove an account with all its users, groups, roles and policies.
+    ///
+    /// The account must not own any bucket.
     Remove {
         /// Name or number of the account.
         account: String,
     },
-    /// Create another access key for the root of an account. The secret key is shown only once.
+    /// Create another access key for the root user of an account.
+    ///
+    /// The secret key is shown only once.
     KeyAdd {
         /// Name or number of the account.
         account: String,
@@ -63,7 +71,9 @@ pub(crate) enum AccountCommand {
         /// Access key to remove.
         access_key: String,
     },
-    /// Show or change the quota of an account, over all its buckets. Only the given limits change.
+    /// Show or change the quota of an account.
+    ///
+    /// The quota covers all buckets of the account. Only the given limits change.
     Quota {
         /// Name or number of the account; 000000000000 for the default account.
         account: String,

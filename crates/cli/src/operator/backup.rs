@@ -21,11 +21,13 @@ pub(crate) struct BackupArguments {
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Show the time up to which the backup can restore the metadata. This is the default.
+    /// Show up to which time the metadata can be restored (the default).
     Status,
-    /// Ship the log, take a new snapshot, and verify it.
+    /// Back up the newest changes, take a new snapshot, and verify it.
     Now(WaitArguments),
-    /// Ship the log, and restore the backup into a temporary directory of the node that writes it.
+    /// Test the backup by restoring it into a temporary directory.
+    ///
+    /// The newest changes are backed up first. The test runs on the node that writes the backup.
     Verify(WaitArguments),
 }
 

@@ -25,7 +25,9 @@ pub(crate) enum BucketCommand {
     /// SIZE is the size of the current objects. STORED also includes older versions and the parts of
     /// unfinished uploads; the quota applies to this size.
     List,
-    /// Show the exact usage of a bucket, its history, and when the quota will be reached.
+    /// Show the usage of a bucket, and when its quota will be reached.
+    ///
+    /// Shows the exact usage and its history.
     Usage {
         /// Name of the bucket.
         #[arg(value_parser = parse_name)]
@@ -39,7 +41,9 @@ pub(crate) enum BucketCommand {
         #[command(flatten)]
         limits: QuotaArguments,
     },
-    /// Show the change feed of a bucket, or change its limits. Setting a limit switches the feed on.
+    /// Show the change feed of a bucket, or change its limits.
+    ///
+    /// The change feed is the list of recent changes to the bucket's objects. Setting a limit switches it on.
     Feed {
         /// Name of the bucket.
         #[arg(value_parser = parse_name)]

@@ -35,7 +35,7 @@ pub(crate) struct CensusArguments {
 /// Arguments of `cairn admin fsck`.
 #[derive(Debug, Args)]
 pub(crate) struct FsckArguments {
-    /// Most entries in each of the two lists. The totals are always complete.
+    /// Maximum number of entries in each of the two lists. The totals are always complete.
     #[arg(long, value_name = "COUNT", default_value_t = 1000)]
     limit: usize,
 }
@@ -43,8 +43,10 @@ pub(crate) struct FsckArguments {
 /// Subcommand of `cairn admin what-if`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ForecastCommand {
-    /// Show the effects of losing all of these at once. Exits with 2 if data would be unreadable or writes
-    /// would stop.
+    /// Show the effects of losing these disks, nodes or zones at once.
+    ///
+    /// Exits with 2 if data would be unreadable or writes would stop. The copies of the metadata of `cairn dev` are
+    /// not considered.
     Lose {
         /// Id of a disk or NODE:PATH, name of a storage or metadata node, or zone.
         #[arg(required = true, value_name = "DISK|NODE|ZONE")]

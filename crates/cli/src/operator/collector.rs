@@ -11,9 +11,9 @@ use super::{Cli, request};
 pub(crate) enum CollectorAction {
     /// Show whether the collector is on.
     Status,
-    /// Remove orphaned data again. This cannot be undone: after a restore, see `cairn admin fsck` first.
+    /// Remove unused data again. This cannot be undone: after a restore, see `cairn admin fsck` first.
     On,
-    /// Keep orphaned data and forgotten uploads.
+    /// Keep unused data and forgotten uploads.
     Off,
 }
 

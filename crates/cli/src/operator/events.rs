@@ -19,30 +19,38 @@ use crate::text::{Text, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum EventsCommand {
-    /// Show the targets, and the backlog and errors of notifications, replication and access logs.
+    /// Show the targets, undelivered events and errors.
+    ///
+    /// Covers notifications, replication and access logs.
     Status {
         /// Name of a bucket [default: all].
         #[arg(value_parser = parse_name)]
         bucket: Option<String>,
     },
-    /// Send a test event from a gateway to a target, and wait for its acknowledgement.
+    /// Send a test event to a target, and wait until it is accepted.
+    ///
+    /// The console address must be that of a gateway.
     Test {
         /// Name of the target, as in `[events.targets.NAME]`.
         #[arg(value_name = "TARGET")]
         name: String,
     },
-    /// Send the events of a bucket again, as far as its change feed still has them.
+    /// Send the past events of a bucket again.
+    ///
+    /// Only the events that are still in the bucket's change feed can be sent.
     Replay {
         #[command(flatten)]
         consumer: ConsumerArguments,
         /// Only the changes after this sequence number.
         #[arg(long, value_name = "SEQUENCE")]
         after: Option<u64>,
-        /// Only the changes of this past time, such as 2h.
+        /// Only the changes within this time before now, such as 2h.
         #[arg(long, value_name = "DURATION", conflicts_with = "after")]
         since: Option<Period>,
     },
-    /// Drop undelivered events of a bucket, such as one that the target keeps rejecting.
+    /// Drop undelivered events of a bucket.
+    ///
+    /// Use this for an event that the target keeps rejecting.
     #[command(group(ArgGroup::new("amount").args(["count", "all"]).required(true)))]
     Skip {
         #[command(flatten)]
@@ -54,7 +62,9 @@ pub(crate) enum EventsCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Reset a bucket's counts of missed changes, which ends the warning about them.
+    /// End the warning about a bucket's missed changes.
+    ///
+    /// Resets the counts of missed changes.
     Acknowledge {
         /// Name of the bucket.
         #[arg(value_parser = parse_name)]

@@ -19,18 +19,27 @@ use crate::text::{Text, table};
 pub(crate) enum KeyCommand {
     /// Create a key for SSE-KMS. Keys cannot be deleted, only disabled.
     Create(KeyName),
-    /// Show the keys of the cluster. The key `default` is created at its first use.
+    /// Show the keys of the cluster.
+    ///
+    /// The key `default` is created at its first use.
     List,
-    /// Add a version to a key, and seal the data keys of its objects with that version.
+    /// Add a new version to a key, and use it for all its objects.
+    ///
+    /// Each object is encrypted with its own data key. This command encrypts those data keys with the new version.
+    /// Exits with 2 if some data keys cannot be decrypted.
     ///
     /// Objects stay readable, and their bytes are not rewritten. If the command is interrupted, finish with
     /// `cairn admin key reseal`. Rotating the key `cairn/identity` ends all sessions of STS.
     Rotate(KeyName),
-    /// Seal the data keys of a key's objects with its newest version, for example after a rotation in Vault.
+    /// Finish the rotation of a key.
     ///
-    /// Exits with 2 if some data keys cannot be opened.
+    /// Each object is encrypted with its own data key. This command encrypts those data keys with the newest
+    /// version of the key, for example after a rotation in Vault. Exits with 2 if some data keys cannot be
+    /// decrypted.
     Reseal(KeyName),
-    /// Make requests fail that read or write objects with a key. No object is changed.
+    /// Block reading and writing of the objects that use a key.
+    ///
+    /// No object is changed.
     Disable(KeyName),
     /// Make a disabled key usable again.
     Enable(KeyName),

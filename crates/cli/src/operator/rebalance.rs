@@ -34,7 +34,7 @@ pub(crate) struct RebalanceArguments {
 enum RebalanceAction {
     /// Show the disks' weights, and the work that is left.
     Status,
-    /// Begin no more moves for balance. Repair and drains go on.
+    /// Stop evening out the disks. Repair and drains go on.
     Pause,
     /// Undo `pause`.
     Resume,
@@ -46,7 +46,7 @@ pub(crate) struct WeightArguments {
     /// Storage node by name or id; or disk by id, by the beginning of an id, or as NODE:PATH.
     #[arg(value_name = "DISK|NODE")]
     target: String,
-    /// Share of the capacity that placement assumes, 1 to 1000. Disks begin with 100.
+    /// Percentage of its capacity by which a disk is given data, 1 to 1000. Disks begin with 100.
     #[arg(value_name = "PERCENT", value_parser = parse_weight)]
     percent: u16,
     /// List the moves that would follow. Change nothing.

@@ -28,11 +28,15 @@ pub(crate) struct RepairArguments {
 enum RepairCommand {
     /// Show the work that is left, and its rate. This is the default.
     Status(WaitArguments),
-    /// Stop repair, drains, rebalancing and conversion. Lost shards stay lost until `resume`.
+    /// Pause repair, drains, rebalancing and conversion.
+    ///
+    /// Lost data is not rebuilt until `cairn admin repair resume`.
     Pause,
     /// Undo `pause`.
     Resume(WaitArguments),
-    /// Set the share of each disk's time that repair and moves may use while clients use the disk.
+    /// Set how much of a disk's time repair may use.
+    ///
+    /// The limit applies to repair and to moves of data, while clients use the disk.
     Share {
         /// 1 to 100. A cluster begins with 30.
         #[arg(value_parser = |typed: &str| parse_percent(typed, 100_u8))]

@@ -24,7 +24,7 @@ pub(crate) enum ReplicationCommand {
         #[arg(value_parser = parse_name)]
         bucket: Option<String>,
     },
-    /// Check all versions of a bucket, and copy those that the destination lacks.
+    /// Copy the versions of a bucket that its destination lacks.
     ///
     /// With --wait, the exit code is 2 if the destination has refused versions.
     Resync {
@@ -33,7 +33,9 @@ pub(crate) enum ReplicationCommand {
         #[command(flatten)]
         wait: WaitArguments,
     },
-    /// Compare a bucket with its destination, and name the differences. The exit code is 2 if there are any.
+    /// List the differences between a bucket and its destination.
+    ///
+    /// Exits with 2 if there are any. The console address must be that of a gateway.
     Compare(CompareArguments),
 }
 

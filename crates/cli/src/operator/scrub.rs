@@ -15,13 +15,16 @@ use crate::text::{Text, table};
 
 #[derive(Debug, Clone, Copy, Subcommand)]
 pub(crate) enum ScrubCommand {
-    /// Show the progress on each disk and metadata node. This is the default. Exits with 2 if damage is not
-    /// repaired yet, or if something is unreachable.
+    /// Show the progress on each disk and metadata node (the default).
+    ///
+    /// Exits with 2 if damage is not repaired yet, or if something is unreachable.
     Status,
-    /// Begin a pass everywhere, as fast as `repair share` allows. With --wait, exits with 2 if the pass has found
+    /// Start checking all disks and metadata nodes now.
+    ///
+    /// The check runs as fast as `cairn admin repair share` allows. With --wait, exits with 2 if it has found
     /// damage, or if something is unreachable.
     Start(WaitArguments),
-    /// Set the time within which everything is verified once, for the whole cluster.
+    /// Set how often everything in the cluster is checked.
     Period {
         /// A duration such as 7d, or `default` for each node's own setting.
         #[arg(value_name = "DURATION|default", value_parser = parse_period)]

@@ -32,7 +32,9 @@ pub(crate) enum StorageClassCommand {
         #[arg(long, value_name = "NAME")]
         tier: Option<String>,
     },
-    /// Store new objects of a storage class like those of STANDARD. Existing objects stay where they are.
+    /// Store new objects of a storage class like those of STANDARD.
+    ///
+    /// Existing objects stay where they are.
     Unset {
         /// Storage class, such as GLACIER.
         class: String,
