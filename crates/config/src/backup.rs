@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::remote_bucket::{DEFAULT_REGION, invalid};
 use crate::{ConfigError, Period, RemoteBucket};
 
-/// The section `[backup]`.
+/// The section `[backup]`: where and how often the metadata is copied.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BackupSection {

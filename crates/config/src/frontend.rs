@@ -26,7 +26,7 @@ impl From<DialectName> for Dialect {
     }
 }
 
-/// The section `[s3]`.
+/// The section `[s3]`: listener and behaviour of the S3 API.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct S3Section {

@@ -37,7 +37,7 @@ const SECRETS_DIRECTORY: &str = "/run/secrets";
 pub struct RootCredentials {
     /// Access key id.
     pub access_key: String,
-    /// Secret of the key.
+    /// Secret from which signatures are derived.
     pub secret_key: Secret<String>,
     /// Name of the variable or option that set the secret key; `None` for default keys.
     source: Option<&'static str>,

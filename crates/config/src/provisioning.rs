@@ -25,7 +25,7 @@ pub use plan::Plan;
 /// Bucket that a variable or a setting names. It is created if it is missing, and otherwise left as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultBucket {
-    /// Name of the bucket.
+    /// Name under which it is created if it is missing.
     pub name: BucketName,
     /// Policy that the bucket gets when it is created.
     pub policy: CannedPolicy,

@@ -23,7 +23,7 @@ pub struct RemoteBucket {
     pub region: String,
     /// Access key id.
     pub access_key: String,
-    /// File with the secret key.
+    /// Path of a file that contains the secret of `access_key`.
     pub secret_key_file: PathBuf,
     /// File with the CA certificates of the server; empty for those of the system.
     pub ca_file: PathBuf,

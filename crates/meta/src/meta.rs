@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use cairn_rpc::proto::meta::reports_server::ReportsServer;
 use cairn_runtime::{Metrics, SharedClock, Tasks, error_chain};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, GroupId, NodeId, RequestId};
@@ -33,7 +32,7 @@ use crate::service::members::Members;
 use crate::service::processes;
 use crate::service::{
     self, GroupStatus, MetadataServer, MetadataService, RaftService, ReplicationServer,
-    ReportServer, ReportService,
+    ReportServer,
 };
 use crate::{damage, monitor, scrub, space, upgrade};
 
@@ -345,8 +344,7 @@ impl Meta {
     /// Returns the service for the reports of processes. Nodes that are registered in the root group must
     /// serve it, or no newer apply version becomes active.
     pub fn reports_service(&self) -> ReportServer {
-        let service = ReportService::new(Arc::clone(&self.node));
-        ReportServer::new(ReportsServer::new(service))
+        service::report_server(&self.node)
     }
 
     /// Returns the node's id.

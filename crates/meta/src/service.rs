@@ -63,6 +63,11 @@ pub(crate) fn servers(node: &Arc<Node>) -> (MetadataServer, ReplicationServer) {
     (BoxedService::new(metadata), BoxedService::new(replication))
 }
 
+/// Creates the service that receives the reports of processes.
+pub(crate) fn report_server(node: &Arc<Node>) -> ReportServer {
+    BoxedService::new(ReportsServer::new(ReportService::new(Arc::clone(node))))
+}
+
 /// Checks the caller of a request, records it as a running process, and splits the request into metadata and
 /// message.
 fn admit<T>(

@@ -69,7 +69,7 @@ pub struct Step {
     pub end: StepEnd,
 }
 
-/// End of a step.
+/// Position at which the count continues, or its result.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StepEnd {

@@ -49,7 +49,7 @@ pub struct NewKey {
     /// Id of the key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_key: Option<String>,
-    /// Secret of the key.
+    /// Secret that belongs to `access_key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<String>,
 }

@@ -36,7 +36,7 @@ documents! {
     struct MatchedStatement { SourcePolicyId: String }
 }
 
-/// All pages of a listing.
+/// Replies to a paginated IAM call, in order.
 pub(super) struct Listing(pub(super) Vec<Page>);
 
 impl Listing {
