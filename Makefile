@@ -77,12 +77,12 @@ bench: $(BUILD_UNLESS_GIVEN)
 else
 bench: build ## run the benchmark suite against a new server (ARGS=--help), or compare it with others (ARGS='peers --help')
 	$(if $(findstring active-storage,$(ARGS)),@.ci/setup active-storage-bench)
-	$(CARGO) run --release $$LOCKED -p cairn-bench -- $(or $(ARGS),suite)
+	$(call RUN,cairn-bench) $(or $(ARGS),suite)
 endif
 
 profile: $(BUILD_UNLESS_GIVEN) ## print where a server spends its CPU time (WORK=put-64m ARGS=--help)
 	@.ci/setup profile
-	$(if $(findstring --warp,$(ARGS)),,$(CARGO) build --release $$LOCKED -p cairn-bench)
+	$(if $(findstring --warp,$(ARGS)),,$(CARGO) build --release $$LOCKED --workspace --bin cairn-bench)
 	$(TEST_AS_ROOT) tests/bench/tools/profile $(or $(WORK),put-64m) $(ARGS)
 
 suites: $(BUILD_UNLESS_GIVEN) ## run all long suites against one binary; resumes (ONLY=a,b SKIP=a,b MINUTES= ARGS=--help)

@@ -21,7 +21,7 @@ const FAILURE: u8 = 1;
 const USAGE: u8 = 2;
 
 const HELP: &str = "\
-usage: cargo run --release -p cairn-xtask -- <command>
+usage: xtask <command>
 
   tidy      check the architecture and house rules that no other tool checks
   docs      update the generated tables in docs/: S3 operations, test suite results, metrics";
