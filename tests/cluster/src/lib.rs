@@ -13,3 +13,4 @@ mod janitor;
 pub mod namespace;
 pub mod sdk;
 pub mod status;
+pub mod wait;

@@ -5,7 +5,7 @@ use std::fs;
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
-use cairn_dev_tests::wait;
+use cairn_cluster_tests::wait;
 
 use crate::fixture::TIMEOUT;
 

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use cairn_cluster_tests::cluster::Cluster;
+use cairn_cluster_tests::wait;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{self, Options, Server, binary};
-use cairn_dev_tests::wait;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
@@ -134,10 +134,10 @@ fn backup_in_a_bucket_outlasts_an_outage_longer_than_the_log() {
     kept.extend(write(&runtime, &cluster, "meanwhile"));
     let client = first_client(&cluster);
     cluster.wait_for_status("entries that were not shipped are purged", |status| {
-        let filler = vec![7; 16_000].into();
-        runtime
-            .block_on(client.put(&kept[0], "filler", filler))
-            .unwrap();
+        for _ in 0..8 {
+            let filler = client.put(&kept[0], "filler", vec![7; 16_000].into());
+            runtime.block_on(filler).unwrap();
+        }
         status
             .groups
             .iter()

@@ -318,6 +318,10 @@ fn check_range(
 
 /// Checks that a body has this length and consists of this letter only.
 fn check_bytes(letter: &Letter, body: &[u8], len: usize) -> Result<(), String> {
+    // One comparison of slices is fast without optimization too, unlike the search for the wrong byte.
+    if letter.body.get(..len) == Some(body) {
+        return Ok(());
+    }
     let own = char::from(letter.fill);
     if let Some(at) = body.iter().position(|byte| *byte != letter.fill) {
         return Err(format!(
@@ -325,10 +329,7 @@ fn check_bytes(letter: &Letter, body: &[u8], len: usize) -> Result<(), String> {
             char::from(body[at])
         ));
     }
-    if body.len() != len {
-        return Err(format!("{} bytes of {own:?}, expected {len}", body.len()));
-    }
-    Ok(())
+    Err(format!("{} bytes of {own:?}, expected {len}", body.len()))
 }
 
 impl Letter {
