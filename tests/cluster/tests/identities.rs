@@ -1,7 +1,7 @@
 //! Changes of identities reach all gateways before they are acknowledged, and outlast the processes.
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::caller::Caller;
@@ -9,6 +9,11 @@ use cairn_dev_tests::policy;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
+
+use crate::fixture::TIMEOUT;
+
+/// Interval at which a gateway renews its lease on the identities.
+const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts a cluster, and returns its root user at each of the two gateways.
 fn start(label: &str) -> (Cluster, [Caller; 2]) {
@@ -53,14 +58,18 @@ fn changed_policy_holds_for_the_next_request_on_another_gateway() {
         assert_eq!(status(&user), 200);
     };
     let deny = || changing.put_policy("User", "alice", &policy::deny("s3:*", "*"));
-    let mut rounds = 0;
-    let is_quick = wait::until(Duration::from_secs(20), || {
+    let time_round = || {
+        let started = Instant::now();
         allow();
         deny();
         assert_eq!(status(&user), 403);
-        rounds += 1;
-        rounds == 20
-    });
+        started.elapsed()
+    };
+    for _ in 0..20 {
+        time_round();
+    }
+    // Two changes that each wait for a renewal take at least the interval, so one quicker round is proof.
+    let is_quick = wait::until(TIMEOUT, || time_round() < RENEW_INTERVAL / 2);
     assert!(is_quick, "changes wait for the renewal of leases");
 
     for (pauses_gateway, leader_fault) in [

@@ -135,6 +135,16 @@ impl Registers {
         self.assert_no_stale_read();
     }
 
+    /// Waits until these numbers of reads and writes have succeeded since the start.
+    #[track_caller]
+    pub(crate) fn wait_for_totals(&self, reads: u64, writes: u64) {
+        let are_reached = wait::until(TIMEOUT, || {
+            self.shared.reads.load(Ordering::Relaxed) >= reads
+                && self.shared.writes.load(Ordering::Relaxed) >= writes
+        });
+        assert!(are_reached, "too few requests: {:?}", self.failures());
+    }
+
     /// Returns the failures so far, by reason.
     pub(crate) fn failures(&self) -> BTreeMap<String, u64> {
         self.shared.failures.lock().unwrap().clone()

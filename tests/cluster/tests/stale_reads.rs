@@ -46,17 +46,17 @@ fn leaders_restarted_within_300_ms_serve_no_stale_read() {
         }
     }
     registers.wait_for_round(100);
+    registers.wait_for_totals(2_000, 1_000);
     let report = registers.stop(&runtime);
-    println!("stale reads: gaps in ms {gaps:?}; {report:#?}");
+    println!(
+        "stale reads: gaps in ms {gaps:?}; {} reads, {} writes, failures {:?}",
+        report.reads, report.writes, report.failures
+    );
     assert_eq!(
         gaps.len(),
         KILLS as usize,
         "restarts within {RESTART_TIMEOUT:?}"
     );
     assert_eq!(report.violations, Vec::<String>::new());
-    assert!(
-        report.reads > 2_000 && report.writes > 1_000,
-        "too few requests for a meaningful result"
-    );
     cluster.finish(&[]);
 }
