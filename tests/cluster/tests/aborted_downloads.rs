@@ -1,6 +1,5 @@
 //! When clients abort their downloads, the uploads of other clients are not affected.
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::connection::Connection;
@@ -8,7 +7,9 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::fixture::{MIB, STORED_MIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{
+    MIB, STORED_MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster,
+};
 
 #[test]
 fn upload_survives_downloads_that_are_aborted_while_its_storage_node_is_busy() {
@@ -23,7 +24,7 @@ fn upload_survives_downloads_that_are_aborted_while_its_storage_node_is_busy() {
         "--set",
         "engine.budget_bytes=1073741824",
     ];
-    let cluster = Cluster::start("aborted-downloads", &arguments);
+    let cluster = start_cluster("aborted-downloads", &arguments);
     let bucket = create_buckets(&runtime, &cluster, "aborted", 1).remove(0);
     let body = Pattern::of("key", 0, 8 * STORED_MIB).bytes();
     let put = runtime.block_on(first_client(&cluster).put(&bucket, "old", body.clone()));

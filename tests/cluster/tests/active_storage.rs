@@ -5,10 +5,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::server::binary;
 use cairn_dev_tests::tool;
+
+use crate::fixture::start_cluster;
 
 const SCRIPT_TIMEOUT: Duration = Duration::from_mins(10);
 
@@ -32,7 +33,7 @@ fn compare(label: &str, settings: &[&str], options: &[&str]) {
     let size = ["--meta=1", "--storage=6", "--gateways=1", "--profile=4+2"];
     // The script encrypts half of its arrays by header, so that both kinds of cells are reduced.
     let plain: &[&str] = &["--set=encryption.enabled=false"];
-    let cluster = Cluster::start(label, &[&size, plain, settings].concat());
+    let cluster = start_cluster(label, &[&size, plain, settings].concat());
     let script =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../interop/active-storage/differential.py");
     let configure = |command: &mut Command| {

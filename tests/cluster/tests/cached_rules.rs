@@ -8,7 +8,7 @@ use cairn_dev_tests::client::S3Client;
 use cairn_dev_tests::request::Request;
 use tokio::runtime::Runtime;
 
-use crate::fixture::runtime;
+use crate::fixture::{runtime, start_cluster};
 
 const BUCKET: &str = "photos";
 
@@ -25,7 +25,7 @@ struct Gateways {
 impl Gateways {
     fn start() -> Self {
         let arguments = ["--meta=1", "--storage=1", "--gateways=2", "--profile=1+0"];
-        let cluster = Cluster::start("cached-rules", &arguments);
+        let cluster = start_cluster("cached-rules", &arguments);
         let mut clients = cluster.clients();
         let gateways = Self {
             cluster,

@@ -3,7 +3,7 @@
 use cairn_cluster_tests::cluster::Cluster;
 use serde_json::{Value, json};
 
-use crate::fixture::{create_buckets, first_client, runtime};
+use crate::fixture::{create_buckets, first_client, runtime, start_cluster};
 
 /// Number of test objects. Each is one blob, with a shard on each of the first three storage nodes.
 const OBJECTS: u64 = 6;
@@ -11,7 +11,7 @@ const OBJECTS: u64 = 6;
 #[test]
 fn forecast_of_a_loss_equals_the_census_after_it() {
     let size = ["--meta=1", "--gateways=1", "--storage=3", "--profile=2+1"];
-    let cluster = Cluster::start("census", &size);
+    let cluster = start_cluster("census", &size);
     let (runtime, client) = (runtime(), first_client(&cluster));
     let buckets = create_buckets(&runtime, &cluster, "census", 2);
     for (number, bucket) in (0..OBJECTS).zip(buckets.iter().cycle()) {

@@ -9,7 +9,7 @@ use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::rng::Rng;
 
-use crate::fixture::{PARITY, STANDARD_CLUSTER};
+use crate::fixture::{PARITY, STANDARD_CLUSTER, start_cluster};
 
 /// Minimum number of tests that must pass. The suite is several times larger; this limit only guards against
 /// a run that executes almost nothing.
@@ -23,7 +23,7 @@ const TEST_THREADS: &str = "8";
 fn conformance_tests_pass_with_and_without_two_storage_nodes() {
     let tests = conformance_tests();
     let mut rng = Rng::from_environment("conformance");
-    let cluster = Cluster::start("conformance", &STANDARD_CLUSTER);
+    let cluster = start_cluster("conformance", &STANDARD_CLUSTER);
     run(&tests, &cluster, "gateway-1");
     let names = cluster.description().names(Role::Storage);
     let victims = rng.choose_some(&names, PARITY);

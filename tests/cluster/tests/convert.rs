@@ -9,7 +9,7 @@ use cairn_dev_tests::request::Request;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use crate::fixture::{KIB, MIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{KIB, MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 
 const OBJECTS: u64 = 8;
 
@@ -24,7 +24,7 @@ fn bucket_of_a_grown_cluster_is_converted_by_the_next_leader_and_survives_two_lo
         "--gateways=1",
         "--set=meta.data_groups=2",
     ];
-    let cluster = Cluster::start("convert", &arguments);
+    let cluster = start_cluster("convert", &arguments);
     wait_for_profile(&cluster, "2+1");
     let client = first_client(&cluster);
     let other = create_buckets(&runtime, &cluster, "other", 1).remove(0);
@@ -91,7 +91,7 @@ fn objects_of_a_fallback_pool_move_to_the_write_pool_once_it_is_whole() {
         "--profile=2+2",
         "--set=meta.data_groups=2",
     ];
-    let cluster = Cluster::start("fallback", &arguments);
+    let cluster = start_cluster("fallback", &arguments);
     let client = first_client(&cluster);
     let bucket = create_buckets(&runtime, &cluster, "fallback", 1).remove(0);
     let (away, holders) = (["storage-1", "storage-2"], ["storage-3", "storage-4"]);

@@ -1,12 +1,13 @@
 //! Objects that are written while two of six storage nodes are down survive the loss of a third one.
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::rng::Rng;
 use tokio::runtime::Runtime;
 
-use crate::fixture::{KIB, PARITY, STANDARD_CLUSTER, create_buckets, first_client, runtime};
+use crate::fixture::{
+    KIB, PARITY, STANDARD_CLUSTER, create_buckets, first_client, runtime, start_cluster,
+};
 
 const OBJECTS: u64 = 100;
 
@@ -14,7 +15,7 @@ const OBJECTS: u64 = 100;
 fn objects_written_without_two_nodes_are_readable_without_three() {
     let mut rng = Rng::from_environment("degraded");
     let runtime = runtime();
-    let cluster = Cluster::start("degraded", &STANDARD_CLUSTER);
+    let cluster = start_cluster("degraded", &STANDARD_CLUSTER);
     let bucket = create_buckets(&runtime, &cluster, "degraded", 1).remove(0);
     let names = cluster.description().names(Role::Storage);
     let victims = rng.choose_some(&names, PARITY + 1);
@@ -61,7 +62,7 @@ fn objects_written_without_two_nodes_are_readable_without_three() {
 #[test]
 fn requests_wait_for_restarting_storage_nodes() {
     let runtime = runtime();
-    let cluster = Cluster::start("restart", &STANDARD_CLUSTER);
+    let cluster = start_cluster("restart", &STANDARD_CLUSTER);
     let bucket = create_buckets(&runtime, &cluster, "restart", 1).remove(0);
     let nodes = cluster.description().names(Role::Storage);
     // One object has a single stripe, the other has several.

@@ -7,7 +7,7 @@ use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::wait::until;
 use serde_json::Value;
 
-use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 
 const OBJECTS: u8 = 6;
 
@@ -41,7 +41,7 @@ pub(crate) fn assert_refused(cluster: &Cluster, arguments: &[&str], reason: &str
 
 fn start(label: &str) -> Cluster {
     let size = ["--meta=1", "--gateways=1", "--storage=3", "--profile=2+1"];
-    Cluster::start(label, &size)
+    start_cluster(label, &size)
 }
 
 fn restart(cluster: &Cluster, node: &str) {

@@ -8,7 +8,7 @@ use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::wait;
 use serde_json::{Value, json};
 
-use crate::fixture::TIMEOUT;
+use crate::fixture::{TIMEOUT, start_cluster};
 
 /// Directories of `NODES` as release 23985c1 left them after `deploy/local/cluster up` with these arguments.
 const OLD_CLUSTER: &str = "data/cluster-of-format-3.tar.xz";
@@ -23,7 +23,7 @@ const NODES: [&str; 3] = ["meta-1", "storage-1", "storage-2"];
 
 #[test]
 fn format_is_newest_in_a_new_cluster_and_waits_for_a_storage_node_in_an_old_one() {
-    let cluster = Cluster::start("feature-gate", &ARGUMENTS);
+    let cluster = start_cluster("feature-gate", &ARGUMENTS);
     let status = wait_for_json(&cluster, "the newest format is active", is_upgraded);
     let newest = &status["format"]["supported"];
     let processes = ["nodes", "gateways"].map(|field| status[field].as_array().unwrap());

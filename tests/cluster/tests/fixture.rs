@@ -17,9 +17,8 @@ pub(crate) const STORED_MIB: u64 = MIB - 16 * 32;
 pub(crate) const PARITY: usize = 2;
 
 /// Arguments for the standard cluster. It still works without two storage nodes, one metadata node and one
-/// gateway. The read grace is short, because overwritten objects would otherwise fill the disk of a small
-/// machine.
-pub(crate) const STANDARD_CLUSTER: [&str; 10] = [
+/// gateway.
+pub(crate) const STANDARD_CLUSTER: [&str; 8] = [
     "--meta",
     "3",
     "--storage",
@@ -28,12 +27,32 @@ pub(crate) const STANDARD_CLUSTER: [&str; 10] = [
     "2",
     "--profile",
     "4+2",
-    "--set",
-    "storage.read_grace_ms=500",
+];
+
+/// Settings that shorten the server's long timers. With them, deleted data leaves the disks within a second, so
+/// tests do not wait for it, and overwritten objects do not fill the disk of a small machine.
+const SHORT_TIMERS: [&str; 2] = [
+    "--set=storage.read_grace_ms=500",
+    "--set=workers.reclaim_interval_ms=500",
 ];
 
 /// Timeout for anything that the cluster must do without intervention.
 pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Starts a cluster with [`SHORT_TIMERS`]. A setting in `arguments` takes precedence.
+pub(crate) fn start_cluster(label: &str, arguments: &[&str]) -> Cluster {
+    start_cluster_with_environment(label, arguments, |_| Vec::new())
+}
+
+/// Like [`start_cluster`], with the variables that `environment` returns for the cluster's scratch directory.
+pub(crate) fn start_cluster_with_environment(
+    label: &str,
+    arguments: &[&str],
+    environment: impl FnOnce(&Path) -> Vec<(String, String)>,
+) -> Cluster {
+    let arguments = [&SHORT_TIMERS[..], arguments].concat();
+    Cluster::start_with_environment(label, &arguments, environment)
+}
 
 /// Creates a runtime for the clients of a test. It has only two threads, because the cluster needs the CPU
 /// more.

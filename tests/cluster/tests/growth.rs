@@ -7,25 +7,16 @@ use cairn_cluster_tests::description::Role;
 use cairn_cluster_tests::wait;
 use cairn_dev_tests::rng::Rng;
 
-use crate::fixture::{MIB, TIMEOUT, runtime};
+use crate::fixture::{MIB, TIMEOUT, runtime, start_cluster};
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
-const SMALL: [&str; 8] = [
-    "--meta",
-    "1",
-    "--storage",
-    "3",
-    "--gateways",
-    "1",
-    "--set",
-    "storage.read_grace_ms=500",
-];
+const SMALL: [&str; 6] = ["--meta", "1", "--storage", "3", "--gateways", "1"];
 
 #[test]
 fn cluster_grows_to_standard_size_under_load() {
     let mut rng = Rng::from_environment("growth");
     let runtime = runtime();
-    let cluster = Cluster::start("growth", &SMALL);
+    let cluster = start_cluster("growth", &SMALL);
     let traffic = Traffic::start(&runtime, &cluster, &mut rng, 3, DEFAULT_MIX);
     traffic.wait_for_operations(40);
 

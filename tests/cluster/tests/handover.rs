@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::rng::Rng;
 
-use crate::fixture::{STANDARD_CLUSTER, runtime};
+use crate::fixture::{STANDARD_CLUSTER, runtime, start_cluster};
 use crate::registers::Registers;
 
 const TRANSFERS: usize = 30;
@@ -17,7 +16,7 @@ const READERS: usize = 8;
 fn leadership_transfer_under_load_fails_no_request() {
     let mut rng = Rng::from_environment("handover");
     let runtime = runtime();
-    let cluster = Cluster::start("handover", &STANDARD_CLUSTER);
+    let cluster = start_cluster("handover", &STANDARD_CLUSTER);
     let registers = Registers::start(&runtime, &cluster, &mut rng, REGISTERS, READERS);
     registers.wait_for_round(100);
 

@@ -11,7 +11,9 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::rng::Rng;
 use serde_json::Value;
 
-use crate::fixture::{KIB, MIB, STORED_MIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{
+    KIB, MIB, STORED_MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster,
+};
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const OBJECTS: u64 = 40;
@@ -168,10 +170,9 @@ fn start(label: &str, nodes: usize, arguments: &[&str]) -> Cluster {
         &storage,
         "--gateways=1",
         "--set=cluster.away_grace=1s",
-        "--set=storage.read_grace_ms=500",
         "--set=s3.idle_timeout_ms=300000",
     ];
-    let cluster = Cluster::start(label, &[&common, arguments].concat());
+    let cluster = start_cluster(label, &[&common, arguments].concat());
     // Rebalancing would move shards that the tests count.
     let is_active = || cluster.admin(&["rebalance", "pause"]).status.success();
     assert!(wait::until(TIMEOUT, is_active));

@@ -10,7 +10,7 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::fixture::TIMEOUT;
+use crate::fixture::{TIMEOUT, start_cluster};
 
 /// Interval at which a gateway renews its lease on the identities.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ fn start(label: &str) -> (Cluster, [Caller; 2]) {
         "--profile=1+0",
         "--set=meta.data_groups=1",
     ];
-    let cluster = Cluster::start(label, &arguments);
+    let cluster = start_cluster(label, &arguments);
     let roots = cluster.roots().try_into().unwrap();
     (cluster, roots)
 }

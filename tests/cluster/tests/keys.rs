@@ -2,16 +2,15 @@
 
 use std::fs;
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::wait;
 
-use crate::fixture::TIMEOUT;
+use crate::fixture::{TIMEOUT, start_cluster};
 
 const SMALL: [&str; 4] = ["--meta=1", "--storage=1", "--gateways=2", "--profile=1+0"];
 
 #[test]
 fn wrong_or_missing_master_key_is_reported_and_encrypts_nothing() {
-    let cluster = Cluster::start("master-key", &SMALL);
+    let cluster = start_cluster("master-key", &SMALL);
     let file = cluster.directory().join("master.key");
     fs::remove_file(&file).unwrap();
     let refused = cluster.try_run(&["up"]).unwrap_err();
@@ -64,7 +63,7 @@ fn wrong_or_missing_master_key_is_reported_and_encrypts_nothing() {
 
 #[test]
 fn gateway_with_another_root_secret_warns() {
-    let cluster = Cluster::start("root-keys", &SMALL);
+    let cluster = start_cluster("root-keys", &SMALL);
     assert!(!cluster.run(&["status"]).contains("root keys"));
     cluster.control("kill", &["gateway-1"]);
     let description = fs::read_to_string(cluster.file()).unwrap();

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_cluster_tests::wait;
 use cairn_dev_tests::lifecycle::{expire_after, prefix_rule, put_rules};
@@ -11,13 +10,14 @@ use tokio::task::JoinSet;
 
 use crate::fixture::{
     STANDARD_CLUSTER, TIMEOUT, compile_library, create_buckets, first_client, runtime,
+    start_cluster, start_cluster_with_environment,
 };
 
 #[test]
 fn expiry_is_finished_by_the_successor_of_a_killed_leader() {
     let runtime = runtime();
     let arguments = [&STANDARD_CLUSTER[..], &["--set", "lifecycle.day=1s"]].concat();
-    let cluster = Cluster::start("lifecycle", &arguments);
+    let cluster = start_cluster("lifecycle", &arguments);
     let client = first_client(&cluster);
     let bucket = &create_buckets(&runtime, &cluster, "expiry", 1).remove(0);
     let put = |key: String| {
@@ -67,7 +67,7 @@ fn leader_whose_clock_jumps_ahead_expires_nothing_early() {
         "--profile=1+0",
         "--set=lifecycle.day=1s",
     ];
-    let cluster = Cluster::start_with_environment("fast-clock", &arguments, |scratch| {
+    let cluster = start_cluster_with_environment("fast-clock", &arguments, |scratch| {
         let variables = [
             ("LD_PRELOAD", compile_library("fast_clock.c", scratch)),
             ("FAST_CLOCK_SWITCH", scratch.to_owned()),

@@ -2,18 +2,17 @@
 
 use std::fs;
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::wait;
 use cairn_dev_tests::request::Request;
 
 use crate::feature_gate::wait_for_json;
-use crate::fixture::{TIMEOUT, runtime};
+use crate::fixture::{TIMEOUT, runtime, start_cluster};
 
 const SMALL: [&str; 4] = ["--meta=1", "--storage=1", "--gateways=2", "--profile=1+0"];
 
 #[test]
 fn encryption_begins_when_all_gateways_have_the_master_key_and_follows_its_rotation() {
-    let (cluster, runtime) = (Cluster::start("shared-key", &SMALL), runtime());
+    let (cluster, runtime) = (start_cluster("shared-key", &SMALL), runtime());
     let config = cluster.description().process("gateway-2").config.clone();
     let with_key = fs::read_to_string(&config).unwrap();
     let without_key = with_key.replace("master_key_file", "#");

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::feature_gate::wait_for_json;
-use crate::fixture::{TIMEOUT, runtime};
+use crate::fixture::{TIMEOUT, runtime, start_cluster};
 
 const SMALL: [&str; 4] = ["--meta=1", "--storage=1", "--gateways=2", "--profile=1+0"];
 const NEW_KEY: &str = "0f1e2d3c4b5a69780f1e2d3c4b5a69780f1e2d3c4b5a69780f1e2d3c4b5a6978";
@@ -35,7 +35,7 @@ struct Users<'a> {
 
 #[test]
 fn master_key_is_rotated_without_a_failed_request() {
-    let cluster = Cluster::start("rotation", &SMALL);
+    let cluster = start_cluster("rotation", &SMALL);
     let common = cluster.directory().join("master.key");
     let old_key = fs::read_to_string(&common).unwrap().trim().to_owned();
     let late = cluster.directory().join("late.key");

@@ -7,7 +7,7 @@ use cairn_cluster_tests::wait;
 use cairn_dev_tests::inline::{InlineObjects, damage};
 use cairn_dev_tests::small_disk::SmallDisk;
 
-use crate::fixture::{MIB, TIMEOUT, first_client};
+use crate::fixture::{MIB, TIMEOUT, first_client, start_cluster, start_cluster_with_environment};
 
 const SMALL_CLUSTER: [&str; 10] = [
     "--meta",
@@ -38,7 +38,7 @@ fn full_follower_stops_new_data_but_not_deletions_and_elections() {
     let Some(disk) = SmallDisk::mount(20 * MIB) else {
         return;
     };
-    let cluster = Cluster::start_with_environment("full-follower", &SMALL_CLUSTER, |scratch| {
+    let cluster = start_cluster_with_environment("full-follower", &SMALL_CLUSTER, |scratch| {
         fs::create_dir(scratch.join("cluster")).unwrap();
         std::os::unix::fs::symlink(disk.path(), scratch.join("cluster/meta-3")).unwrap();
         Vec::new()
@@ -59,7 +59,7 @@ fn full_follower_stops_new_data_but_not_deletions_and_elections() {
 
 #[test]
 fn damaged_node_is_replaced_only_while_the_others_are_a_majority() {
-    let cluster = Cluster::start("damaged-node", &SMALL_CLUSTER);
+    let cluster = start_cluster("damaged-node", &SMALL_CLUSTER);
     let objects = InlineObjects::create(first_client(&cluster), 20);
     let meta = cluster.directory().join("meta-3");
     let wait_for_log = |part: &str| {

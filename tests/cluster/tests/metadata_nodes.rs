@@ -9,7 +9,10 @@ use cairn_cluster_tests::namespace::{Namespace, mark_connections, separate, writ
 use cairn_dev_tests::wait;
 
 use crate::disks::assert_refused;
-use crate::fixture::{TIMEOUT, compile_library, create_buckets, first_client, runtime};
+use crate::fixture::{
+    TIMEOUT, compile_library, create_buckets, first_client, runtime, start_cluster,
+    start_cluster_with_environment,
+};
 use crate::sdk_user::SdkUser;
 
 const DATA_GROUPS: usize = 2;
@@ -50,7 +53,7 @@ fn log_lines(cluster: &Cluster, name: &str, words: &[&str]) -> usize {
 #[test]
 fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
     let runtime = runtime();
-    let cluster = Cluster::start("remove-leader", &arguments("3"));
+    let cluster = start_cluster("remove-leader", &arguments("3"));
     let buckets = create_buckets(&runtime, &cluster, "remove", DATA_GROUPS);
     let user = SdkUser::start(&runtime, &cluster, "gateway-1");
 
@@ -76,7 +79,7 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
 #[test]
 fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
     let runtime = runtime();
-    let cluster = Cluster::start("move-group", &arguments("5"));
+    let cluster = start_cluster("move-group", &arguments("5"));
     let buckets = create_buckets(&runtime, &cluster, "move", DATA_GROUPS);
     let user = SdkUser::start(&runtime, &cluster, "gateway-1");
     let voters = |group| cluster.status().group(group).unwrap().voters.clone();
@@ -120,7 +123,7 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
 
 #[test]
 fn last_metadata_node_logs_the_loss_and_the_return_of_its_peers() {
-    let cluster = Cluster::start("lost-peers", &arguments("3"));
+    let cluster = start_cluster("lost-peers", &arguments("3"));
     let wait_for_line = |words: &[&str]| {
         let is_logged = wait::until(TIMEOUT, || log_lines(&cluster, "meta-3", words) > 0);
         assert!(is_logged, "{words:?}");
@@ -151,7 +154,7 @@ fn majority_replaces_a_leader_that_reaches_only_one_follower() {
     };
     namespace.run(|| {
         mark_connections(5);
-        let cluster = Cluster::start_with_environment("partial", &arguments("5"), |scratch| {
+        let cluster = start_cluster_with_environment("partial", &arguments("5"), |scratch| {
             let wrapper = write_exec_wrapper(scratch).display().to_string();
             vec![("CLUSTER_EXEC".to_owned(), wrapper)]
         });
@@ -175,7 +178,7 @@ fn majority_replaces_a_leader_that_reaches_only_one_follower() {
 /// Starts three metadata nodes, creates buckets, and then makes every sync take 800 ms.
 fn with_slow_disks(settings: &[&str]) -> (Cluster, Vec<String>) {
     let arguments = [&arguments("3"), settings].concat();
-    let cluster = Cluster::start_with_environment("slow-disks", &arguments, |scratch| {
+    let cluster = start_cluster_with_environment("slow-disks", &arguments, |scratch| {
         let variables = [
             ("LD_PRELOAD", compile_library("slow_sync.c", scratch)),
             ("SLOW_SYNC_SWITCH", scratch.join("slow")),

@@ -13,7 +13,7 @@ use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::{Description, Role};
 use serde_json::Value;
 
-use crate::fixture::{KIB, create_buckets, first_client, runtime};
+use crate::fixture::{KIB, create_buckets, first_client, runtime, start_cluster_with_environment};
 
 const SMALL: [&str; 6] = ["--meta", "3", "--storage", "3", "--gateways", "1"];
 const META_NODES: [&str; 3] = ["meta-1", "meta-2", "meta-3"];
@@ -22,7 +22,7 @@ const META_NODES: [&str; 3] = ["meta-1", "meta-2", "meta-3"];
 fn cluster_recovers_after_all_metadata_nodes_change_address() {
     let runtime = runtime();
     let proxies = META_NODES.map(|name| (name, TcpListener::bind("127.0.0.1:0").unwrap()));
-    let cluster = Cluster::start_with_environment("moved", &SMALL, |scratch| {
+    let cluster = start_cluster_with_environment("moved", &SMALL, |scratch| {
         let members = proxies
             .each_ref()
             .map(|(name, proxy)| format!("{name}={}", proxy.local_addr().unwrap()));

@@ -1,10 +1,11 @@
 //! Notifications go on when the gateway that sends them is killed.
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::caller::Caller;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::webhook::{Webhook, put_rules, rule};
+
+use crate::fixture::start_cluster;
 
 #[test]
 fn other_gateway_continues_at_the_cursor_of_a_killed_one() {
@@ -18,7 +19,7 @@ fn other_gateway_continues_at_the_cursor_of_a_killed_one() {
         "--set=events.targets.hook.type=webhook",
         &format!("--set=events.targets.hook.url={}", hook.url),
     ];
-    let cluster = Cluster::start("notifications", &arguments);
+    let cluster = start_cluster("notifications", &arguments);
     let (roots, mut expected) = (cluster.roots(), Vec::new());
     let mut write = |through: &[Caller]| {
         for (root, key) in through.iter().cycle().zip(["a", "b", "c"].repeat(4)) {

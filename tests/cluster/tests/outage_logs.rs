@@ -1,10 +1,9 @@
 //! Gateways and workers log the start and the end of a node's outage exactly once, even if no client sends
 //! requests.
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::wait;
 
-use crate::fixture::TIMEOUT;
+use crate::fixture::{TIMEOUT, start_cluster};
 
 /// Pairs of a process and a node whose outage that process must log. A metadata process is included because
 /// it runs the workers.
@@ -17,7 +16,7 @@ const OBSERVATIONS: [(&str, &str); 3] = [
 #[test]
 fn outage_of_a_node_is_logged_once_with_its_name() {
     let arguments = ["--meta", "3", "--storage", "1", "--gateways", "1"];
-    let cluster = Cluster::start("outage-logs", &arguments);
+    let cluster = start_cluster("outage-logs", &arguments);
     let count = |process: &str, words: [&str; 3]| {
         let path = cluster.directory().join(format!("logs/{process}.log"));
         let log = std::fs::read_to_string(path).unwrap();

@@ -8,7 +8,7 @@ use cairn_cluster_tests::namespace::{Namespace, isolate, mark_connections, write
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::wait;
 
-use crate::fixture::{STANDARD_CLUSTER, TIMEOUT, runtime};
+use crate::fixture::{STANDARD_CLUSTER, TIMEOUT, runtime, start_cluster_with_environment};
 use crate::registers::Registers;
 use crate::sdk_user::SdkUser;
 use crate::traffic::{DEFAULT_MIX, Traffic};
@@ -29,7 +29,7 @@ fn isolated_leader_follower_and_gateway_cause_no_loss_and_no_stale_read() {
     };
     namespace.run(|| {
         mark_connections(MAX_PROCESSES_PER_ROLE);
-        let cluster = Cluster::start_with_environment("partition", &STANDARD_CLUSTER, |scratch| {
+        let cluster = start_cluster_with_environment("partition", &STANDARD_CLUSTER, |scratch| {
             let wrapper = write_exec_wrapper(scratch).display().to_string();
             vec![("CLUSTER_EXEC".to_owned(), wrapper)]
         });

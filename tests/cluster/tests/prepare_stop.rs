@@ -9,14 +9,14 @@ use cairn_dev_tests::server::binary;
 use cairn_dev_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 
 const SMALL: [&str; 6] = ["--meta", "3", "--storage", "4", "--gateways", "1"];
 
 #[test]
 fn storage_nodes_take_turns_and_get_no_new_shards() {
     let runtime = runtime();
-    let cluster = Cluster::start(
+    let cluster = start_cluster(
         "stop-storage",
         &[&SMALL[..], &["--profile", "2+2"]].concat(),
     );
@@ -47,7 +47,7 @@ fn storage_nodes_take_turns_and_get_no_new_shards() {
 
 #[test]
 fn metadata_nodes_take_turns_and_keep_no_leadership() {
-    let cluster = Cluster::start("stop-meta", &SMALL);
+    let cluster = start_cluster("stop-meta", &SMALL);
     let (first, (second, waiting)) = race(&cluster, ["meta-1", "meta-2"]);
     let wait_until_it_leads_nothing = |name| {
         cluster.wait_for_status("others lead all groups", |status| {
@@ -81,7 +81,7 @@ fn gateway_keeps_serving_and_waits_its_drain_delay_once() {
     let runtime = runtime();
     let size = ["--meta", "1", "--storage", "1", "--gateways", "1"];
     let delay = format!("s3.drain_delay_ms={}", DRAIN_DELAY.as_millis());
-    let cluster = Cluster::start("stop-gateway", &[&size[..], &["--set", &delay]].concat());
+    let cluster = start_cluster("stop-gateway", &[&size[..], &["--set", &delay]].concat());
     let mut stranger = prepare_stop(&cluster, "gateway-1", &[]);
     stranger.env("CAIRN_ROOT_SECRET_KEY", "not-the-secret-key");
     assert_exit(&stranger.output().unwrap(), 1, "SignatureDoesNotMatch");

@@ -3,11 +3,10 @@
 use std::fmt::Write as _;
 use std::fs;
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_cluster_tests::wait;
 
-use crate::fixture::TIMEOUT;
+use crate::fixture::{TIMEOUT, start_cluster};
 
 const FAILED: &str = "failed to apply the provisioning file";
 
@@ -23,7 +22,7 @@ fn gateways_apply_the_same_file_together_and_survive_an_invalid_one() {
     replace(r#"{"users": [], "buckets": []}"#);
     let setting = format!("cluster.provision_file={}", file.display());
     let size = ["--meta", "1", "--storage", "1", "--gateways", "3"];
-    let cluster = Cluster::start("provision", &[&size[..], &["--set", &setting]].concat());
+    let cluster = start_cluster("provision", &[&size[..], &["--set", &setting]].concat());
     let wait_for_failures = |count: u64| {
         let failures = || cluster.metric_sum(Role::Gateway, "cairn_provisioning_failed", &[]);
         let is_reached = wait::until(TIMEOUT, || failures() == count);

@@ -9,6 +9,8 @@ use cairn_dev_tests::caller::Caller;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::wait;
 
+use crate::fixture::start_cluster;
+
 const ARGUMENTS: [&str; 4] = ["--meta=3", "--storage=1", "--gateways=2", "--profile=1+0"];
 const TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -37,7 +39,7 @@ fn fill(caller: &Caller, writer: usize) -> usize {
 
 #[test]
 fn writers_on_two_gateways_fill_an_account_exactly_while_a_leader_dies() {
-    let cluster = Cluster::start("owner-quota", &ARGUMENTS);
+    let cluster = start_cluster("owner-quota", &ARGUMENTS);
     let roots = cluster.roots();
     cluster.admin_stdout(&["account", "quota", "000000000000", "--bytes", "4005"]);
     for bucket in 0..3 {
@@ -66,7 +68,7 @@ fn writers_on_two_gateways_fill_an_account_exactly_while_a_leader_dies() {
 
 #[test]
 fn gateways_share_the_rate_of_a_bucket_before_and_after_an_election() {
-    let cluster = Cluster::start("rates", &ARGUMENTS);
+    let cluster = start_cluster("rates", &ARGUMENTS);
     let roots = cluster.roots();
     roots[0].send(Request::new("PUT", "/photos")).ok();
     cluster.admin_stdout(&["bucket", "quota", "photos", "--requests-per-second", "5"]);

@@ -26,7 +26,7 @@ use self::create_race::{
     CreateRace, StoredObject, WriteMethod, WriteResult, check_results, check_undisturbed_results,
 };
 use self::letters::{ClientCounts, Letters};
-use crate::fixture::{KIB, STANDARD_CLUSTER, TIMEOUT, create_buckets, runtime};
+use crate::fixture::{KIB, STANDARD_CLUSTER, TIMEOUT, create_buckets, runtime, start_cluster};
 
 /// Number of rounds if `CAIRN_TEST_ROUNDS` is not set; `make races` sets it.
 const DEFAULT_ROUNDS: usize = 100;
@@ -47,7 +47,7 @@ const PAUSE_AFTER_REFUSAL: Duration = Duration::from_millis(50);
 fn conditional_create_by_64_writers_has_one_winner() {
     let mut rng = Rng::from_environment("races");
     let runtime = runtime();
-    let cluster = Cluster::start("races", &STANDARD_CLUSTER);
+    let cluster = start_cluster("races", &STANDARD_CLUSTER);
     let (clients, buckets) = (cluster.clients(), race_buckets(&runtime, &cluster));
     let (mut conflicts, started) = (0, Instant::now());
     for round in 0..rounds() {
@@ -89,7 +89,7 @@ fn conditional_create_by_64_writers_has_one_winner() {
 fn conditional_create_has_one_winner_while_leaders_and_gateways_are_killed() {
     let mut rng = Rng::from_environment("races with kills");
     let runtime = runtime();
-    let cluster = Cluster::start("race-deaths", &STANDARD_CLUSTER);
+    let cluster = start_cluster("race-deaths", &STANDARD_CLUSTER);
     let (clients, buckets) = (cluster.clients(), race_buckets(&runtime, &cluster));
     let counter = Counter::start(&runtime, &buckets[0], &clients, COUNTERS);
     let background_races = BackgroundRaces::start(&runtime, &clients, &buckets, rng.fork());
@@ -137,11 +137,11 @@ fn readers_never_get_mixture_of_two_bodies() {
     let runtime = runtime();
     // This test uses a longer read grace than the others, because some of its readers pause for a while.
     let arguments = [
-        &STANDARD_CLUSTER[..8],
+        &STANDARD_CLUSTER[..],
         &["--set", "storage.read_grace_ms=3000"],
     ]
     .concat();
-    let cluster = Cluster::start("torn-reads", &arguments);
+    let cluster = start_cluster("torn-reads", &arguments);
     let bucket = create_buckets(&runtime, &cluster, "letters", 1).remove(0);
     let counts = ClientCounts {
         writers: 3,

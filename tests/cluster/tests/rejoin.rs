@@ -14,7 +14,9 @@ use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::wait;
 use tokio::runtime::Runtime;
 
-use crate::fixture::{KIB, STANDARD_CLUSTER, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{
+    KIB, STANDARD_CLUSTER, TIMEOUT, create_buckets, first_client, runtime, start_cluster,
+};
 use crate::traffic::{Mix, Traffic};
 
 /// Settings for frequent snapshots and a short log, so that a node that was unavailable needs a snapshot.
@@ -43,7 +45,7 @@ const MIX: Mix = [
 fn wiped_metadata_node_rejoins_by_snapshots_despite_ten_kills() {
     let mut rng = Rng::from_environment("rejoin");
     let runtime = runtime();
-    let cluster = Cluster::start("rejoin", &[&STANDARD_CLUSTER[..], &SETTINGS].concat());
+    let cluster = start_cluster("rejoin", &[&STANDARD_CLUSTER[..], &SETTINGS].concat());
     fill(&runtime, &cluster);
     let traffic = Traffic::start(&runtime, &cluster, &mut rng, 4, MIX);
     traffic.wait_for_operations(1_000);

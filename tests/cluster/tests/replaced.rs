@@ -5,7 +5,7 @@ use std::fs;
 
 use cairn_cluster_tests::cluster::Cluster;
 
-use crate::fixture::{create_buckets, first_client, runtime};
+use crate::fixture::{create_buckets, first_client, runtime, start_cluster};
 
 /// Number of test objects. Each is one blob, with a shard on every disk.
 const OBJECTS: u64 = 6;
@@ -57,7 +57,7 @@ fn cluster_without_first_disk(label: &str, nodes: &str, disks: &str) -> Cluster 
         "--disks",
         disks,
     ];
-    let cluster = Cluster::start(label, &size);
+    let cluster = start_cluster(label, &size);
     let buckets = create_buckets(&runtime(), &cluster, label, 2);
     write_objects(&cluster, &buckets);
     cluster.admin_stdout(&["repair", "pause"]);

@@ -13,7 +13,7 @@ use cairn_dev_tests::server::{self, Options, Server, binary};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use crate::fixture::{KIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{KIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 use crate::identities::{self, user_and_session};
 
 const METAS: [&str; 3] = ["meta-1", "meta-2", "meta-3"];
@@ -286,7 +286,7 @@ fn start(label: &str, settings: &[String]) -> Cluster {
     {
         arguments.extend(["--set", setting]);
     }
-    Cluster::start(label, &arguments)
+    start_cluster(label, &arguments)
 }
 
 /// Starts all processes, and waits until every group has three voters with the same contents.

@@ -1,12 +1,13 @@
 //! `deploy/local/cluster` on a cluster that exists already.
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
+
+use crate::fixture::start_cluster;
 
 #[test]
 fn cluster_comes_up_again_without_its_removed_nodes() {
     let size = ["--meta=3", "--storage=1", "--gateways=2", "--profile=1+0"];
-    let cluster = Cluster::start("script", &size);
+    let cluster = start_cluster("script", &size);
     cluster.admin_stdout(&["remove-node", "meta-1"]);
     cluster.run(&["down"]);
 

@@ -8,7 +8,7 @@ use cairn_cluster_tests::wait;
 use cairn_dev_tests::rng::Rng;
 use serde_json::Value;
 
-use crate::fixture::{MIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const WAIT: [&str; 2] = ["--wait", "--timeout=2m"];
@@ -128,7 +128,7 @@ fn start(label: &str, nodes: &str, profile: &str) -> Cluster {
         "--profile",
         profile,
     ];
-    let cluster = Cluster::start(label, &size);
+    let cluster = start_cluster(label, &size);
     for number in 1..=nodes.parse::<u8>().unwrap() {
         let node = format!("storage-{number}");
         let is_used = || {

@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::rng::Rng;
 
-use crate::fixture::{STANDARD_CLUSTER, runtime};
+use crate::fixture::{STANDARD_CLUSTER, runtime, start_cluster};
 use crate::registers::Registers;
 
 const KILLS: u32 = 40;
@@ -21,7 +20,7 @@ const READERS: usize = 8;
 fn leaders_restarted_within_300_ms_serve_no_stale_read() {
     let mut rng = Rng::from_environment("stale reads");
     let runtime = runtime();
-    let cluster = Cluster::start("stale-reads", &STANDARD_CLUSTER);
+    let cluster = start_cluster("stale-reads", &STANDARD_CLUSTER);
     let registers = Registers::start(&runtime, &cluster, &mut rng, REGISTERS, READERS);
     registers.wait_for_round(100);
 

@@ -10,14 +10,14 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{ACCESS_KEY, Options, SECRET_KEY, Server};
 
-use crate::fixture::{MIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 
 const SMALL: [&str; 3] = ["--storage=2", "--gateways=1", "--set=meta.data_groups=1"];
 
 #[test]
 fn class_stays_on_its_nodes_through_an_outage_growth_and_a_drain() {
     let runtime = runtime();
-    let cluster = Cluster::start("class-pool", &[&SMALL[..], &["--meta=1"]].concat());
+    let cluster = start_cluster("class-pool", &[&SMALL[..], &["--meta=1"]].concat());
     let add_hdd_node = || {
         let mut add = cluster.script(&["add", "storage"]);
         let added = add.env("CAIRN_STORAGE_DISK_CLASS", "hdd").output().unwrap();
@@ -90,7 +90,7 @@ fn next_leader_restores_and_deletes_what_its_predecessor_has_archived() {
         &format!("--set=tiers.cold.access_key={ACCESS_KEY}"),
         &format!("--set=tiers.cold.secret_key_file={}", secret.display()),
     ];
-    let cluster = Cluster::start("class-tier", &[&SMALL[..], &settings].concat());
+    let cluster = start_cluster("class-tier", &[&SMALL[..], &settings].concat());
     cluster.admin_stdout(&["storage-class", "set", "GLACIER", "--tier=cold"]);
     let client = first_client(&cluster);
     let bucket = create_buckets(&runtime, &cluster, "tier", 1).remove(0);

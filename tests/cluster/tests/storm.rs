@@ -9,7 +9,7 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::rng::Rng;
 use tokio::runtime::Runtime;
 
-use crate::fixture::{MIB, PARITY, STANDARD_CLUSTER, create_buckets, runtime};
+use crate::fixture::{MIB, PARITY, STANDARD_CLUSTER, create_buckets, runtime, start_cluster};
 use crate::sdk_user::SdkUser;
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
@@ -22,7 +22,7 @@ const ROUNDS: usize = 2;
 fn acknowledged_writes_survive_kills_of_every_role_and_of_all_processes() {
     let mut rng = Rng::from_environment("storm");
     let runtime = runtime();
-    let cluster = Cluster::start("storm", &STANDARD_CLUSTER);
+    let cluster = start_cluster("storm", &STANDARD_CLUSTER);
     let traffic = Traffic::start(&runtime, &cluster, &mut rng, WRITERS, DEFAULT_MIX);
     traffic.wait_for_operations(MIN_OPERATIONS);
 

@@ -15,7 +15,7 @@ use cairn_dev_tests::wait;
 use rcgen::{CertificateParams, Issuer, KeyPair, SanType};
 use serde_json::Value;
 
-use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const EXPIRY: &str = "cairn_rpc_certificate_expiry_time_seconds";
@@ -104,14 +104,8 @@ fn wait_for_log(cluster: &Cluster, name: &str, text: &str) {
 #[test]
 fn certificates_and_their_ca_are_exchanged_under_load_without_a_failed_request() {
     let (mut rng, runtime) = (Rng::from_environment("tls"), runtime());
-    let size = [
-        "--meta=3",
-        "--storage=3",
-        "--gateways=1",
-        "--profile=2+1",
-        "--set=storage.read_grace_ms=500",
-    ];
-    let cluster = Cluster::start("tls", &size);
+    let size = ["--meta=3", "--storage=3", "--gateways=1", "--profile=2+1"];
+    let cluster = start_cluster("tls", &size);
     let (old, new) = (
         cluster.directory().join("ca"),
         cluster.directory().join("new-ca"),
@@ -180,7 +174,7 @@ fn plain_cluster_moves_to_tls_and_mistakes_are_explained() {
         "--profile=1+0",
         "--no-tls",
     ];
-    let cluster = Cluster::start("tls-mistakes", &size);
+    let cluster = start_cluster("tls-mistakes", &size);
     let bucket = create_buckets(&runtime, &cluster, "plain", 1).remove(0);
     wait_for_log(&cluster, "meta-1", "listen on loopback only");
     let storage = cluster.description().process("storage-1").clone();

@@ -4,7 +4,6 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::connection::Connection;
@@ -14,7 +13,9 @@ use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::small_disk::SmallDisk;
 use cairn_dev_tests::wait;
 
-use crate::fixture::{MIB, TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{
+    MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster_with_environment,
+};
 
 const GIB: u64 = 1024 * MIB;
 
@@ -72,7 +73,7 @@ fn full_storage_disk_refuses_writes_and_takes_5_gib_in_rounds_after_deletions() 
     let disk = SmallDisk::mount(1536 * MIB).unwrap();
     let arguments = "--meta=1 --storage=1 --gateways=1 --set storage.read_grace_ms=2000";
     let arguments: Vec<&str> = arguments.split(' ').collect();
-    let cluster = Cluster::start_with_environment("small-disk", &arguments, |scratch| {
+    let cluster = start_cluster_with_environment("small-disk", &arguments, |scratch| {
         fs::create_dir(scratch.join("cluster")).unwrap();
         symlink(disk.path(), scratch.join("cluster/storage-1")).unwrap();
         Vec::new()

@@ -13,7 +13,7 @@ use cairn_cluster_tests::namespace::{
 use cairn_dev_tests::rng::Rng;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::fixture::{STANDARD_CLUSTER, runtime};
+use crate::fixture::{STANDARD_CLUSTER, runtime, start_cluster, start_cluster_with_environment};
 use crate::registers::Registers;
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
@@ -46,7 +46,7 @@ fn root_leader(cluster: &Cluster) -> String {
 #[test]
 #[ignore = "needs minutes: make endurance"]
 fn paused_nodes_cause_no_loss_and_no_stale_read() {
-    let cluster = Cluster::start("pauses", &STANDARD_CLUSTER);
+    let cluster = start_cluster("pauses", &STANDARD_CLUSTER);
     let description = cluster.description();
     let signal = |names: &[&str], signal| {
         for name in names {
@@ -82,7 +82,7 @@ fn paused_nodes_cause_no_loss_and_no_stale_read() {
 fn leader_with_a_one_way_or_flapping_network_causes_no_loss_and_no_stale_read() {
     Namespace::create().unwrap().run(|| {
         mark_connections(6);
-        let cluster = Cluster::start_with_environment("unsteady", &STANDARD_CLUSTER, |scratch| {
+        let cluster = start_cluster_with_environment("unsteady", &STANDARD_CLUSTER, |scratch| {
             let wrapper = write_exec_wrapper(scratch).display().to_string();
             vec![("CLUSTER_EXEC".to_owned(), wrapper)]
         });
@@ -109,7 +109,7 @@ fn leader_with_a_one_way_or_flapping_network_causes_no_loss_and_no_stale_read() 
 #[test]
 #[ignore = "needs a minute: make endurance"]
 fn rolling_restart_with_a_new_profile_fails_no_request() {
-    let cluster = Cluster::start("new-profile", &STANDARD_CLUSTER);
+    let cluster = start_cluster("new-profile", &STANDARD_CLUSTER);
     let description = cluster.description();
     let failures = under_load(&cluster, |traffic, _| {
         for node in description
@@ -135,7 +135,7 @@ fn rolling_restart_with_a_new_profile_fails_no_request() {
 #[test]
 #[ignore = "needs a minute: make endurance"]
 fn directory_that_vanishes_under_a_running_node_is_reported_with_the_remedy() {
-    let cluster = Cluster::start("vanished-disk", &STANDARD_CLUSTER);
+    let cluster = start_cluster("vanished-disk", &STANDARD_CLUSTER);
     let failures = under_load(&cluster, |traffic, _| {
         let disk = cluster.description().process("storage-1").data[0].clone();
         // The node may create a file while the directory is being removed.

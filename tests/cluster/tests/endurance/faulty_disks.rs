@@ -8,7 +8,9 @@ use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::wait::until;
 
 use crate::disks::{disks_of, wait_for_conditions};
-use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime};
+use crate::fixture::{
+    TIMEOUT, create_buckets, first_client, runtime, start_cluster_with_environment,
+};
 
 /// Contents of the file `fault`; see `faulty_sync.c`.
 const SLOW: &str = "0";
@@ -18,7 +20,7 @@ const EROFS: &str = "30";
 /// Starts four nodes with one disk each. A write needs three of them.
 fn start() -> Cluster {
     let size = ["--meta=1", "--gateways=1", "--storage=4", "--profile=2+2"];
-    Cluster::start_with_environment("faulty-disks", &size, |scratch| {
+    start_cluster_with_environment("faulty-disks", &size, |scratch| {
         let library = scratch.join("faulty_sync.so");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/endurance/faulty_sync.c");
         let mut compiler = Command::new("cc");

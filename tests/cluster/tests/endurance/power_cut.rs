@@ -6,11 +6,10 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::scratch::Scratch;
 
-use crate::fixture::{MIB, STANDARD_CLUSTER, runtime};
+use crate::fixture::{MIB, STANDARD_CLUSTER, runtime, start_cluster_with_environment};
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const ROUNDS: u64 = 20;
@@ -90,7 +89,7 @@ impl Drop for LoopDisk {
 fn acknowledged_writes_survive_twenty_power_cuts_of_all_nodes() {
     let mut rng = Rng::from_environment("power cut");
     let (runtime, disk) = (runtime(), LoopDisk::create());
-    let cluster = Cluster::start_with_environment("power-cut", &STANDARD_CLUSTER, |scratch| {
+    let cluster = start_cluster_with_environment("power-cut", &STANDARD_CLUSTER, |scratch| {
         fs::create_dir(scratch.join("cluster")).unwrap();
         for (role, count) in [("meta", 3), ("storage", 6)] {
             for name in (1..=count).map(|number| format!("{role}-{number}")) {
