@@ -28,7 +28,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
-.PHONY: check topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
+.PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile vault-test targets-test console-test suites
 
 help: ## list the targets
@@ -64,6 +64,9 @@ test: setup-test ## check formatting and lints, run all tests; the last line is 
 check: setup-test ## before a commit: formatting, lints, and the tests of what differs from BASE (BASE=HEAD)
 	@.ci/test --since $(or $(BASE),HEAD)
 
+cluster-test: setup-test ## run the cluster tests with more rounds and load than `make test` (ARGS=test name)
+	export CAIRN_TEST_FULL=1; $(CARGO) nextest run --release $$LOCKED --workspace --test cluster $(ARGS)
+
 topologies: setup-test ## repeat the S3 tests against a cluster, whole and without two storage nodes
 	$(CARGO) nextest run --release $$LOCKED --workspace --test cluster --profile topologies
 
@@ -90,10 +93,10 @@ suites: $(BUILD_UNLESS_GIVEN) ## run all long suites against one binary; resumes
 	@. .ci/environment; exec python3 -B tests/harness/suites.py --only=$(ONLY) --skip=$(SKIP) $(if $(MINUTES),--minutes=$(MINUTES)) $(ARGS)
 
 races: setup $(BUILD_UNLESS_GIVEN) ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
-	export CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED --workspace --test cluster races -- --nocapture
+	export CAIRN_TEST_FULL=1 CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED --workspace --test cluster races -- --nocapture
 
 endurance: setup $(BUILD_UNLESS_GIVEN) ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
-	$(CARGO) test --release $$LOCKED --workspace --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
+	export CAIRN_TEST_FULL=1; $(CARGO) test --release $$LOCKED --workspace --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
 
 faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load (ARGS=--help)
 	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/faults/run $(ARGS)

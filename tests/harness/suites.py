@@ -56,6 +56,7 @@ SUITES = [
     Suite("advisories", "make deny ARGS=advisories", 10, unsupported="failed to fetch advisory database"),
     Suite("vault", "make vault-test", 15),
     Suite("manual", "make manual-test", 45),
+    Suite("cluster", "make cluster-test", 60),
     Suite("topologies", "make topologies", 90),
     Suite("races", "make races", 60),
     Suite("model", "make model", 60),

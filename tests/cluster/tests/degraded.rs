@@ -6,10 +6,9 @@ use cairn_dev_tests::rng::Rng;
 use tokio::runtime::Runtime;
 
 use crate::fixture::{
-    KIB, PARITY, STANDARD_CLUSTER, create_buckets, first_client, runtime, start_cluster,
+    KIB, PARITY, STANDARD_CLUSTER, create_buckets, first_client, runtime, short_or_full,
+    start_cluster,
 };
-
-const OBJECTS: u64 = 100;
 
 #[test]
 fn objects_written_without_two_nodes_are_readable_without_three() {
@@ -24,7 +23,7 @@ fn objects_written_without_two_nodes_are_readable_without_three() {
     cluster.control("stop", unavailable);
     let written = cluster.metric_sum(Role::Storage, "cairn_disk_written_bytes_total", &[]);
     let client = first_client(&cluster);
-    for number in 0..OBJECTS {
+    for number in 0..object_count() {
         let pattern = object(number);
         let put = runtime.block_on(client.put(&bucket, &key(number), pattern.bytes()));
         let put = put.unwrap();
@@ -32,7 +31,7 @@ fn objects_written_without_two_nodes_are_readable_without_three() {
     }
     let written =
         cluster.metric_sum(Role::Storage, "cairn_disk_written_bytes_total", &[]) - written;
-    let objects = (0..OBJECTS)
+    let objects = (0..object_count())
         .map(|number| object(number).len_bytes())
         .sum::<u64>();
     println!(
@@ -98,13 +97,17 @@ fn requests_wait_for_restarting_storage_nodes() {
 }
 
 fn check_all(runtime: &Runtime, client: &cairn_dev_tests::client::S3Client, bucket: &str) {
-    for number in 0..OBJECTS {
+    for number in 0..object_count() {
         let get = runtime.block_on(client.get(bucket, &key(number))).unwrap();
         assert_eq!(get.status, 200, "{number}: {}", get.text());
         let pattern = object(number);
         assert_eq!(get.body.len() as u64, pattern.len_bytes(), "{number}");
         assert_eq!(pattern.check(0, &get.body), Ok(()), "{number}");
     }
+}
+
+fn object_count() -> u64 {
+    short_or_full(20, 100)
 }
 
 /// Returns a test object. Most have 20 KiB to 2 MiB, and every tenth has several stripes. None is stored

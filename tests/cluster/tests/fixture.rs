@@ -39,6 +39,16 @@ const SHORT_TIMERS: [&str; 2] = [
 /// Timeout for anything that the cluster must do without intervention.
 pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
 
+/// Returns `short`, or `full` if `CAIRN_TEST_FULL` is set, as in the long suites. Both runs make the same checks,
+/// with different amounts of repeated work.
+pub(crate) fn short_or_full<Amount>(short: Amount, full: Amount) -> Amount {
+    if std::env::var_os("CAIRN_TEST_FULL").is_some() {
+        full
+    } else {
+        short
+    }
+}
+
 /// Starts a cluster with [`SHORT_TIMERS`]. A setting in `arguments` takes precedence.
 pub(crate) fn start_cluster(label: &str, arguments: &[&str]) -> Cluster {
     start_cluster_with_environment(label, arguments, |_| Vec::new())

@@ -5,10 +5,9 @@ use std::time::Instant;
 
 use cairn_dev_tests::rng::Rng;
 
-use crate::fixture::{STANDARD_CLUSTER, runtime, start_cluster};
+use crate::fixture::{STANDARD_CLUSTER, runtime, short_or_full, start_cluster};
 use crate::registers::Registers;
 
-const TRANSFERS: usize = 30;
 const REGISTERS: usize = 16;
 const READERS: usize = 8;
 
@@ -20,8 +19,10 @@ fn leadership_transfer_under_load_fails_no_request() {
     let registers = Registers::start(&runtime, &cluster, &mut rng, REGISTERS, READERS);
     registers.wait_for_round(100);
 
+    // Nine transfers move each group once.
+    let transfers = short_or_full(9, 30);
     let mut took = Vec::new();
-    for turn in 0..TRANSFERS {
+    for turn in 0..transfers {
         let status = cluster.status();
         let group = &status.groups[turn % status.groups.len()];
         let leader = group.leader.as_ref().unwrap();
@@ -46,7 +47,7 @@ fn leadership_transfer_under_load_fails_no_request() {
     assert_eq!(
         registers.failures(),
         BTreeMap::new(),
-        "after {TRANSFERS} transfers"
+        "after {transfers} transfers"
     );
 
     // A node that is stopped gracefully transfers its leadership before it exits.
@@ -60,7 +61,7 @@ fn leadership_transfer_under_load_fails_no_request() {
     }
     registers.wait_for_round(100);
     let report = registers.stop(&runtime);
-    println!("handover: {TRANSFERS} transfers in ms {took:?}; {report:#?}");
+    println!("handover: {transfers} transfers in ms {took:?}; {report:#?}");
     assert_eq!(report.violations, Vec::<String>::new());
     assert_eq!(report.failures, BTreeMap::new());
     cluster.finish(&[]);

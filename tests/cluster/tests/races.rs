@@ -26,17 +26,17 @@ use self::create_race::{
     CreateRace, StoredObject, WriteMethod, WriteResult, check_results, check_undisturbed_results,
 };
 use self::letters::{ClientCounts, Letters};
-use crate::fixture::{KIB, STANDARD_CLUSTER, TIMEOUT, create_buckets, runtime, start_cluster};
+use crate::fixture::{
+    KIB, STANDARD_CLUSTER, TIMEOUT, create_buckets, runtime, short_or_full, start_cluster,
+};
 
-/// Number of rounds if `CAIRN_TEST_ROUNDS` is not set; `make races` sets it.
-const DEFAULT_ROUNDS: usize = 100;
+/// Number of rounds if `CAIRN_TEST_ROUNDS` is not set; `make races` sets it. Each kind of race occurs once in 20.
+const DEFAULT_ROUNDS: usize = 20;
 const WRITERS: usize = 64;
 const COUNTERS: usize = 16;
 /// Number of buckets. They are spread over the data groups, so that the loss of a leader affects only some of
 /// them.
 const BUCKETS: usize = 8;
-/// Number of rounds per killed process.
-const ROUNDS_PER_KILL: usize = 15;
 /// Maximum pause between a kill and the restart. The pauses vary, so that a new leader is elected before,
 /// after or while the old one restarts.
 const MAX_PAUSE_MS: u64 = 2_000;
@@ -94,7 +94,8 @@ fn conditional_create_has_one_winner_while_leaders_and_gateways_are_killed() {
     let counter = Counter::start(&runtime, &buckets[0], &clients, COUNTERS);
     let background_races = BackgroundRaces::start(&runtime, &clients, &buckets, rng.fork());
 
-    let kills = rounds().div_ceil(ROUNDS_PER_KILL).max(4);
+    let rounds_per_kill = short_or_full(5, 15);
+    let kills = rounds().div_ceil(rounds_per_kill).max(4);
     for kill in 0..kills {
         // Killing a gateway also closes its connections, so that writers get no response.
         let victim = match kill % 3 {
@@ -106,7 +107,7 @@ fn conditional_create_has_one_winner_while_leaders_and_gateways_are_killed() {
         let pause = Duration::from_millis(rng.below(MAX_PAUSE_MS));
         let gap = cluster.kill_and_restart(&victim, pause);
         println!("race-deaths: {victim} was unavailable for {gap:.1?}");
-        background_races.wait_for_rounds((kill + 1) * ROUNDS_PER_KILL);
+        background_races.wait_for_rounds((kill + 1) * rounds_per_kill);
     }
     cluster.wait_until_writable();
     let over = background_races.stop(&runtime);
@@ -117,7 +118,7 @@ fn conditional_create_has_one_winner_while_leaders_and_gateways_are_killed() {
         tally.lost, tally.failures
     );
     assert_eq!(tally.violations, Vec::<String>::new());
-    assert!(over.len() >= kills * ROUNDS_PER_KILL, "too few rounds");
+    assert!(over.len() >= kills * rounds_per_kill, "too few rounds");
     check_again(&runtime, &clients, &over);
     cluster.finish(&[]);
 }

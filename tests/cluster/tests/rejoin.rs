@@ -15,7 +15,8 @@ use cairn_dev_tests::wait;
 use tokio::runtime::Runtime;
 
 use crate::fixture::{
-    KIB, STANDARD_CLUSTER, TIMEOUT, create_buckets, first_client, runtime, start_cluster,
+    KIB, STANDARD_CLUSTER, TIMEOUT, create_buckets, first_client, runtime, short_or_full,
+    start_cluster,
 };
 use crate::traffic::{Mix, Traffic};
 
@@ -28,7 +29,7 @@ const SETTINGS: [&str; 6] = [
     "--set",
     "engine.inline_limit_bytes=65536",
 ];
-const KILLS: u32 = 10;
+const MAX_ATTEMPTS: u32 = 50;
 /// Number of 64 KiB objects that are stored inline, so that snapshots are large and take a while.
 const OBJECTS: u64 = 2_500;
 const BUCKETS: usize = 8;
@@ -42,7 +43,7 @@ const MIX: Mix = [
 ];
 
 #[test]
-fn wiped_metadata_node_rejoins_by_snapshots_despite_ten_kills() {
+fn wiped_metadata_node_rejoins_by_snapshots_despite_kills() {
     let mut rng = Rng::from_environment("rejoin");
     let runtime = runtime();
     let cluster = start_cluster("rejoin", &[&STANDARD_CLUSTER[..], &SETTINGS].concat());
@@ -57,10 +58,10 @@ fn wiped_metadata_node_rejoins_by_snapshots_despite_ten_kills() {
     cluster.kill(&[&victim]);
     wipe(&cluster, &victim);
     let (mut interrupted, mut attempts) = (0, 0);
-    while interrupted < KILLS {
+    while interrupted < short_or_full(3, 10) {
         attempts += 1;
         assert!(
-            attempts < 5 * KILLS,
+            attempts < MAX_ATTEMPTS,
             "the node joins too fast to be interrupted"
         );
         cluster.control("start", &[&victim]);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use aws_sdk_s3::Client;
 use aws_sdk_s3::primitives::ByteStream;
@@ -11,7 +12,7 @@ use cairn_dev_tests::body::Pattern;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
-use crate::fixture::KIB;
+use crate::fixture::{KIB, short_or_full};
 
 /// Size of an inline object, and of an object in shards.
 const SIZES: [u64; 2] = [4 * KIB, 200 * KIB];
@@ -60,7 +61,10 @@ async fn work(
     let created = client.create_bucket().bucket(&bucket).send().await;
     created.expect("create the bucket of the SDK client");
     let mut failures = Vec::new();
+    // The SDK is not optimized, and would keep a core busy without pauses.
+    let pause = Duration::from_millis(short_or_full(25, 0));
     for version in 0_u64.. {
+        tokio::time::sleep(pause).await;
         if stops.load(Ordering::Relaxed) {
             break;
         }

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use cairn_dev_tests::rng::Rng;
 
-use crate::fixture::{STANDARD_CLUSTER, runtime, start_cluster};
+use crate::fixture::{STANDARD_CLUSTER, runtime, short_or_full, start_cluster};
 use crate::registers::Registers;
 
-const KILLS: u32 = 40;
 const RESTART_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum number of restarts. Restarts that take too long, as on a busy machine, do not count and are
 /// repeated.
@@ -24,6 +23,7 @@ fn leaders_restarted_within_300_ms_serve_no_stale_read() {
     let registers = Registers::start(&runtime, &cluster, &mut rng, REGISTERS, READERS);
     registers.wait_for_round(100);
 
+    let kills: usize = short_or_full(8, 40);
     let mut gaps = Vec::new();
     for _ in 0..ATTEMPTS {
         // The groups that the last killed node led may still have no leader. The test does not wait for them.
@@ -40,7 +40,7 @@ fn leaders_restarted_within_300_ms_serve_no_stale_read() {
             gaps.push(gap.as_millis());
         }
         registers.assert_no_stale_read();
-        if gaps.len() == KILLS as usize {
+        if gaps.len() == kills {
             break;
         }
     }
@@ -51,11 +51,7 @@ fn leaders_restarted_within_300_ms_serve_no_stale_read() {
         "stale reads: gaps in ms {gaps:?}; {} reads, {} writes, failures {:?}",
         report.reads, report.writes, report.failures
     );
-    assert_eq!(
-        gaps.len(),
-        KILLS as usize,
-        "restarts within {RESTART_TIMEOUT:?}"
-    );
+    assert_eq!(gaps.len(), kills, "restarts within {RESTART_TIMEOUT:?}");
     assert_eq!(report.violations, Vec::<String>::new());
     cluster.finish(&[]);
 }

@@ -6,7 +6,8 @@ use cairn_model_tests::{CLUSTER, Settings, run};
 
 /// Seed of the run that always makes the same calls.
 const SEED: u64 = 1;
-const STEPS: u64 = 750;
+/// Number of calls per seed; `make model` makes many more.
+const STEPS: u64 = 300;
 
 #[test]
 fn random_calls_through_two_gateways_match_model() {
