@@ -13,13 +13,13 @@ use cairn_dev_tests::metrics::Scrape;
 use cairn_dev_tests::ports;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{binary, reports_error};
+use cairn_dev_tests::wait;
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::description::{Description, Process, Role};
 use crate::janitor::Janitor;
 use crate::status::Status;
-use crate::wait;
 
 /// Timeout for waiting on the cluster. It is long, because recovery of a whole cluster can be slow on a busy
 /// machine with two cores.

@@ -13,4 +13,3 @@ mod janitor;
 pub mod namespace;
 pub mod sdk;
 pub mod status;
-pub mod wait;

@@ -2,10 +2,10 @@
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::client::{Outcome, S3Client};
 use cairn_dev_tests::request::Request;
+use cairn_dev_tests::wait;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 

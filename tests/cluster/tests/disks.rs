@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use cairn_cluster_tests::cluster::Cluster;
-use cairn_cluster_tests::wait::until;
+use cairn_dev_tests::wait::until;
 use serde_json::Value;
 
 use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime, start_cluster};

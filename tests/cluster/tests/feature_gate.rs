@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use cairn_cluster_tests::cluster::Cluster;
-use cairn_cluster_tests::wait;
+use cairn_dev_tests::wait;
 use serde_json::{Value, json};
 
 use crate::fixture::{TIMEOUT, start_cluster};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::rng::Rng;
+use cairn_dev_tests::wait;
 
 use crate::fixture::{MIB, TIMEOUT, runtime, start_cluster};
 use crate::traffic::{DEFAULT_MIX, Traffic};

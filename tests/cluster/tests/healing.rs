@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::connection::Connection;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::rng::Rng;
+use cairn_dev_tests::wait;
 use serde_json::Value;
 
 use crate::fixture::{

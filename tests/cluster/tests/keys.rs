@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cairn_cluster_tests::wait;
+use cairn_dev_tests::wait;
 
 use crate::fixture::{TIMEOUT, start_cluster};
 

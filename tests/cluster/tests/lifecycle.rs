@@ -3,8 +3,8 @@
 use std::fs;
 
 use cairn_cluster_tests::description::Role;
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::lifecycle::{expire_after, prefix_rule, put_rules};
+use cairn_dev_tests::wait;
 use serde_json::Value;
 use tokio::task::JoinSet;
 

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::request::Request;
+use cairn_dev_tests::wait;
 
 use crate::feature_gate::wait_for_json;
 use crate::fixture::{TIMEOUT, runtime, start_cluster};

@@ -3,9 +3,9 @@
 use std::fs;
 
 use cairn_cluster_tests::cluster::Cluster;
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::inline::{InlineObjects, damage};
 use cairn_dev_tests::small_disk::SmallDisk;
+use cairn_dev_tests::wait;
 
 use crate::fixture::{MIB, TIMEOUT, first_client, start_cluster, start_cluster_with_environment};
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::fs;
 
 use cairn_cluster_tests::description::Role;
-use cairn_cluster_tests::wait;
+use cairn_dev_tests::wait;
 
 use crate::fixture::{TIMEOUT, start_cluster};
 

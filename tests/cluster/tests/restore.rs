@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use cairn_cluster_tests::cluster::Cluster;
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{self, Options, Server, binary};
+use cairn_dev_tests::wait;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 

@@ -4,8 +4,8 @@ use std::process::Output;
 use std::thread;
 
 use cairn_cluster_tests::cluster::Cluster;
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::rng::Rng;
+use cairn_dev_tests::wait;
 use serde_json::Value;
 
 use crate::fixture::{MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster};

@@ -4,11 +4,11 @@ use std::fs;
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
-use cairn_cluster_tests::wait;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{ACCESS_KEY, Options, SECRET_KEY, Server};
+use cairn_dev_tests::wait;
 
 use crate::fixture::{MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 
