@@ -13,16 +13,10 @@ use cairn_dev_tests::wait;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
-use crate::fixture::{TIMEOUT, create_buckets, short_or_full};
+use crate::fixture::{TIMEOUT, create_buckets};
 
 /// Delay after a refused operation, because the next attempt would probably be refused, too.
 const PAUSE_AFTER_REFUSAL: Duration = Duration::from_millis(50);
-
-/// Number of operations that follow each wait at full speed, because tests inject their faults after a wait.
-const OPERATIONS_AFTER_WAIT: u64 = 30;
-
-/// Pause of a writer in a short run while the test needs no operations.
-const IDLE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Object kinds, each with its percentage of all operations.
 pub(crate) type Mix = [(ObjectKind, u64); 4];
@@ -46,8 +40,6 @@ struct TrafficState {
     clients: Vec<S3Client>,
     stops: AtomicBool,
     done: AtomicU64,
-    // Value of `done` up to which the writers do not pause.
-    busy_until: AtomicU64,
     // Failed operations and reads, by operation and reason.
     failures: Mutex<BTreeMap<String, u64>>,
     slowest: Mutex<Duration>,
@@ -93,7 +85,6 @@ impl Traffic {
             clients: cluster.clients(),
             stops: AtomicBool::new(false),
             done: AtomicU64::new(0),
-            busy_until: AtomicU64::new(short_or_full(OPERATIONS_AFTER_WAIT, u64::MAX)),
             failures: Mutex::default(),
             slowest: Mutex::default(),
         });
@@ -120,10 +111,6 @@ impl Traffic {
     #[track_caller]
     pub(crate) fn wait_for_operations(&self, count: u64) -> Duration {
         let (started, from) = (Instant::now(), self.done());
-        let busy_until = from + count + OPERATIONS_AFTER_WAIT;
-        self.shared
-            .busy_until
-            .fetch_max(busy_until, Ordering::Relaxed);
         let first = wait::until(TIMEOUT, || self.done() > from);
         let latency = started.elapsed();
         let served = first && wait::until(TIMEOUT, || self.done() >= from + count);
@@ -231,13 +218,10 @@ impl Writer {
             self.record_time(started.elapsed());
             match outcome {
                 Outcome::Done => {
-                    let done = self.shared.done.fetch_add(1, Ordering::Relaxed);
+                    self.shared.done.fetch_add(1, Ordering::Relaxed);
                     // A write that one gateway has acknowledged must be visible through all gateways
                     // immediately.
                     self.read_back(&key).await;
-                    if done >= self.shared.busy_until.load(Ordering::Relaxed) {
-                        tokio::time::sleep(IDLE_INTERVAL).await;
-                    }
                 }
                 Outcome::Refused | Outcome::Unknown => {
                     tokio::time::sleep(PAUSE_AFTER_REFUSAL).await;
