@@ -6,6 +6,8 @@
 pub mod arbitrary;
 #[cfg(feature = "catalog")]
 mod btree_store;
+#[cfg(feature = "catalog-node")]
+pub mod catalog_node;
 #[cfg(feature = "metadata-service")]
 pub mod metadata_service;
 #[cfg(feature = "simulated-disk")]

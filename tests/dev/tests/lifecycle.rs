@@ -1,4 +1,5 @@
-//! Lifecycle rules take effect on a server with a short day.
+//! Lifecycle rules take effect on a server with a short day. The tests of `cairn-workers` cover the other
+//! actions and filters.
 
 mod actions;
 mod worker;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use cairn_dev_tests::checksum::md5_base64;
 use cairn_dev_tests::client::S3Client;
 use cairn_dev_tests::connection::Response;
-use cairn_dev_tests::lifecycle::{expire_after, put_rules, rule};
+use cairn_dev_tests::lifecycle::put_rules;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
@@ -79,12 +80,6 @@ impl Store {
         }
     }
 
-    /// Sends a request that creates a version, and returns the version's id.
-    fn create_version(&self, request: Request) -> String {
-        let response = self.send(request);
-        response.header("x-amz-version-id").unwrap().to_owned()
-    }
-
     fn set_rules(&self, rules: &[String]) {
         self.send(put_rules(BUCKET, rules));
     }
@@ -95,15 +90,18 @@ impl Store {
         self.send(with_body(bucket("PUT").query("versioning", ""), &document));
     }
 
-    /// Returns the texts of an element in the listing of `versions` or `uploads`.
-    fn list(&self, listing: &str, element: &str) -> Vec<String> {
-        xml::texts(&self.send(bucket("GET").query(listing, "")).body, element)
+    /// Returns the texts of an element in the listing of versions.
+    fn list(&self, element: &str) -> Vec<String> {
+        xml::texts(
+            &self.send(bucket("GET").query("versions", "")).body,
+            element,
+        )
     }
 
     #[track_caller]
-    fn wait_for(&self, listing: &str, element: &str, expected: &[&str]) {
-        let is_reached = wait::until(TIMEOUT, || self.list(listing, element) == expected);
-        assert!(is_reached, "{:?}", self.list(listing, element));
+    fn wait_for(&self, element: &str, expected: &[&str]) {
+        let is_reached = wait::until(TIMEOUT, || self.list(element) == expected);
+        assert!(is_reached, "{:?}", self.list(element));
         assert_eq!(self.server.error_lines(), [""; 0]);
     }
 
@@ -118,24 +116,6 @@ impl Store {
     fn counters(&self) -> [u64; 3] {
         let list: Value = serde_json::from_str(&self.admin(&["bucket", "list", "--json"])).unwrap();
         ["objects", "bytes", "stored_bytes"].map(|name| list[0][name].as_u64().unwrap())
-    }
-
-    /// Waits until the worker has expired a new object in another bucket after `days`.
-    fn pass_days(&self, days: u32) {
-        self.send(Request::new("PUT", "/timer"));
-        self.send(put_rules("timer", &[rule("", &expire_after(days))]));
-        self.send(Request::key("PUT", "timer", "key").body("timer"));
-        let keys = || self.runtime.block_on(self.client.list_keys("timer"));
-        assert!(wait::until(TIMEOUT, || keys().unwrap().is_empty()));
-    }
-
-    fn wait_for_metric(&self, name: &str, least: u64) {
-        assert!(wait::until(TIMEOUT, || self.metric(name) >= least));
-    }
-
-    fn metric(&self, name: &str) -> u64 {
-        let name = format!("cairn_lifecycle_{name}_total");
-        self.server.scrape().count(&name, &[])
     }
 }
 
@@ -155,15 +135,4 @@ fn put(key: &str) -> Request {
 fn with_body(request: Request, body: &str) -> Request {
     let request = request.header("content-md5", md5_base64(body.as_bytes()));
     request.body(body.to_owned())
-}
-
-/// Formats an action that removes noncurrent versions after a day, except for the `kept` newest ones.
-fn expire_noncurrent(kept: Option<u32>) -> String {
-    let kept =
-        kept.map(|kept| format!("<NewerNoncurrentVersions>{kept}</NewerNoncurrentVersions>"));
-    let age = format!(
-        "<NoncurrentDays>1</NoncurrentDays>{}",
-        kept.unwrap_or_default()
-    );
-    format!("<NoncurrentVersionExpiration>{age}</NoncurrentVersionExpiration>")
 }

@@ -1,12 +1,12 @@
-//! The worker under kills, long histories and stalled transfers, and its cost when nothing is due.
+//! The worker under kills and stalled transfers.
 
 use std::fs;
 use std::net::TcpListener;
 
-use cairn_dev_tests::lifecycle::{EXPIRE_NOW, expire_after, prefix_rule, rule};
+use cairn_dev_tests::lifecycle::{EXPIRE_NOW, prefix_rule};
 use cairn_dev_tests::wait;
 
-use super::{DAY, Store, TIMEOUT, expire_noncurrent, object, put};
+use super::{Store, TIMEOUT, object, put};
 
 #[test]
 fn expiry_continues_after_kills_with_exact_counters() {
@@ -26,36 +26,8 @@ fn expiry_continues_after_kills_with_exact_counters() {
             store = store.kill_and_restart();
         }
     }
-    store.wait_for("versions", "Key", &["stays"]);
+    store.wait_for("Key", &["stays"]);
     assert_eq!(store.counters(), [1, 4, 4]);
-}
-
-#[test]
-fn long_history_shrinks_while_its_key_is_written() {
-    let store = Store::start();
-    store.set_versioning("Enabled");
-    store.send_all((0..1100).map(|_| put("key")));
-    store.set_rules(&[rule("", &expire_noncurrent(Some(2)))]);
-    assert!(wait::until(TIMEOUT, || {
-        store.send(put("key"));
-        store.metric("actions") >= 1100
-    }));
-    let ids = [(); 3].map(|()| store.create_version(put("key")));
-    store.wait_for("versions", "VersionId", &[&ids[2], &ids[1], &ids[0]]);
-    assert_eq!(store.counters(), [1, 4, 12]);
-}
-
-#[test]
-fn days_with_nothing_due_evaluate_no_key_and_write_nothing() {
-    let mut store = Store::start();
-    store.send_all((0..100).map(|number| put(&number.to_string())));
-    store.set_rules(&[rule("", &expire_after(9999))]);
-    store.wait_for_metric("evaluated_keys", 100);
-    store.pass_days(1);
-    // A new leader does not evaluate the keys again either.
-    store = store.kill_and_restart();
-    let has_worked = || store.metric("evaluated_keys") + store.metric("commands") > 0;
-    assert!(!wait::until(5 * DAY, has_worked));
 }
 
 #[test]
@@ -81,5 +53,5 @@ fn stalled_tier_delays_neither_expiry_nor_other_transitions() {
     store.send(object("PUT", "warm").body(vec![7; 200_000]));
     let cool = "<Transition><Days>0</Days><StorageClass>GLACIER_IR</StorageClass></Transition>";
     store.set_rules(&[prefix_rule("warm", cool), prefix_rule("cold/", EXPIRE_NOW)]);
-    store.wait_for("versions", "StorageClass", &["GLACIER_IR"]);
+    store.wait_for("StorageClass", &["GLACIER_IR"]);
 }

@@ -1,4 +1,4 @@
-//! Reclaiming of space under conditions that cannot be set up from outside a process.
+//! Workers in one process, with clocks and defects that cannot be set up from outside.
 
 #![expect(
     clippy::unwrap_used,
@@ -8,4 +8,5 @@
 mod cluster;
 mod collector;
 mod full_index;
+mod lifecycle;
 mod metadata;

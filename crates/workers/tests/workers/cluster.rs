@@ -9,16 +9,16 @@ use bytes::Bytes;
 use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::{Config, DeclaredChecksums, Dependencies, Engine, Source, Target};
-use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Clock, CpuPool, Metrics, SharedClock, SystemClock, Tasks};
 use cairn_storage::memory::Memory;
 use cairn_storage::{Storage, StorageConfig};
+use cairn_testkit::catalog_node::{CLUSTER, NODE, gateway, genesis};
 use cairn_testkit::metadata_service::MetadataService;
 use cairn_types::cluster::{Disk, Location, Profile, StorageNode};
-use cairn_types::id::{BlobId, ClusterId, DiskId, NodeId, PoolId};
+use cairn_types::id::{BlobId, DiskId, PoolId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::RootMutation;
 use cairn_types::namespace::root::BucketEntry;
@@ -27,9 +27,6 @@ use cairn_workers::{Workers, WorkersConfig};
 use tempfile::TempDir;
 
 use crate::metadata::Metadata;
-
-const CLUSTER: ClusterId = ClusterId::new(77);
-const NODE: NodeId = NodeId::new(1);
 
 /// Read grace of the disks: the longest that disks in memory allow.
 pub(crate) const READ_GRACE: Duration = Duration::from_secs(3);
@@ -74,7 +71,7 @@ fn clock(hours: i64) -> SharedClock {
 impl Cluster {
     /// Starts the metadata, and a storage node whose clock is ahead by `hours`.
     pub(crate) async fn start(hours: i64) -> Self {
-        let (metrics, tasks, metadata) = (Metrics::new(), Tasks::new(), Metadata::default());
+        let (metrics, tasks, metadata) = (Metrics::new(), Tasks::new(), Metadata::new());
         let directory = tempfile::tempdir().unwrap();
         let paths = ["a", "b", "c"].map(|name| directory.path().join(name));
         let mut config = StorageConfig::new(paths.into());
@@ -90,12 +87,11 @@ impl Cluster {
         tasks.spawn("serve", async move {
             server.serve(incoming).await;
         });
-        let caller = CallerIdentity::new(CLUSTER, NODE, Role::Gateway);
         let nodes = vec![(NODE, connection.channel())];
-        let meta = MetaClient::new(caller.clone(), nodes, clock(0), Duration::from_secs(30));
+        let meta = MetaClient::new(gateway(), nodes, clock(0), Duration::from_secs(30));
         let topology = create_topology(&meta, &disks).await;
         let peers = Peers::new(
-            caller,
+            gateway(),
             Dialer::new(&metrics),
             [(NODE, connection.channel())],
         );
@@ -182,12 +178,7 @@ async fn create_topology(meta: &MetaClient, disks: &[DiskId]) -> TopologyCache {
         class: String::new(),
     };
     for mutation in [
-        RootMutation::Genesis {
-            cluster: CLUSTER,
-            data_group_count: 1,
-            region: "test".to_owned(),
-            members: Vec::new(),
-        },
+        genesis(),
         RootMutation::RegisterStorage {
             node: StorageNode {
                 id: NODE,

@@ -1,0 +1,144 @@
+//! Metadata node in the test's process that leads every group: the real state machine, without Raft and RocksDB.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_catalog::APPLY_VERSION;
+use cairn_rpc::channel::Channel;
+use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::in_process::{Services, in_process};
+use cairn_rpc::proto::meta::meta_server::MetaServer;
+use cairn_runtime::{Clock, Metrics, Mutex, SharedClock, Tasks, millis, random, timer_now};
+use cairn_types::id::{ClusterId, GroupId, NodeId};
+use cairn_types::namespace::{Command, MutationRequest, Query, Reply, RootMutation, View};
+use cairn_types::time::Timestamp;
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::BTreeStore;
+use crate::metadata_service::{MetadataNode, MetadataService, NodeReply};
+
+/// Id of the cluster that [`genesis`] creates.
+pub const CLUSTER: ClusterId = ClusterId::new(77);
+
+/// Id of the only node.
+pub const NODE: NodeId = NodeId::new(1);
+
+/// Time that a mutation takes. On a paused clock, it lets other tasks run between a read and the commit.
+const COMMIT_TIME: Duration = Duration::from_millis(1);
+
+/// Time of a new [`TimerClock`]: 2023-11-14.
+const START: Timestamp = Timestamp::from_millis(1_700_000_000_000);
+
+/// Node with the rows of all groups in memory. Clones share them.
+#[derive(Clone)]
+pub struct CatalogNode {
+    groups: Arc<Mutex<HashMap<GroupId, Group>>>,
+    clock: SharedClock,
+}
+
+#[derive(Default)]
+struct Group {
+    store: BTreeStore,
+    index: u64,
+}
+
+/// Clock that follows tokio's timers. With `start_paused`, it jumps to the next timer whenever all tasks wait.
+#[derive(Debug)]
+pub struct TimerClock {
+    start: Instant,
+}
+
+impl CatalogNode {
+    /// Creates a node without rows, whose commands get their times from `clock`.
+    pub fn new(clock: SharedClock) -> Self {
+        Self {
+            groups: Arc::default(),
+            clock,
+        }
+    }
+
+    /// Serves the node until `tasks` is stopped, and returns a channel to it.
+    pub fn serve(self, tasks: &Tasks) -> Channel {
+        let (connection, incoming) = in_process();
+        let service = MetaServer::new(MetadataService(self));
+        let services = Services::new(&Metrics::new()).add_service(service);
+        tasks.spawn("metadata", services.serve(incoming));
+        connection.channel()
+    }
+
+    /// Applies a mutation at once.
+    ///
+    /// # Panics
+    /// If the catalog cannot read a row that it has written.
+    pub fn apply(&self, group: GroupId, request: MutationRequest) -> NodeReply<Reply> {
+        let command = Command {
+            apply_version: APPLY_VERSION,
+            request,
+            proposed: self.clock.now(),
+            random: random::u128(),
+        };
+        let mut groups = self.groups.lock();
+        let Group { store, index } = groups.entry(group).or_default();
+        *index += 1;
+        let applied = cairn_catalog::apply(store, group, &command);
+        NodeReply {
+            result: applied.expect("rows in memory are intact").result,
+            index: *index,
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl MetadataNode for CatalogNode {
+    async fn mutate(
+        &self,
+        group: GroupId,
+        request: MutationRequest,
+    ) -> Result<NodeReply<Reply>, Status> {
+        tokio::time::sleep(COMMIT_TIME).await;
+        Ok(self.apply(group, request))
+    }
+
+    async fn query(&self, group: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
+        let mut groups = self.groups.lock();
+        let Group { store, index } = groups.entry(group).or_default();
+        Ok(NodeReply {
+            result: cairn_catalog::query(store, group, &query).expect("rows in memory are intact"),
+            index: *index,
+        })
+    }
+}
+
+impl TimerClock {
+    /// Creates a clock for the runtime of the calling task.
+    pub fn shared() -> SharedClock {
+        Arc::new(Self { start: timer_now() })
+    }
+}
+
+impl Clock for TimerClock {
+    fn now(&self) -> Timestamp {
+        START.plus_millis(millis(self.monotonic()))
+    }
+
+    fn monotonic(&self) -> Duration {
+        timer_now() - self.start
+    }
+}
+
+/// Returns the first mutation of a cluster with one data group.
+pub fn genesis() -> RootMutation {
+    RootMutation::Genesis {
+        cluster: CLUSTER,
+        data_group_count: 1,
+        region: "us-east-1".to_owned(),
+        members: Vec::new(),
+    }
+}
+
+/// Returns the identity with which clients call the node.
+pub fn gateway() -> CallerIdentity {
+    CallerIdentity::new(CLUSTER, NODE, Role::Gateway)
+}
