@@ -1,13 +1,13 @@
-//! Every action in the server's table needs its own permission, and no other.
+//! Every action in the table needs its own permission, and no other.
 
 use std::collections::BTreeSet;
 
-use cairn_dev_tests::caller::Caller;
 use cairn_dev_tests::policy::{self, statement};
 use cairn_dev_tests::xml;
 use cairn_identity_api::{ApiAction, Service};
 
-use super::{IamServer, call, expand, run};
+use crate::api::{Caller, Iam};
+use crate::script::{call, expand, run};
 
 /// One call of each action, in an order in which all succeed. The first line of a paragraph has the resource
 /// on which its calls need their permissions, and a parameter that they share.
@@ -118,13 +118,7 @@ fn account_state(root: &Caller) -> [String; 4] {
         "ListAccountAliases",
         "GetOpenIDConnectProvider OpenIDConnectProviderArn=$ACCOUNT:oidc-provider/login.invalid",
     ];
-    reads.map(|line| {
-        // The last use of a role is recorded in the background.
-        let text = call(root, line)
-            .text()
-            .replace("RoleLastUsed>", "RequestId>");
-        text.split("RequestId>").step_by(2).collect()
-    })
+    reads.map(|line| call(root, line).text())
 }
 
 #[test]
@@ -136,8 +130,8 @@ fn script_calls_every_action_of_the_table() {
 
 #[test]
 fn action_runs_only_with_its_own_permission_and_in_its_own_account() {
-    let iam = IamServer::start();
-    let foreigner = iam.server.add_account("foreign", "111122223333");
+    let iam = Iam::start();
+    let foreigner = iam.add_account("111122223333");
     let mut callers = Callers::create(&iam.root);
     for step in steps() {
         let keys = call(&iam.root, "ListAccessKeys UserName=subject");
