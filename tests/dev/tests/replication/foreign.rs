@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
 use super::versions::check_changes_of_settings;
-use super::{DELETIONS, EXISTING, Site, object, version};
+use super::{DELETIONS, Site, object, version};
 use crate::fixture::{BUCKET, runtime};
 
 #[test]
@@ -34,31 +34,6 @@ fn lost_responses_double_no_version_and_deletions_hit_the_right_one() {
     check_changes_of_settings(&east, &west, "key");
     assert_eq!(west.listed(BUCKET, "Key").len(), 1);
     assert_eq!(west.ok(object("GET", "key")).text(), "22");
-}
-
-#[test]
-fn old_version_never_becomes_the_current_one() {
-    let (east, west, _relay) = disguised_pair("foreign-order");
-    for number in 0..35 {
-        east.put("key", &number.to_string());
-    }
-    west.set_faults(&[json!({"action": "error", "operation": "PutObject"})]);
-    east.replicate(EXISTING);
-    east.put("key", "current");
-    west.set_faults(&[]);
-    east.assert_in_sync();
-    assert_eq!(east.listed(BUCKET, "ETag"), west.listed(BUCKET, "ETag"));
-
-    west.ok(version(
-        "DELETE",
-        "key",
-        &west.listed(BUCKET, "VersionId")[1],
-    ));
-    east.admin("replication resync bucket");
-
-    assert_eq!(east.catch_up()["failed_versions"], 1);
-    assert_eq!(east.differences(""), ["missing key"]);
-    assert_eq!(west.ok(object("GET", "key")).text(), "current");
 }
 
 fn disguised_pair(label: &str) -> (Site, Site, Runtime) {

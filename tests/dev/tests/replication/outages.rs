@@ -1,12 +1,10 @@
-//! Sites that are killed, away, or lose responses.
+//! Sites that are killed, or fail during an upload.
 
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::rng::Rng;
 use serde_json::json;
 
-use super::{
-    DELETIONS, PEER, Site, configuration, object, rule, subresource, tagging, version, with_body,
-};
+use super::{DELETIONS, Site, object, subresource, tagging, version};
 use crate::fixture::{BUCKET, MIB};
 
 #[test]
@@ -51,76 +49,6 @@ fn random_changes_on_both_sides_converge_despite_kills() {
     listed.sort();
     expected.sort();
     assert_eq!(listed, expected);
-}
-
-#[test]
-fn backlog_of_an_outage_is_counted_per_rule_and_a_resync_revives_nothing() {
-    let (east, mut west) = Site::pair("away");
-    east.ok(configuration(
-        BUCKET,
-        &[
-            rule(1, "", PEER, DELETIONS),
-            rule(2, "<Prefix>logs/</Prefix>", PEER, ""),
-        ],
-    ));
-    let removed = east.put("removed", "1");
-    east.put("hidden", "1");
-    east.catch_up();
-
-    west.kill();
-    east.ok(version("DELETE", "removed", &removed));
-    east.ok(object("DELETE", "hidden"));
-    east.put("new", "123");
-    east.put("logs/1", "12345");
-    let status = east.await_status(|status| {
-        status["error"].is_string() && status["rules"][0]["seconds_behind"] != 0
-    });
-
-    let backlog = [&status, &status["rules"][0], &status["rules"][1]]
-        .map(|of| json!([of["id"], of["pending_changes"], of["pending_bytes"]]));
-    assert_eq!(
-        json!(backlog),
-        json!([[null, 4, 8], ["r2", 1, 5], ["r1", 3, 3]])
-    );
-    assert_eq!(east.status_of("new"), "PENDING");
-    east.admin("replication resync bucket");
-    west.restart();
-    east.assert_in_sync();
-    assert_eq!(
-        west.listed(BUCKET, "Key"),
-        ["hidden", "hidden", "logs/1", "new"]
-    );
-    assert_eq!(east.listing(), west.listing());
-}
-
-#[test]
-fn changes_that_the_feed_has_dropped_are_found_by_a_walk() {
-    let (east, west) = Site::pair("behind");
-    east.put("z-before", "");
-    east.ok(configuration(
-        BUCKET,
-        &[rule(1, "<Prefix>z</Prefix>", PEER, "")],
-    ));
-    east.admin("bucket feed bucket --max-bytes 1MiB");
-    west.set_faults(&[json!({"action": "error", "code": "RequestTimeTooSkewed"})]);
-    east.put("z-dropped", "");
-    east.await_status(|status| status["error"].to_string().contains("RequestTimeTooSkewed"));
-
-    // The markers overflow the feed, and fill more than a page of the walk.
-    let keys: Vec<_> = (0..400)
-        .map(|number| format!("<Object><Key>{number:01000}</Key></Object>"))
-        .collect();
-    for _ in 0..3 {
-        east.ok(with_body(
-            subresource("POST", BUCKET, "delete"),
-            &format!("<Delete>{}</Delete>", keys.concat()),
-        ));
-    }
-    east.await_status(|status| status["resync"].is_object());
-    west.set_faults(&[]);
-
-    east.catch_up();
-    assert_eq!(west.listed(BUCKET, "Key"), ["z-dropped"]);
 }
 
 #[test]

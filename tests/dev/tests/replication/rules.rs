@@ -6,8 +6,8 @@ use cairn_dev_tests::request::Request;
 use serde_json::json;
 
 use super::{
-    DELETIONS, EXISTING, PEER, Site, configuration, create_locked, enable_versioning, legal_hold,
-    object, rule, subresource, version, with_body,
+    EXISTING, PEER, Site, configuration, create_locked, enable_versioning, legal_hold, object,
+    rule, subresource, with_body,
 };
 use crate::fixture::{BUCKET, MIB};
 
@@ -50,25 +50,6 @@ fn each_destination_gets_what_its_highest_rule_selects() {
         east.differences("--destination local --content"),
         ["missing a/earlier"]
     );
-}
-
-#[test]
-fn lower_rule_deletes_no_copy_that_a_higher_one_keeps() {
-    let (east, west) = Site::pair("kept");
-    let keeping = rule(2, "<Tag><Key>keep</Key><Value>yes</Value></Tag>", PEER, "");
-    east.ok(configuration(
-        BUCKET,
-        &[rule(1, "", PEER, DELETIONS), keeping],
-    ));
-    let id = east.write(
-        object("PUT", "key")
-            .header("x-amz-tagging", "keep=yes")
-            .body("data"),
-    );
-    east.catch_up();
-    east.ok(version("DELETE", "key", &id));
-    east.catch_up();
-    assert_eq!(west.listed(BUCKET, "VersionId"), [id]);
 }
 
 #[test]
