@@ -64,7 +64,7 @@ test: setup-test ## check formatting and lints, run all tests; the last line is 
 check: setup-test ## before a commit: formatting, lints, and the tests of what differs from BASE (BASE=HEAD)
 	@.ci/test --since $(or $(BASE),HEAD)
 
-cluster-test: setup-test ## run the cluster tests with more rounds and load than `make test` (ARGS=test name)
+cluster-test: setup-test ## run the cluster tests with more rounds than `make test` (ARGS=test name)
 	export CAIRN_TEST_FULL=1; $(CARGO) nextest run --release $$LOCKED --workspace --test cluster $(ARGS)
 
 topologies: setup-test ## repeat the S3 tests against a cluster, whole and without two storage nodes
