@@ -22,7 +22,7 @@ def apply(commands: str = "terraform apply") -> None:
 export_variables()
 use_terraform(Path(sys.argv[1]))
 before = team.entity_counts()
-configuration = (DOCS / "team.tf").read_text()
+configuration = (DOCS / "use/team.tf").read_text()
 Path("team.tf").write_text(configuration)
 shell("aws s3 mb s3://reports")
 apply(example("identity.md", "terraform init"))
