@@ -26,10 +26,9 @@ use crate::model::error::{ChangeError, Conflict, ProvisionError};
 use crate::principals::Principals;
 
 pub use canned_policy::CannedPolicy;
+pub use desired::VersioningSpec;
 use desired::{DesiredBucket, DesiredPolicy};
-pub use spec::{
-    BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec, VersioningSpec,
-};
+pub use spec::{BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec};
 
 /// Name by which files and tables refer to the root user, whose canonical id differs between clusters.
 pub const ROOT_NAME: &str = "root";

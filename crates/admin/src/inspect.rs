@@ -36,8 +36,9 @@ use tokio::time::timeout;
 use crate::master_key::reports_of;
 use crate::model::status::{
     ClusterStatus, Finding, FindingKind, GroupBacklog, GroupStatus, NodeRole, NodeState,
-    NodeStatus, Readiness, Writes,
+    NodeStatus, Readiness, STATUS_TIMEOUT, Writes,
 };
+use crate::model::units::name_order;
 
 use blob_counts::BlobCounter;
 use inventory::{Inventory, NodeReport};
@@ -46,9 +47,6 @@ pub(crate) use keys::console_of;
 use metadata::{MetaNodeReport, MetadataReport};
 use redundancy::Records;
 use storage::StorageReport;
-
-/// Timeout for the response of a group or a storage node.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Collects the state of the cluster.
 #[derive(Clone)]
@@ -417,11 +415,6 @@ pub(crate) async fn chosen_voters(meta: &MetaClient) -> Option<ChosenVoters> {
 pub(crate) fn all_groups(layout: &Layout) -> impl Iterator<Item = GroupId> {
     let data = layout.topology().data_groups.iter().copied();
     std::iter::once(GroupId::ROOT).chain(data)
-}
-
-/// Returns a sort key that orders numbered names by number: `meta-10` after `meta-9`.
-fn name_order(name: &str) -> (usize, String) {
-    (name.len(), name.to_owned())
 }
 
 fn no_leader(group: GroupId, layout: &Layout) -> String {

@@ -3,7 +3,7 @@
 //! The listener has its own address. `/-/live`, `/-/ready`, `/-/writable` and `/metrics` need no
 //! authentication; `/admin/v1/…` requires `SigV4` signatures with the root key for the service `cairn-admin`.
 //!
-//! No module imports one that is listed after it:
+//! Imports have no cycle, not even between a module and its children. No module imports one that is listed after it:
 //!
 //! 1. `model`: errors, the status and units.
 //! 2. `peer`, `master_key`, `principals`: signed requests, master keys, and the identities of a provisioning file.
@@ -34,6 +34,3 @@ pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};
 pub use model::status::{self, ClusterStatus};
 pub use model::{ChangeResult, units};
 pub use monitor::Monitor;
-
-/// Service name in the signatures of admin requests.
-pub const SERVICE: &str = "cairn-admin";

@@ -25,32 +25,16 @@ use crate::model::status::Readiness;
 
 use api::Route;
 pub use base_url::{BaseUrl, UrlError};
-pub use connection::MAX_CONNECTIONS;
 pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
 pub use local::LocalCall;
 use messages::{ErrorResponse, admit, json_of, response, with_type};
 pub use messages::{status_of, text};
-use pages::MountedPages;
+use pages::{CONTROLS_PREFIX, HEALTH_ALIASES, MountedPages};
 pub use pages::{Pages, Peer, Transport, is_reserved_path};
 use stop::{StopApi, StopControl};
 
-/// Health paths of other products that `cairn dev` also serves on its console. Callers wait for any of them
-/// before they send their first request, so all of them report readiness, even those named `live`.
-const HEALTH_ALIASES: [&str; 13] = [
-    "/rustfs/console/health",
-    "/rustfs/console/health/live",
-    "/rustfs/console/health/ready",
-    "/minio/health/live",
-    "/minio/health/ready",
-    "/minio/health/cluster",
-    "/minio/health/cluster/read",
-    "/health",
-    "/health/live",
-    "/health/ready",
-    "/healthz",
-    "/readyz",
-    "/status",
-];
+/// Maximum number of connections for metrics scrapers, health probes and operators.
+pub const MAX_CONNECTIONS: usize = 64;
 
 /// Text of `/` for clients other than browsers, and in processes without pages.
 const WELCOME: &str = "\
@@ -234,6 +218,3 @@ fn readiness(yes: &'static str, readiness: Readiness) -> Response<Full<Bytes>> {
         Readiness::NotReady(reason) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
     }
 }
-
-/// Start of the paths of all test controls.
-const CONTROLS_PREFIX: &str = "/_cairn/";

@@ -10,26 +10,25 @@
 //!   nothing is sealed again.
 //! - A key is unused once it seals no secret, and no process has had it first for a while.
 
-mod cluster_keys;
 mod holders;
 mod reseal;
+mod secrets;
 mod unreadable;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_client::reports::{ProcessList, ProcessReport, Role};
 use cairn_client::{Accounts, Identities, MetaClient, Reports};
-use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_types::encryption::ClusterKey;
 use futures::future::BoxFuture;
 
 use crate::model::error::ChangeError;
 
-pub(crate) use cluster_keys::master_keys_of;
-pub use cluster_keys::{ClusterKeyList, is_opened_by};
 pub(crate) use holders::KeyHolders;
+use secrets::access_keys;
+pub(crate) use secrets::master_keys_of;
+pub use secrets::{ClusterKeyList, SecretCounts, is_opened_by, secret_counts};
 pub use unreadable::UnreadableKeys;
 
 /// Pause between two attempts to choose the key for a new secret.
@@ -38,9 +37,6 @@ const CHOICE_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of such attempts. They outlast the ten seconds that a new leader needs to list all
 /// processes.
 const CHOICE_ATTEMPTS: u32 = 30;
-
-/// Number of stored secrets that each master key seals.
-pub type SecretCounts = BTreeMap<KeyId, u64>;
 
 /// Master keys of this process, with access to the key ids of the other processes.
 #[derive(Clone)]
@@ -128,30 +124,6 @@ impl cairn_keys::MasterKeys for MasterKeys {
             Some(share_one_of(&reports_of(&list, Role::Gateway), &own))
         })
     }
-}
-
-/// Counts the stored secrets by their master key.
-pub fn secret_counts(identities: &Identities, cluster_keys: &[ClusterKey]) -> SecretCounts {
-    let mut counts = SecretCounts::new();
-    for id in master_keys_in_use(identities, cluster_keys) {
-        *counts.entry(id).or_default() += 1;
-    }
-    counts
-}
-
-/// Returns the id of the master key of each stored secret.
-fn master_keys_in_use(
-    identities: &Identities,
-    cluster_keys: &[ClusterKey],
-) -> impl Iterator<Item = KeyId> {
-    let of_users = access_keys(identities).map(|(_, id)| id);
-    of_users.chain(cluster_keys.iter().flat_map(master_keys_of))
-}
-
-/// Returns the id of each access key, with the id of its master key.
-fn access_keys(identities: &Identities) -> impl Iterator<Item = (&str, KeyId)> {
-    let keys = identities.entries().iter().flat_map(|entry| &entry.keys);
-    keys.filter_map(|key| Some((key.id.as_str(), sealed_under(key.secret.as_bytes())?)))
 }
 
 /// Returns the reports of the processes with a role.

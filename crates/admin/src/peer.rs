@@ -13,6 +13,9 @@ use futures::future::BoxFuture;
 use http::{Method, Request, StatusCode, header};
 use sha2::{Digest, Sha256};
 
+/// Service name in the signatures of admin requests.
+pub const SERVICE: &str = "cairn-admin";
+
 /// Path of an endpoint that only checks the request's signature and returns an empty JSON object.
 pub(crate) const PING: &str = "/admin/v1/ping";
 
@@ -133,7 +136,7 @@ impl Signer {
                 .headers
                 .insert(header::HOST, host.expect("an address is ASCII"));
             let purpose = Purpose {
-                service: crate::SERVICE,
+                service: SERVICE,
                 region: &self.region,
             };
             sign_request(&mut parts, &self.access_key, &self.secret_key, purpose, now);

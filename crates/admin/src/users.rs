@@ -2,9 +2,10 @@
 //!
 //! Secrets are encrypted before they are stored. They are returned only once, when a key is created.
 
-mod forecast;
+pub(crate) mod forecast;
 mod iam;
 mod listing;
+mod spec;
 mod subject;
 
 use std::fmt::Display;
@@ -14,58 +15,20 @@ use cairn_client::Identities;
 use cairn_crypto::{KeyRing, OpenError, Purpose};
 use cairn_identity::{Directory, IdentityService, UserKind};
 use cairn_runtime::{Secret, random};
-use cairn_types::account::{
-    AccessKeyId, Account, CanonicalId, EmailAddress, IssuedKey, SealedSecret,
-};
+use cairn_types::account::{AccessKeyId, Account, CanonicalId, IssuedKey, SealedSecret};
 use cairn_types::namespace::AccountMutation;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use crate::buckets::QuotaLimits;
 use crate::master_key::{ClusterKeyList, MasterKeys};
 use crate::model::error::{ChangeError, Conflict};
 
-pub(crate) use forecast::UserForecast;
 pub use listing::{Key, User};
+pub use spec::UserSpec;
+use spec::{check_secret, parse_email, parse_key};
 pub use subject::Subject;
-
-/// Description of a user or an account to create or provision. `Debug` omits the secret.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct UserSpec {
-    /// Canonical id; generated if `None`. Required in provisioning files.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub id: Option<String>,
-    /// Tenant that the user belongs to, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tenant: Option<String>,
-    /// Human-readable name; defaults to the id.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub display_name: Option<String>,
-    /// E-mail address, if the user has one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub email: Option<String>,
-    /// Id of the access key; generated if `None`. Required in provisioning files.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub access_key: Option<String>,
-    /// Secret of the access key; generated if `None`. Required in provisioning files.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub secret_key: Option<String>,
-    /// Quota, only for provisioning; `None` keeps the current one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quota: Option<QuotaLimits>,
-}
-
-impl std::fmt::Debug for UserSpec {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("UserSpec")
-            .field("id", &self.id)
-            .field("access_key", &self.access_key)
-            .finish_non_exhaustive()
-    }
-}
 
 /// Changes to a user's attributes. A field that is `None` keeps its current value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +113,7 @@ impl Users {
     pub(crate) async fn list(&self) -> Result<Vec<User>, ChangeError> {
         let directory = self.directory().await?;
         let standalone = Subject::User.entries(&directory).map(User::from);
-        let iam = directory.all().filter(|user| iam::is_iam(user));
+        let iam = directory.all().filter(|user| subject::is_iam(user));
         Ok(standalone
             .chain(iam.map(|user| User::of_iam(&directory, user)))
             .collect())
@@ -160,9 +123,11 @@ impl Users {
     /// Nothing is changed if the id, the e-mail address or the key is in use.
     pub(crate) async fn add(&self, spec: &UserSpec) -> Result<UserChangeResult, ChangeError> {
         if spec.quota.is_some() {
-            return Err(refused("quota: set it after the creation".to_owned()));
+            return Err(ChangeError::refused(
+                "quota: set it after the creation".to_owned(),
+            ));
         }
-        let account = self.subject.account(spec)?;
+        let account = spec.account(self.subject)?;
         let key_pair = self.key(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
         let directory = self.directory().await?;
         let identities = directory.accounts();
@@ -187,7 +152,7 @@ impl Users {
     /// is written if user and key already match.
     pub(crate) async fn provision(&self, spec: &UserSpec) -> Result<UserChangeResult, ChangeError> {
         spec.check_complete()?;
-        let account = self.subject.account(spec)?;
+        let account = spec.account(self.subject)?;
         let key_pair = self.key(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
         let directory = self.directory().await?;
         let identities = directory.accounts();
@@ -356,7 +321,7 @@ impl Users {
 
     fn master_keys(&self) -> Result<&MasterKeys, ChangeError> {
         self.master_keys.as_ref().ok_or_else(|| {
-            refused(
+            ChangeError::refused(
                 "access keys of users require a master key: set cluster.master_key_file or CAIRN_MASTER_KEY to the same key for \
                  all processes"
                     .to_owned(),
@@ -375,7 +340,9 @@ impl Users {
             None => random_key(),
         };
         if key.as_str() == self.service.config().root_key {
-            return Err(refused(format!("{key} is the root user's access key")));
+            return Err(ChangeError::refused(format!(
+                "{key} is the root user's access key"
+            )));
         }
         let secret = match secret_key {
             Some(text) => check_secret(text)?,
@@ -438,67 +405,6 @@ impl Users {
     }
 }
 
-impl UserSpec {
-    /// Checks an entry of a provisioning file, as far as possible without a cluster.
-    ///
-    /// # Errors
-    /// `ChangeError::Refused` for a missing or invalid value.
-    pub fn check(&self, subject: Subject) -> Result<(), ChangeError> {
-        self.check_complete()?;
-        subject.account(self)?;
-        parse_key(self.access_key.as_deref().unwrap_or_default())?;
-        check_secret(self.secret_key.as_deref().unwrap_or_default()).map(drop)
-    }
-
-    fn check_complete(&self) -> Result<(), ChangeError> {
-        for (name, value) in [
-            ("id", &self.id),
-            ("access_key", &self.access_key),
-            ("secret_key", &self.secret_key),
-        ] {
-            if value.is_none() {
-                return Err(refused(format!("{name} is missing")));
-            }
-        }
-        Ok(())
-    }
-}
-
-fn parse_id(text: &str) -> Result<CanonicalId, ChangeError> {
-    CanonicalId::parse(text).map_err(|error| refused(format!("id: {error}")))
-}
-
-fn parse_key(text: &str) -> Result<AccessKeyId, ChangeError> {
-    AccessKeyId::parse(text).map_err(|error| refused(format!("access_key: {error}")))
-}
-
-/// Parses an e-mail address; `None` for an empty text.
-fn parse_email(text: &str) -> Result<Option<EmailAddress>, ChangeError> {
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let parsed = EmailAddress::parse(text);
-    parsed
-        .map(Some)
-        .map_err(|error| refused(format!("email: {error}")))
-}
-
-/// Checks the length of a secret. The root user's secret has the same limits.
-fn check_secret(text: &str) -> Result<String, ChangeError> {
-    if (8..=256).contains(&text.len()) {
-        Ok(text.to_owned())
-    } else {
-        Err(refused(
-            "secret_key: must have 8 to 256 characters".to_owned(),
-        ))
-    }
-}
-
-fn random_id() -> CanonicalId {
-    let id = hex::encode(random::bytes::<32>());
-    CanonicalId::parse(&id).expect("64 hexadecimal digits")
-}
-
 fn random_key() -> AccessKeyId {
     let key = format!("CK{}", hex::encode_upper(random::bytes::<9>()));
     AccessKeyId::parse(&key).expect("two letters and 18 hexadecimal digits")
@@ -526,7 +432,10 @@ fn is_secret(
         Ok(opened) => Ok(opened.expose() == secret.expose().as_bytes()),
         // Counts as a mismatch, so that provisioning encrypts the secret again with the new master key.
         Err(OpenError::OtherKey { .. }) => Ok(false),
-        Err(error) => Err(refused(format!("access key {}: {error}", issued.id))),
+        Err(error) => Err(ChangeError::refused(format!(
+            "access key {}: {error}",
+            issued.id
+        ))),
     }
 }
 
@@ -556,11 +465,7 @@ fn with_secret(
 }
 
 fn key_in_use(key: &AccessKeyId) -> ChangeError {
-    refused(format!("access key {key} is already in use"))
-}
-
-fn refused(reason: String) -> ChangeError {
-    ChangeError::Refused(reason)
+    ChangeError::refused(format!("access key {key} is already in use"))
 }
 
 pub(crate) fn check_owns_none(
@@ -653,7 +558,7 @@ mod tests {
     fn secret_is_returned_with_a_new_key_and_never_printed() {
         let printed = format!("{:?}", spec());
         assert!(!printed.contains("opqrstuv"), "{printed}");
-        let id = random_id();
+        let id = CanonicalId::parse("alice").unwrap();
         let key_pair = (random_key(), Secret::new("swordfish".to_owned()));
         let shown = with_secret(&id, key_pair, "made");
         assert_eq!(shown.secret_key.as_deref(), Some("swordfish"));
@@ -664,7 +569,7 @@ mod tests {
     #[test]
     fn secret_is_compared_only_under_the_master_key_that_sealed_it() {
         let (master, other) = (MasterKey::generate(), MasterKey::generate());
-        let (id, key) = (random_id(), random_key());
+        let (id, key) = (CanonicalId::parse("alice").unwrap(), random_key());
         let purpose = Purpose::AccessKeySecret {
             account: &id,
             key: &key,

@@ -8,8 +8,8 @@ use cairn_types::settings::{
     BucketPolicy, BucketSettings, Document, DocumentKind, Quota, SettingChange,
 };
 use cairn_types::version::Versioning;
+use serde::{Deserialize, Serialize};
 
-use super::VersioningSpec;
 use crate::model::error::Conflict;
 
 /// Validated form of a `BucketSpec`. A setting that is `None` is left as it is.
@@ -23,6 +23,18 @@ pub(super) struct DesiredBucket {
     /// Documents to replace. A document that is `None` is removed.
     pub(super) documents: Vec<(DocumentKind, Option<Document>)>,
     pub(super) quota: Option<Quota>,
+}
+
+/// Required versioning state of a bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum VersioningSpec {
+    /// The bucket keeps old versions.
+    Enabled,
+    /// Versioning is suspended, even if it was never enabled.
+    Suspended,
+    /// Versioning is suspended if it is enabled. S3 has no way back to the state of a new bucket.
+    Off,
 }
 
 #[derive(Clone, Copy)]

@@ -21,8 +21,8 @@ use cairn_types::name::BucketName;
 use cairn_types::settings::{BucketPolicy, Document, DocumentKind, Quota};
 use serde::{Deserialize, Serialize};
 
-use super::CannedPolicy;
-use super::desired::{DesiredBucket, DesiredLock, DesiredPolicy};
+use super::canned_policy::CannedPolicy;
+use super::desired::{DesiredBucket, DesiredLock, DesiredPolicy, VersioningSpec};
 use crate::model::error::Conflict;
 
 /// Bucket that must exist. A setting that is `None` is left as it is.
@@ -47,18 +47,6 @@ pub struct BucketSpec {
     pub tags: Option<Vec<(String, String)>>,
     /// Limits that replace the current ones.
     pub quota: Option<QuotaLimits>,
-}
-
-/// Required versioning state of a bucket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum VersioningSpec {
-    /// The bucket keeps old versions.
-    Enabled,
-    /// Versioning is suspended, even if it was never enabled.
-    Suspended,
-    /// Versioning is suspended if it is enabled. S3 has no way back to the state of a new bucket.
-    Off,
 }
 
 /// Required Object Lock configuration of a bucket.

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use super::Admin;
 use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes a [`Question`] and returns an [`Explanation`]. It changes nothing.
@@ -65,8 +64,4 @@ pub struct Statement {
     pub index: usize,
     /// `Sid` of the statement, if it has one.
     pub sid: Option<String>,
-}
-
-pub(crate) async fn run(admin: &Admin, question: Question) -> Result<Explanation, ChangeError> {
-    (admin.explainer)(question).await
 }

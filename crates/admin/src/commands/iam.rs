@@ -7,7 +7,6 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::Admin;
 use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes an [`IamCall`] and returns an [`IamOutput`].
@@ -31,8 +30,4 @@ pub struct IamCall {
     /// Values by names such as `GroupName`.
     #[serde(default)]
     pub parameters: BTreeMap<String, String>,
-}
-
-pub(crate) async fn run(admin: &Admin, call: IamCall) -> Result<IamOutput, ChangeError> {
-    admin.outbound()?.iam.call(call).await
 }

@@ -15,7 +15,8 @@ use super::{Admin, accounts};
 use crate::buckets::{BucketChangeResult, BucketSpec};
 use crate::model::error::{ChangeError, Conflict, ProvisionError};
 use crate::principals::Principals;
-use crate::users::{self, Subject, UserChangeResult, UserForecast, UserSpec};
+use crate::users::forecast::UserForecast;
+use crate::users::{self, Subject, UserChangeResult, UserSpec};
 
 /// Path of the endpoint that responds when all provisioned entries hold on every gateway.
 pub const BARRIER_PATH: &str = "/admin/v1/identity-barrier";

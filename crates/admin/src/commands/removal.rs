@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::inspect::query_meta_nodes;
-use crate::manage::check_majority_without;
 use crate::manage::find::disks_of;
+use crate::manage::nodes::check_majority_without;
 pub use crate::manage::removal::Removal;
 use crate::manage::removal::{NodesToRemove, check_unused, nodes_to_remove};
 use crate::model::error::ChangeError;

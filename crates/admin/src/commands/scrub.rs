@@ -9,8 +9,8 @@ use futures::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::meta_scrub;
 pub use crate::inspect::meta_scrub::MetaScrub;
+use crate::inspect::{meta_scrub, query_meta_nodes};
 use crate::model::error::ChangeError;
 
 /// Path of the endpoint that returns the [`ScrubStatus`].
@@ -157,7 +157,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<ScrubStatus, ChangeError> {
         });
         rows.collect::<Vec<_>>()
     });
-    let (disks, metadata) = join(join_all(nodes), meta_scrub::query(&manager.meta, &layout)).await;
+    let (disks, metadata) = join(join_all(nodes), query_meta_nodes(&manager.meta, &layout)).await;
     let mut disks = disks.concat();
     disks.sort_by(|one, other| (&one.node, &one.path).cmp(&(&other.node, &other.path)));
     let controls = layout.controls();
@@ -165,7 +165,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<ScrubStatus, ChangeError> {
         period_ms: controls.scrub_period_ms,
         requested_ms: controls.scrub_requested.map(Timestamp::as_millis),
         disks,
-        metadata,
+        metadata: meta_scrub::all(&metadata),
     })
 }
 

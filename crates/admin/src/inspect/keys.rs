@@ -12,12 +12,13 @@ use futures::future::join_all;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-use super::STATUS_TIMEOUT;
+use crate::model::units::name_order;
+
 use super::metadata::MetadataReport;
 use crate::master_key::{
     ClusterKeyList, KeyHolders, UnreadableKeys, master_keys_of, secret_counts,
 };
-use crate::model::status::{Finding, FindingKind, MasterKeyStatus, NodeRole};
+use crate::model::status::{Finding, FindingKind, MasterKeyStatus, NodeRole, STATUS_TIMEOUT};
 use crate::peer::{self, CommandError, PING, RESPONSE_TIMEOUT, Signer};
 
 /// The master key and root keys of a process, and the data needed to check them against the cluster.
@@ -137,7 +138,7 @@ Some(matches!(response, Err(CommandError::Refused { text, .. }) if is_about_keys
         if others.is_empty() {
             return None;
         }
-        others.sort_by_key(|name| super::name_order(name));
+        others.sort_by_key(|name| name_order(name));
         let message = format!(
             "the root keys of {} differ from those of {}: start all processes with the same CAIRN_ROOT_ACCESS_KEY and \
              CAIRN_ROOT_SECRET_KEY",

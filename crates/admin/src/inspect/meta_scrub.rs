@@ -1,12 +1,9 @@
 //! Progress and results of the metadata nodes' scrub.
 
-use cairn_client::MetaClient;
-use cairn_client::topology::Layout;
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::metadata::{MetaNodeReport, MetadataReport};
-use super::query_meta_nodes;
 use crate::model::status::{Finding, FindingKind};
 
 /// Scrub of one metadata node, as part of `cairn admin scrub --json`.
@@ -67,15 +64,14 @@ impl MetaScrub {
     }
 }
 
-/// Returns the scrub of each metadata node that has files or does not respond. Takes 1.5 seconds at most.
-pub(crate) async fn query(meta: &MetaClient, layout: &Layout) -> Vec<MetaScrub> {
-    let metadata = query_meta_nodes(meta, layout).await;
+/// Returns the scrub of each metadata node that has files or does not respond.
+pub(crate) fn all(metadata: &MetadataReport) -> Vec<MetaScrub> {
     metadata.nodes().iter().filter_map(MetaScrub::of).collect()
 }
 
 /// Returns a finding for each node that runs with damaged files.
 pub(crate) fn findings(metadata: &MetadataReport) -> Vec<Finding> {
-    let scrubs = metadata.nodes().iter().filter_map(MetaScrub::of);
+    let scrubs = all(metadata).into_iter();
     let damaged = scrubs.filter_map(|scrub| Some((scrub.node, scrub.damage?)));
     damaged
         .map(|(name, damage)| {

@@ -7,6 +7,7 @@ use cairn_types::cluster::{ChosenVoters, MetaNode};
 use cairn_types::id::{GroupId, NodeId};
 
 use crate::model::status::{self, Finding, FindingKind, MetaDiskStatus};
+use crate::model::units::name_order;
 
 /// Reports of all metadata nodes, collected at about the same time.
 #[derive(Debug, Clone, Default)]
@@ -117,7 +118,7 @@ impl MetadataReport {
     pub(super) fn status(&self, group: GroupId, leader: Option<NodeId>) -> status::GroupStatus {
         let names = |nodes: &[NodeId]| {
             let mut names: Vec<String> = nodes.iter().map(|node| self.name(*node)).collect();
-            names.sort_by_key(|name| super::name_order(name));
+            names.sort_by_key(|name| name_order(name));
             names
         };
         let view = self.group(group);
@@ -160,7 +161,7 @@ impl MetadataReport {
             })
         });
         let mut disks: Vec<_> = disks.collect();
-        disks.sort_by_key(|disk| super::name_order(&disk.node));
+        disks.sort_by_key(|disk| name_order(&disk.node));
         disks
     }
 

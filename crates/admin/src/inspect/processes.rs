@@ -3,8 +3,8 @@
 use cairn_client::reports::{ListedProcess, ProcessList, Role};
 use cairn_types::namespace::APPLY_VERSION;
 
-use super::name_order;
 use crate::model::status::{Finding, FindingKind, FormatStatus, NodeRole, NodeState, NodeStatus};
+use crate::model::units::name_order;
 
 /// Adds their releases to the nodes that are up. `list` is `None` if this process runs all roles.
 pub(super) fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>) {

@@ -10,6 +10,7 @@ use cairn_types::storage_class::StorageClass;
 
 use crate::master_key::share_one_of;
 use crate::model::status::{EncryptionStatus, Finding, FindingKind};
+use crate::model::units::name_order;
 
 /// Returns whether new objects are encrypted by default; `None` if no gateway runs. Warns if the gateways
 /// differ, which no operator intends.
@@ -68,7 +69,7 @@ fn names_of(
 ) -> Option<String> {
     let selected = processes.iter().filter(|one| is_selected(one));
     let mut names: Vec<&str> = selected.map(|one| one.name.as_str()).collect();
-    names.sort_by_key(|name| super::name_order(name));
+    names.sort_by_key(|name| name_order(name));
     (!names.is_empty()).then(|| names.join(", "))
 }
 

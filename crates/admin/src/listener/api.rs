@@ -202,12 +202,12 @@ endpoints! {
         CheckReplaceDisk = disks::CHECK_REPLACE_PATH => disks::check_replace(admin, read(body)?),
         Drain = drain::PATH => drain::run(admin, read(body)?),
         TestTarget = events::TEST_PATH => events::test(admin, read(body)?),
-        Explain = explain::PATH => explain::run(admin, read(body)?),
+        Explain = explain::PATH => (admin.explainer)(read(body)?),
         Consumers = feeds::CONSUMERS_PATH => feeds::list(admin, read(body)?),
         AcknowledgeMissedChanges = cursor::ACKNOWLEDGE_PATH => cursor::acknowledge(admin, read(body)?),
         MoveCursor = cursor::MOVE_PATH => cursor::change(admin, read(body)?),
         EditFeed = limits::EDIT_PATH => limits::edit(admin, read(body)?),
-        Iam = iam::PATH => iam::run(admin, read(body)?),
+        Iam = iam::PATH => call_iam(admin, read(body)?),
         ChangeClusterKey = keys::CHANGE_PATH => keys::change(admin, read(body)?),
         ResealStep = reseal::STEP_PATH => reseal::step(admin, read(body)?),
         MoveGroup = move_group::PATH => move_group::run(admin, read(body)?),
@@ -250,6 +250,10 @@ impl Endpoint {
 
 fn node(body: &[u8]) -> Result<String, ErrorResponse> {
     Ok(read::<NodeReference>(body)?.node)
+}
+
+async fn call_iam(admin: &Admin, call: iam::IamCall) -> Result<iam::IamOutput, ChangeError> {
+    admin.outbound()?.iam.call(call).await
 }
 
 async fn transfer_leader(admin: &Admin, to: LeaderTransfer) -> Result<ChangeResult, ChangeError> {

@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderName, Method, Request, StatusCode, header};
 use hyper::body::Incoming;
 use serde_json::{Map, Value};
 
-use super::CONTROLS_PREFIX;
+use super::pages::CONTROLS_PREFIX;
 use crate::commands::iam::{self, IamCall};
 use crate::peer::PING;
 

@@ -24,13 +24,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_io_timeout::TimeoutStream;
 
-use super::AdminListener;
 use super::audit::AuditedCall;
 use super::messages::text;
 use super::pages::{MountedPages, Peer, Transport, is_page_request};
-
-/// Maximum number of connections for metrics scrapers, health probes and operators.
-pub const MAX_CONNECTIONS: usize = 64;
+use super::{AdminListener, MAX_CONNECTIONS};
 
 /// Timeout for receiving the head of a request. Also closes idle connections.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);

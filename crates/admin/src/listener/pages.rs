@@ -1,4 +1,4 @@
-//! Interface to the web pages, which another crate renders.
+//! Interface to the web pages, which another crate renders, and the paths that they must leave free.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,7 +13,26 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 
-use super::{CONTROLS_PREFIX, HEALTH_ALIASES};
+/// Start of the paths of all test controls.
+pub(super) const CONTROLS_PREFIX: &str = "/_cairn/";
+
+/// Health paths of other products that `cairn dev` also serves on its console. Callers wait for any of them
+/// before they send their first request, so all of them report readiness, even those named `live`.
+pub(super) const HEALTH_ALIASES: [&str; 13] = [
+    "/rustfs/console/health",
+    "/rustfs/console/health/live",
+    "/rustfs/console/health/ready",
+    "/minio/health/live",
+    "/minio/health/ready",
+    "/minio/health/cluster",
+    "/minio/health/cluster/read",
+    "/health",
+    "/health/live",
+    "/health/ready",
+    "/healthz",
+    "/readyz",
+    "/status",
+];
 
 /// Web pages on the console's port.
 pub trait Pages: Send + Sync {

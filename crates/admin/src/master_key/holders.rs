@@ -3,7 +3,7 @@
 use cairn_client::reports::{ListedProcess, ProcessList, Role};
 use cairn_crypto::KeyId;
 
-use super::SecretCounts;
+use super::secrets::SecretCounts;
 use crate::model::status::{MasterKeyState, MasterKeyStatus};
 
 /// Metadata format that secrets can be sealed again with.

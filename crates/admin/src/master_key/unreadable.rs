@@ -7,7 +7,7 @@ use cairn_crypto::{KeyId, KeyRing};
 use cairn_keys::IDENTITY_KEY;
 use cairn_types::encryption::ClusterKey;
 
-use super::{access_keys, master_keys_in_use, master_keys_of};
+use super::secrets::{access_keys, master_keys_in_use, master_keys_of};
 use crate::model::units::counted;
 
 /// Maximum number of keys of one kind that a message names.

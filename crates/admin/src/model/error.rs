@@ -24,6 +24,13 @@ pub enum ChangeError {
     Incomplete(String),
 }
 
+impl ChangeError {
+    /// Creates `Refused` with the text of `reason`.
+    pub fn refused(reason: impl Display) -> Self {
+        Self::Refused(reason.to_string())
+    }
+}
+
 impl From<MutateError> for ChangeError {
     fn from(error: MutateError) -> Self {
         match error {

@@ -3,6 +3,7 @@
 mod finding;
 
 use std::fmt;
+use std::time::Duration;
 
 use cairn_census::RepairReport;
 use cairn_census::conversion::Conversion;
@@ -10,6 +11,9 @@ use cairn_census::reports::Counts;
 use serde::{Deserialize, Serialize};
 
 pub use finding::{Finding, FindingKind};
+
+/// Timeout for each response of a group or a node while a status is collected.
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// State of a cluster. Releases may add fields, but do not change the meaning of existing ones.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

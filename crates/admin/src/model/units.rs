@@ -1,4 +1,4 @@
-//! Sizes, times and counts in messages for people.
+//! Sizes, times, counts and names in messages for people.
 
 use std::fmt;
 
@@ -69,6 +69,11 @@ pub fn span(millis: u64) -> String {
         seconds @ ..7_200 => format!("{} min", seconds / 60),
         seconds => format!("{} h", seconds / 3_600),
     }
+}
+
+/// Returns a sort key that orders numbered names by number: `meta-10` after `meta-9`.
+pub(crate) fn name_order(name: &str) -> (usize, String) {
+    (name.len(), name.to_owned())
 }
 
 #[cfg(test)]

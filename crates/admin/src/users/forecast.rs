@@ -7,9 +7,8 @@ use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_types::account::{AccessKeyId, CanonicalId, EmailAddress};
 use cairn_types::namespace::root::BucketEntry;
 
-use super::iam::is_iam;
-use super::subject::check_distinct;
-use super::{Subject, UserSpec, Users, check_owns_none, key_in_use, parse_id};
+use super::subject::{check_distinct, is_iam, parse_id};
+use super::{Subject, UserSpec, Users, check_owns_none, key_in_use};
 use crate::model::error::{Conflict, ProvisionError};
 use crate::principals::Principals;
 
@@ -56,7 +55,7 @@ impl<'a> UserForecast<'a> {
     ) -> Result<(), ProvisionError> {
         spec.check(subject)?;
         self.users.checked_master_key(self.directory.accounts())?;
-        let account = subject.account(spec)?;
+        let account = spec.account(subject)?;
         let (id, stored) = (account.id.clone(), &self.principals.stored);
         check_distinct(&account, stored.values(), |id| stored.get(id))?;
         let named = self.directory.check_standalone_name(&account);

@@ -1,14 +1,13 @@
 //! Changes of the users that the IAM API has created. Results name such a user by its ARN.
 
-use cairn_identity::{
-    DEFAULT_ACCOUNT, Directory, IdentityError, KeyPair, Transaction, User, UserKind,
-};
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError, KeyPair, Transaction, User};
 use cairn_policy::{CanonicalId, SecretKey};
 use cairn_runtime::Secret;
 use cairn_types::account::AccessKeyId;
 use futures::future::BoxFuture;
 
-use super::{Subject, UserChangeResult, UserEdit, Users, refused};
+use super::subject::is_iam;
+use super::{Subject, UserChangeResult, UserEdit, Users};
 use crate::model::error::ChangeError;
 
 impl Users {
@@ -56,7 +55,7 @@ impl Users {
     ) -> Result<UserChangeResult, ChangeError> {
         if edit.display_name.is_some() || edit.email.is_some() {
             let reason = "an IAM user has no display name or e-mail address: give it tags through the IAM API";
-            return Err(refused(reason.to_owned()));
+            return Err(ChangeError::refused(reason.to_owned()));
         }
         let editing = self.change_iam(user, |transaction, mut user| {
             user.is_suspended = edit.suspended.unwrap_or(user.is_suspended);
@@ -102,8 +101,4 @@ impl Users {
         });
         changing.await
     }
-}
-
-pub(super) fn is_iam(user: &User) -> bool {
-    user.kind() == UserKind::Iam
 }

@@ -2,15 +2,12 @@
 
 use std::fmt;
 
-use cairn_identity::Directory;
+use cairn_identity::{Directory, User, UserKind};
 use cairn_policy::AccountNumber;
 use cairn_policy::user_names::split_tenant;
-use cairn_runtime::random;
 use cairn_types::account::{Account, AccountEntry, CanonicalId};
-use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{UserSpec, parse_email, parse_id, random_id, refused};
 use crate::model::error::ChangeError;
 
 /// Kind of identity that a command or an entry of a provisioning file is about.
@@ -60,29 +57,6 @@ impl Subject {
             .find(is_named);
         found.ok_or_else(|| ChangeError::NoSuch(format!("{self} {name} does not exist")))
     }
-
-    /// Returns the stored form of `spec`. A missing id is generated.
-    pub(super) fn account(self, spec: &UserSpec) -> Result<Account, ChangeError> {
-        let id = match (&spec.id, self) {
-            (Some(text), _) => parse_id(text)?,
-            (None, Self::User) => random_id(),
-            // No leading zero, which programs that read the number as an integer would drop.
-            (None, Self::Account) => {
-                parse_id(&(100_000_000_000 + random::u64() % 900_000_000_000).to_string())?
-            }
-        };
-        let account = Account {
-            tenant: spec.tenant.clone().unwrap_or_default(),
-            display_name: spec.display_name.clone().unwrap_or_else(|| id.to_string()),
-            email: parse_email(spec.email.as_deref().unwrap_or_default())?,
-            created: Timestamp::from_millis(0),
-            is_suspended: false,
-            is_account_root: self == Self::Account,
-            id,
-        };
-        check_attributes(&account)?;
-        Ok(account)
-    }
 }
 
 impl fmt::Display for Subject {
@@ -98,12 +72,13 @@ impl fmt::Display for Subject {
 pub(super) fn check_attributes(account: &Account) -> Result<(), ChangeError> {
     account
         .check()
-        .map_err(|error| refused(error.to_string()))?;
+        .map_err(|error| ChangeError::refused(error.to_string()))?;
     if !account.is_account_root {
         return Ok(());
     }
     let (id, name) = (account.id.as_str(), account.display_name.as_str());
-    let number = AccountNumber::parse(id).map_err(|error| refused(format!("id: {error}")))?;
+    let number =
+        AccountNumber::parse(id).map_err(|error| ChangeError::refused(format!("id: {error}")))?;
     let reason = if number.is_default() {
         "id: this is the number of the default account, whose root is the root user"
     } else if name.is_empty() || (name != id && AccountNumber::parse(name).is_ok()) {
@@ -113,7 +88,7 @@ pub(super) fn check_attributes(account: &Account) -> Result<(), ChangeError> {
     } else {
         return Ok(());
     };
-    Err(refused(reason.to_owned()))
+    Err(ChangeError::refused(reason.to_owned()))
 }
 
 /// Checks that neither commands nor policies could take `account` for one of `all`, which `get` looks up by id.
@@ -131,7 +106,7 @@ pub(super) fn check_distinct<'a>(
             .into_iter()
             .filter_map(|tenant| get(&CanonicalId::parse(tenant).ok()?));
         return match namesakes.find(|other| other.is_account_root) {
-            Some(other) => Err(refused(format!(
+            Some(other) => Err(ChangeError::refused(format!(
                 "the tenant {} is the number of an account",
                 other.id
             ))),
@@ -140,7 +115,7 @@ pub(super) fn check_distinct<'a>(
     }
     for other in all.filter(|other| other.id != *id) {
         if tenants(other).contains(&id.as_str()) {
-            return Err(refused(format!(
+            return Err(ChangeError::refused(format!(
                 "the number {id} is the tenant of user {}",
                 other.id
             )));
@@ -150,7 +125,7 @@ pub(super) fn check_distinct<'a>(
                 .display_name
                 .eq_ignore_ascii_case(&account.display_name)
         {
-            return Err(refused(format!(
+            return Err(ChangeError::refused(format!(
                 "account {} already has the name {}",
                 other.id, other.display_name
             )));
@@ -160,7 +135,7 @@ pub(super) fn check_distinct<'a>(
 }
 
 pub(super) fn exists(account: &Account) -> ChangeError {
-    refused(format!(
+    ChangeError::refused(format!(
         "{} {} already exists",
         Subject::of(account),
         account.id
@@ -170,4 +145,12 @@ pub(super) fn exists(account: &Account) -> ChangeError {
 /// Returns the texts that can be the account field in the ARNs of a standalone user.
 fn tenants(account: &Account) -> [&str; 2] {
     [&account.tenant, split_tenant(account.id.as_str()).0]
+}
+
+pub(super) fn parse_id(text: &str) -> Result<CanonicalId, ChangeError> {
+    CanonicalId::parse(text).map_err(|error| ChangeError::refused(format!("id: {error}")))
+}
+
+pub(super) fn is_iam(user: &User) -> bool {
+    user.kind() == UserKind::Iam
 }
