@@ -85,10 +85,10 @@ fn lines_of(findings: &[&Finding], limit: usize) -> Vec<String> {
     lines
 }
 
-/// Returns a cluster with a node that is down, a group without a leader and a failed disk.
+/// Returns the response for a cluster with a node that is down, a group without a leader and a failed disk.
 #[cfg(test)]
 fn example() -> ClusterStatus {
-    serde_json::from_str(include_str!("../../../admin/src/model/status/example.json")).unwrap()
+    serde_json::from_str(include_str!("status/example.json")).unwrap()
 }
 
 impl Text for FeedsSummary {
