@@ -6,14 +6,14 @@ pub(crate) mod traffic;
 pub(crate) mod trend;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::Surveyor;
 use cairn_census::reports::Counts;
 use cairn_client::reports::ProcessReport;
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, SharedClock, millis, random};
+use cairn_runtime::{Metrics, Mutex, SharedClock, millis, random};
 use cairn_types::cluster::DiskHealth;
 use futures::future::BoxFuture;
 
@@ -82,12 +82,13 @@ impl Monitor {
 
     /// Returns the result of the last check without waiting; `None` before the first check has ended.
     pub fn latest(&self) -> Option<Arc<ClusterStatus>> {
-        self.last_check().map(|check| check.status)
+        self.latest.lock().clone().map(|check| check.status)
     }
 
     /// Returns the result of a check that has just ended, or else checks the cluster now.
     pub(crate) async fn recent(&self) -> Arc<ClusterStatus> {
-        match self.last_check() {
+        let latest = self.latest.lock().clone();
+        match latest {
             Some(check) if self.clock.monotonic() < check.ended_at + REUSE_GRACE => check.status,
             _ => Arc::new(self.status().await),
         }
@@ -112,7 +113,7 @@ impl Monitor {
         let mut status = Box::pin(self.inspector.status()).await;
         self.add_times(&mut status.findings);
         self.update_metrics(&status);
-        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Check {
+        *self.latest.lock() = Some(Check {
             ended_at: self.clock.monotonic(),
             status: Arc::new(status.clone()),
         });
@@ -169,16 +170,9 @@ impl Monitor {
         }
     }
 
-    fn last_check(&self) -> Option<Check> {
-        self.latest
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
-    }
-
     fn add_times(&self, findings: &mut [Finding]) {
         let now = self.clock.now().as_millis();
-        let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.since.lock();
         let earlier = std::mem::take(&mut *since);
         for finding in findings {
             let key = (finding.kind.clone(), finding.subject.clone());

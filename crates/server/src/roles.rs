@@ -17,7 +17,7 @@ mod transport;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -31,7 +31,7 @@ use cairn_federation::Federation;
 use cairn_request_log::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
-use cairn_runtime::{SystemClock, Tasks};
+use cairn_runtime::{Mutex, SystemClock, Tasks};
 use cairn_types::id::{ClusterId, NodeId};
 
 use crate::clients::{self, Clients, ProcessContext};
@@ -255,7 +255,7 @@ impl SharedProbe {
 
     /// Replaces the probe.
     fn set(&self, probe: impl Fn() -> Readiness + Send + Sync + 'static) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(probe);
+        *self.0.lock() = Arc::new(probe);
     }
 
     /// Returns the probe for the console. It reports `stopping` while `stop` keeps work away.
@@ -265,7 +265,7 @@ impl SharedProbe {
             if stop.is_stopping() {
                 return Readiness::NotReady("stopping");
             }
-            let probe = Arc::clone(&shared.0.lock().unwrap_or_else(PoisonError::into_inner));
+            let probe = Arc::clone(&shared.0.lock());
             probe()
         })
     }

@@ -5,11 +5,11 @@
 //! cached for longer. A count that does not finish within one status request continues in the next one.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::{Blobs, MetaClient, QueryError};
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Mutex, SharedClock};
 use cairn_types::id::{BlobId, GroupId, PlacementGroupId};
 use futures::future::join_all;
 
@@ -62,7 +62,8 @@ impl BlobCounter {
         affected: &AffectedGroups,
         limit: Duration,
     ) -> BlobCounts {
-        self.tallies()
+        self.tallies
+            .lock()
             .retain(|(_, placement), _| affected.contains_key(placement));
         let updates = data_groups.iter().map(|group| async move {
             if let Ok(Err(error)) = tokio::time::timeout(limit, self.update(*group, affected)).await
@@ -100,21 +101,15 @@ impl BlobCounter {
                     tally.total = Some(sum);
                     tally.due_at = self.clock.monotonic() + recount_interval(sum, is_replaced);
                 }
-                self.tallies().insert((group, placement), tally);
+                self.tallies.lock().insert((group, placement), tally);
             }
         }
         Ok(())
     }
 
     fn tally(&self, group: GroupId, placement: PlacementGroupId) -> Tally {
-        self.tallies()
-            .get(&(group, placement))
-            .copied()
-            .unwrap_or_default()
-    }
-
-    fn tallies(&self) -> MutexGuard<'_, Tallies> {
-        self.tallies.lock().unwrap_or_else(PoisonError::into_inner)
+        let tally = self.tallies.lock().get(&(group, placement)).copied();
+        tally.unwrap_or_default()
     }
 }
 

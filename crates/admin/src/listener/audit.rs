@@ -1,11 +1,11 @@
 //! Records of admin calls in the audit log.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_request_log::{AuditLog, LOGGED_PARAMETERS, RequestRecord};
-use cairn_runtime::{SharedClock, SystemClock};
+use cairn_runtime::{Mutex, SharedClock, SystemClock};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, Request, StatusCode, header};
 use hyper::body::Incoming;
@@ -88,7 +88,7 @@ impl<'a> AuditedCall<'a> {
     }
 
     pub(super) fn end(self, status: StatusCode, sent_bytes: u64) {
-        let mut record = self.record.lock();
+        let mut record = self.record.0.lock();
         record.status = Some(status.as_u16());
         record.sent_bytes = sent_bytes;
         if status.is_success() {
@@ -105,7 +105,7 @@ impl<'a> AuditedCall<'a> {
 
 impl Drop for AuditedCall<'_> {
     fn drop(&mut self) {
-        let mut record = self.record.lock();
+        let mut record = self.record.0.lock();
         // With these calls, all processes compare their root keys every few seconds.
         if record.path == PING && record.principal.is_some() {
             return;
@@ -117,7 +117,7 @@ impl Drop for AuditedCall<'_> {
 
 impl SharedRecord {
     fn add_body(&self, body: &[u8]) {
-        let mut record = self.lock();
+        let mut record = self.0.lock();
         record.received_bytes = body.len() as u64;
         if record.path == iam::PATH
             && let Ok(call) = serde_json::from_slice::<IamCall>(body)
@@ -134,17 +134,14 @@ impl SharedRecord {
             remove_secrets(&mut record.parameters);
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, RequestRecord> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Adds the caller of a request with a valid signature. In other requests, the access key may be a misplaced secret.
 pub(super) fn add_caller(parts: &Parts) {
-    let Some(mut record) = parts.extensions.get().map(SharedRecord::lock) else {
+    let Some(SharedRecord(record)) = parts.extensions.get() else {
         return;
     };
+    let mut record = record.lock();
     let authorization = header_text(&parts.headers, header::AUTHORIZATION);
     // The access key is followed by date, region, service and `aws4_request`.
     let key =

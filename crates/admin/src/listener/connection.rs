@@ -6,13 +6,13 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_request_log::AuditLog;
-use cairn_runtime::Tasks;
+use cairn_runtime::{Mutex, Tasks};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::Full;
@@ -191,7 +191,7 @@ impl Connection {
 
     /// Exchanges the connection's slot for one of `slots`. Returns `false` if none is free.
     fn move_to(&self, slots: &Arc<Semaphore>) -> bool {
-        let mut slot = self.slot.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.slot.lock();
         Arc::ptr_eq(slot.semaphore(), slots)
             || Arc::clone(slots)
                 .try_acquire_owned()

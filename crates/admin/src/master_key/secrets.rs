@@ -1,12 +1,13 @@
 //! Stored secrets as the checks of the master key see them: sealed, with the id of their master key.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cairn_client::{Identities, MetaClient};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_keys::{ClusterKeys, KeyError};
+use cairn_runtime::Mutex;
 use cairn_types::encryption::ClusterKey;
 use futures::future::BoxFuture;
 
@@ -36,22 +37,14 @@ impl ClusterKeyList {
     pub fn refresh(&self) -> BoxFuture<'_, Result<Arc<[ClusterKey]>, KeyError>> {
         Box::pin(async move {
             let keys = Arc::from(self.source.list().await?);
-            *self
-                .last_known
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner) = Arc::clone(&keys);
+            *self.last_known.lock() = Arc::clone(&keys);
             Ok(keys)
         })
     }
 
     /// Returns the result of the last successful refresh.
     pub fn last_known(&self) -> Arc<[ClusterKey]> {
-        Arc::clone(
-            &self
-                .last_known
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner),
-        )
+        Arc::clone(&self.last_known.lock())
     }
 }
 

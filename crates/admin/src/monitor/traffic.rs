@@ -1,10 +1,9 @@
 //! S3 traffic of the last day, from the differences between samples of the process's own metrics.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairn_runtime::{Metrics, SharedClock};
+use cairn_runtime::{Metrics, Mutex, SharedClock};
 use serde::{Deserialize, Serialize};
 
 /// Length of an interval in milliseconds. Intervals begin at multiples of it, so those of all gateways match.
@@ -134,7 +133,7 @@ impl TrafficRecorder {
 
     /// Adds the traffic since the last sample to the current interval, and drops the intervals outside the last day.
     pub(crate) fn sample(&self) {
-        let mut samples = self.lock();
+        let mut samples = self.samples.lock();
         let total = Traffic::from_metrics(&self.metrics.render());
         let mut new = total;
         new.combine(&samples.total, u64::saturating_sub);
@@ -155,11 +154,7 @@ impl TrafficRecorder {
     }
 
     pub(crate) fn intervals(&self) -> BTreeMap<u64, Traffic> {
-        self.lock().intervals.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, TrafficSamples> {
-        self.samples.lock().unwrap_or_else(PoisonError::into_inner)
+        self.samples.lock().intervals.clone()
     }
 }
 

@@ -4,11 +4,11 @@
 //! union with its own mark under a new name, and only then deletes those that it has read. Concurrent sign-outs
 //! leave one record each, which the next one merges.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::{MetaClient, WorkRecords};
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Mutex, SharedClock};
 use futures::future::join_all;
 use tokio::time::timeout;
 
@@ -58,7 +58,11 @@ impl SignOuts {
 
     /// Whether the cached marks end a session.
     pub(super) fn covers(&self, session: &Mark) -> bool {
-        self.cache().marks.iter().any(|mark| mark.covers(session))
+        self.cache
+            .lock()
+            .marks
+            .iter()
+            .any(|mark| mark.covers(session))
     }
 
     /// Ensures that the cache has all sign-outs that are older than `REFRESH_INTERVAL`. Cancel safe.
@@ -78,13 +82,13 @@ impl SignOuts {
 
     /// Like `refresh`, but gives up early. Returns whether the cache is fresh.
     pub(super) async fn try_refresh(&self) -> bool {
-        let limit = if self.cache().is_outage {
+        let limit = if self.cache.lock().is_outage {
             OUTAGE_ATTEMPT_TIMEOUT
         } else {
             ATTEMPT_TIMEOUT
         };
         let is_fresh = matches!(timeout(limit, self.refresh()).await, Ok(Ok(())));
-        self.cache().is_outage = !is_fresh;
+        self.cache.lock().is_outage = !is_fresh;
         is_fresh
     }
 
@@ -94,7 +98,7 @@ impl SignOuts {
         in_time(async {
             let _writer = self.writer.lock().await;
             let merged = self.read().await?;
-            let value = serde_json::to_vec(&self.cache().marks).expect("marks have no maps");
+            let value = serde_json::to_vec(&self.cache.lock().marks).expect("marks have no maps");
             let name = format!("{PREFIX}{}", random_token());
             self.records
                 .put(&name, value.into())
@@ -111,22 +115,18 @@ impl SignOuts {
     async fn read(&self) -> Result<Vec<String>, PageError> {
         let mut names = Vec::new();
         for record in self.records.list(PREFIX).await? {
-            if !self.cache().names.contains(&record.name) {
+            if !self.cache.lock().names.contains(&record.name) {
                 self.merge(serde_json::from_slice(&record.value).map_err(PageError::internal)?);
             }
             names.push(record.name);
         }
-        self.cache().names.clone_from(&names);
+        self.cache.lock().names.clone_from(&names);
         Ok(names)
     }
 
     fn merge(&self, mut marks: Vec<Mark>) {
-        let mut cache = self.cache();
+        let mut cache = self.cache.lock();
         marks.extend_from_slice(&cache.marks);
         cache.marks = compact(marks, self.clock.now());
-    }
-
-    fn cache(&self) -> MutexGuard<'_, MarkCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

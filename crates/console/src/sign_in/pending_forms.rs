@@ -2,8 +2,8 @@
 //! has arrived, so a client that stalls could otherwise take all of them.
 
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use cairn_runtime::Mutex;
 use http::StatusCode;
 
 use super::failures::network;
@@ -24,7 +24,7 @@ pub(crate) struct PendingForm<'a> {
 
 impl PendingForms {
     pub(crate) fn admit(&self, client: Option<IpAddr>) -> Result<PendingForm<'_>, PageError> {
-        let (client, mut clients) = (client.map(network), self.lock());
+        let (client, mut clients) = (client.map(network), self.0.lock());
         if clients.iter().filter(|other| **other == client).count() >= FORMS_PER_CLIENT_MAX {
             return Err(PageError::new(
                 StatusCode::TOO_MANY_REQUESTS,
@@ -34,15 +34,11 @@ impl PendingForms {
         clients.push(client);
         Ok(PendingForm { all: self, client })
     }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Option<IpAddr>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for PendingForm<'_> {
     fn drop(&mut self) {
-        let mut clients = self.all.lock();
+        let mut clients = self.all.0.lock();
         if let Some(index) = clients.iter().position(|client| *client == self.client) {
             clients.swap_remove(index);
         }

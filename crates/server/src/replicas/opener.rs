@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_config::Config;
 use cairn_meta::{Dial, Frontiers, Meta, MetaConfig, OpenError};
 use cairn_rpc::in_process::{InProcess, Services, in_process};
-use cairn_runtime::Tasks;
+use cairn_runtime::{RwLock, Tasks};
 use cairn_types::id::NodeId;
 
 use super::{DATA_GROUPS, Replica, new_node};
@@ -47,10 +47,7 @@ impl Opener<'_> {
         // A replica that was opened before but never joined a cluster keeps the id that it got then.
         let node = cairn_meta::node_of(dir)?.unwrap_or(node);
         let (connector, listener) = in_process();
-        self.connectors
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(node, connector.clone());
+        self.connectors.write().insert(node, connector.clone());
         let mut meta_config = MetaConfig::new(dir);
         meta_config.proposed_node = Some(node);
         meta_config.data_groups = DATA_GROUPS;
@@ -113,8 +110,11 @@ fn dial(connectors: &Connectors) -> Dial {
     let connectors = Arc::clone(connectors);
     let (unconnected, _) = in_process();
     Arc::new(move |node, _| {
-        let connectors = connectors.read().unwrap_or_else(PoisonError::into_inner);
-        Ok(connectors.get(&node).unwrap_or(&unconnected).channel())
+        Ok(connectors
+            .read()
+            .get(&node)
+            .unwrap_or(&unconnected)
+            .channel())
     })
 }
 

@@ -4,7 +4,7 @@ mod opening;
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -15,7 +15,7 @@ use cairn_meta::{ClusterIdentity, Dial, GenesisError, Meta, MetaConfig, bootstra
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, ClusterCell, RAFT_CALLERS, Role};
 use cairn_rpc::socket::{Dialer, Incoming};
 use cairn_rpc::status::is_misdirected;
-use cairn_runtime::{Tasks, random};
+use cairn_runtime::{RwLock, Tasks, random};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::namespace::{Refusal, RootMutation, RootQuery, RootView};
@@ -35,8 +35,7 @@ const PROPOSE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Addresses of the metadata nodes, as registered in the root group or discovered through `cluster.members`.
 /// Clones share them.
-#[derive(Clone, Default)]
-struct Addresses(Arc<RwLock<HashMap<NodeId, String>>>);
+type Addresses = Arc<RwLock<HashMap<NodeId, String>>>;
 
 /// Metadata node that is joining or creating its cluster.
 struct JoiningNode<'a> {
@@ -120,7 +119,7 @@ async fn join(
     let client = process.meta_client(caller.clone(), dialer, &discovered)?;
     let rediscovered = addresses.clone();
     process.start_rediscovery(&client, cluster, dialer, tasks, move |nodes| {
-        rediscovered.update(nodes);
+        rediscovered.write().extend(nodes.iter().cloned());
     })?;
     reporting::start(process, super::Role::Meta, &client, tasks).await?;
     registration::register_meta(&client, dialer, own_row(process, meta.node())).await?;
@@ -245,8 +244,8 @@ impl<'a> JoiningNode<'a> {
                 self.compare_restores(joined.id, &mut responses).await?;
                 // If nodes have moved, their registered addresses are outdated until the root group has a
                 // leader.
-                self.addresses
-                    .update(&discovery::addresses(&responses, joined.id));
+                let found = discovery::addresses(&responses, joined.id);
+                self.addresses.write().extend(found);
             }
             if let Some(cluster) = self.try_join(&responses).await? {
                 return Ok(cluster);
@@ -521,7 +520,7 @@ fn meta_config(config: &Config, dial: Dial) -> MetaConfig {
 fn dial(addresses: &Addresses, dialer: &Dialer) -> Dial {
     let (addresses, dialer) = (addresses.clone(), dialer.clone());
     Arc::new(move |node, listed| {
-        let address = addresses.of(node);
+        let address = addresses.read().get(&node).cloned();
         dialer.connect_node(Role::Meta, node, address.as_deref().unwrap_or(listed))
     })
 }
@@ -536,31 +535,12 @@ fn follow_topology(addresses: &Addresses, topology: &TopologyCache, tasks: &Task
             let epoch = layout.topology().epoch;
             // An unchanged topology must not overwrite addresses that were rediscovered since.
             if last_epoch.replace(epoch) != Some(epoch) {
-                addresses.replace(&layout.topology().meta_nodes);
+                let nodes = layout.topology().meta_nodes.iter();
+                *addresses.write() = nodes.map(|node| (node.id, node.address.clone())).collect();
             }
             tokio::time::sleep(registration::TOPOLOGY_CHECK_INTERVAL).await;
         }
     });
-}
-
-impl Addresses {
-    fn of(&self, node: NodeId) -> Option<String> {
-        let addresses = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        addresses.get(&node).cloned()
-    }
-
-    /// Replaces all addresses with the registered ones.
-    fn replace(&self, nodes: &[MetaNode]) {
-        let nodes = nodes.iter();
-        let registered = nodes.map(|node| (node.id, node.address.clone())).collect();
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = registered;
-    }
-
-    /// Adds or updates addresses at which metadata nodes responded.
-    fn update(&self, nodes: &[(NodeId, String)]) {
-        let mut addresses = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        addresses.extend(nodes.iter().cloned());
-    }
 }
 
 /// Serves all services of the node on one listener. The metadata service and the Raft service still get their

@@ -1,11 +1,12 @@
 //! gRPC service through which other nodes of the same role observe this node.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::identity::{Role, claimed_role};
 use cairn_rpc::proto::stop::turns_server::{Turns, TurnsServer};
 use cairn_rpc::proto::stop::{Absence, GetTurnRequest, GetTurnResponse, Phase};
+use cairn_runtime::Mutex;
 use tonic::service::Interceptor;
 use tonic::{Request, Response, Status};
 
@@ -49,7 +50,7 @@ impl TurnsService {
         let service = self.clone();
         move |request: Request<()>| {
             if claimed_role(request.metadata()) == Some(Role::Gateway) {
-                service.facts().gateway_called_at = service.stop.clock.monotonic();
+                service.facts.lock().gateway_called_at = service.stop.clock.monotonic();
             }
             Ok(request)
         }
@@ -57,26 +58,22 @@ impl TurnsService {
 
     /// Reports from now on that the cluster can rely on this node while another one stops.
     pub(in crate::roles) fn set_in_service(&self) {
-        self.facts().is_in_service = true;
+        self.facts.lock().is_in_service = true;
     }
 
     /// Returns the time since the last call from a gateway, or since the start of the node.
     pub(super) fn gateway_idle(&self) -> Duration {
-        let called_at = self.facts().gateway_called_at;
+        let called_at = self.facts.lock().gateway_called_at;
         self.now().saturating_sub(called_at)
     }
 
     pub(super) fn set_absences(&self, absences: Vec<Absence>) {
-        self.facts().absences = absences;
+        self.facts.lock().absences = absences;
     }
 
     /// Returns the monotonic time.
     pub(super) fn now(&self) -> Duration {
         self.stop.clock.monotonic()
-    }
-
-    fn facts(&self) -> MutexGuard<'_, NodeFacts> {
-        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -88,7 +85,7 @@ impl Turns for TurnsService {
     ) -> Result<Response<GetTurnResponse>, Status> {
         let preparation = self.stop.progress.borrow().preparation.clone();
         let gateway_idle_ms = cairn_runtime::millis(self.gateway_idle());
-        let facts = self.facts();
+        let facts = self.facts.lock();
         let phase = match preparation.as_ref().map(|preparation| preparation.step) {
             Some(Step::Draining | Step::Prepared) => Phase::Stopping,
             Some(Step::Claiming) => Phase::Claiming,
