@@ -52,9 +52,9 @@ impl ActiveStorageSection {
     pub fn address(&self) -> Result<Option<SocketAddr>, ConfigError> {
         let typed = Some(self.address.as_str()).filter(|typed| !typed.is_empty());
         let address = typed.map(values::address).transpose();
-        address.map_err(|expected| ConfigError::Value {
-            setting: "active_storage.address",
-            reason: format!("must be {expected}, not {:?}", self.address),
+        address.map_err(|expected| {
+            let reason = format!("must be {expected}, not {:?}", self.address);
+            ConfigError::value("active_storage.address", reason)
         })
     }
 
@@ -63,13 +63,13 @@ impl ActiveStorageSection {
         let is_invalid = |typed: &&String| Endpoint::parse(typed).is_none();
         match self.endpoints.iter().find(is_invalid) {
             None => Ok(()),
-            Some(typed) => Err(ConfigError::Value {
-                setting: "active_storage.endpoints",
-                reason: format!(
+            Some(typed) => Err(ConfigError::value(
+                "active_storage.endpoints",
+                format!(
                     "must be a list of hosts or URLs such as [\"s3.example.com\", \"http://10.0.0.7:9000\"], \
                      but contains {typed:?}"
                 ),
-            }),
+            )),
         }
     }
 }

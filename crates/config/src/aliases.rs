@@ -205,14 +205,12 @@ impl Aliases {
             return Ok(());
         };
         let changes = changes(alias, typed, draft);
-        for (setting, value) in changes.map_err(|reason| ConfigError::named(alias.name, reason))? {
-            let origin = Origin::Variable(alias.name.to_owned());
-            draft.assign(Assignment {
-                setting,
-                value,
-                origin,
-            });
-        }
+        let changes = changes.map_err(|reason| ConfigError::named(alias.name, reason))?;
+        draft.assign(changes.into_iter().map(|(setting, value)| Assignment {
+            setting,
+            value,
+            origin: Origin::Variable(alias.name.to_owned()),
+        }));
         Ok(())
     }
 }

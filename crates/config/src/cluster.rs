@@ -119,10 +119,7 @@ impl Config {
     /// # Errors
     /// When the list is empty or an entry is invalid.
     pub fn members(&self) -> Result<Vec<Member>, ConfigError> {
-        let invalid = |reason: String| ConfigError::Value {
-            setting: "cluster.members",
-            reason,
-        };
+        let invalid = |reason: String| ConfigError::value("cluster.members", reason);
         let mut members: Vec<Member> = Vec::new();
         for text in &self.cluster.members {
             let (name, address) = text
@@ -168,16 +165,13 @@ impl Config {
 
     /// Checks the name, addresses and directories with which a process takes part in a cluster.
     fn check_membership(&self, role: Role) -> Result<(), ConfigError> {
-        let value = |setting, reason: &str| ConfigError::Value {
-            setting,
-            reason: reason.to_owned(),
-        };
+        let value = |setting, reason: &str| Err(ConfigError::value(setting, reason));
         if !is_node_name(&self.node.name) {
             let reason = format!(
                 "must be 1 to 63 characters of a-z, 0-9, - and ., such as meta-1, not {:?}",
                 self.node.name
             );
-            return Err(value("node.name", &reason));
+            return value("node.name", &reason);
         }
         self.pool_profile()?;
         let members = self.members()?;
@@ -195,13 +189,10 @@ impl Config {
         }
         match role {
             Role::Meta if self.meta.directory.as_os_str().is_empty() => {
-                return Err(value("meta.directory", "must be set to the data directory"));
+                return value("meta.directory", "must be set to the data directory");
             }
             Role::Storage if self.storage.directories.is_empty() => {
-                return Err(value(
-                    "storage.directories",
-                    "must list one directory per disk",
-                ));
+                return value("storage.directories", "must list one directory per disk");
             }
             Role::Storage => drop(self.disk_classes(&self.storage.directories)?),
             Role::Gateway | Role::Meta => {}
@@ -209,15 +200,13 @@ impl Config {
         let own = members.iter().find(|member| member.name == self.node.name);
         match own {
             Some(own) if role == Role::Meta && own.address != self.node.advertised() => {
-                Err(ConfigError::Value {
-                    setting: "cluster.members",
-                    reason: format!(
-                        "lists {} at {}, but node.address or node.advertise is {}",
-                        own.name,
-                        own.address,
-                        self.node.advertised()
-                    ),
-                })
+                let reason = format!(
+                    "lists {} at {}, but node.address or node.advertise is {}",
+                    own.name,
+                    own.address,
+                    self.node.advertised()
+                );
+                Err(ConfigError::value("cluster.members", reason))
             }
             _ => Ok(()),
         }
@@ -234,10 +223,7 @@ pub(super) fn parse_profile(
     }
     let profile = Profile::parse(&text.replace(char::is_whitespace, "")).map_err(|_| {
         let profiles = Profile::ALL.map(|profile| profile.to_string()).join(", ");
-        ConfigError::Value {
-            setting,
-            reason: format!("must be one of {profiles}, not {text:?}"),
-        }
+        ConfigError::value(setting, format!("must be one of {profiles}, not {text:?}"))
     })?;
     Ok(Some(profile))
 }
@@ -253,10 +239,8 @@ fn check_address(setting: &'static str, address: &str) -> Result<(), ConfigError
     if is_address(address) {
         return Ok(());
     }
-    Err(ConfigError::Value {
-        setting,
-        reason: format!("must be host:port, not {address:?}"),
-    })
+    let reason = format!("must be host:port, not {address:?}");
+    Err(ConfigError::value(setting, reason))
 }
 
 /// Rejects a node that would register "all interfaces" as its address, which leads other machines to
@@ -265,12 +249,10 @@ fn check_reachable(node: &NodeSection) -> Result<(), ConfigError> {
     let address = node.advertised();
     let parsed = address.parse::<SocketAddr>();
     if parsed.is_ok_and(|parsed| parsed.ip().is_unspecified()) {
-        return Err(ConfigError::Value {
-            setting: "node.advertise",
-            reason: format!(
-                "must be the host:port at which other processes reach this node, not {address}"
-            ),
-        });
+        let reason = format!(
+            "must be the host:port at which other processes reach this node, not {address}"
+        );
+        return Err(ConfigError::value("node.advertise", reason));
     }
     Ok(())
 }
@@ -283,13 +265,11 @@ fn check_loopback(setting: &'static str, address: &str) -> Result<(), ConfigErro
     if is_loopback {
         return Ok(());
     }
-    Err(ConfigError::Value {
-        setting,
-        reason: format!(
-            "must be a loopback address, not {address}, unless connections between roles use TLS: set \
+    let reason = format!(
+        "must be a loopback address, not {address}, unless connections between roles use TLS: set \
              tls.ca_file, tls.certificate_file and tls.key_file (see `cairn admin ca --help`)"
-        ),
-    })
+    );
+    Err(ConfigError::value(setting, reason))
 }
 
 fn is_loopback(address: IpAddr) -> bool {

@@ -49,8 +49,7 @@ impl ConsoleSection {
             ),
             _ => return Ok(()),
         };
-        let reason = reason.to_owned();
-        Err(ConfigError::Value { setting, reason })
+        Err(ConfigError::value(setting, reason))
     }
 }
 
@@ -71,10 +70,7 @@ fn read(
     parse: fn(&str) -> Result<BaseUrl, UrlError>,
 ) -> Result<Option<BaseUrl>, ConfigError> {
     let url = (!text.is_empty()).then(|| parse(text)).transpose();
-    url.map_err(|error| ConfigError::Value {
-        setting,
-        reason: format!("cannot be used: {error}"),
-    })
+    url.map_err(|error| ConfigError::value(setting, format!("cannot be used: {error}")))
 }
 
 #[cfg(test)]

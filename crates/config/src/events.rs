@@ -26,9 +26,9 @@ pub(super) const TARGETS: Family = Family {
 impl Config {
     pub(super) fn check_targets(&self) -> Result<(), ConfigError> {
         self.targets.iter().try_for_each(|(name, target)| {
-            target.check().map_err(|mistake| ConfigError::Named {
-                setting: [TARGETS.section, name, mistake.key].join("."),
-                reason: mistake.reason,
+            target.check().map_err(|mistake| {
+                let setting = [TARGETS.section, name, mistake.key].join(".");
+                ConfigError::value(&setting, mistake.reason)
             })
         })
     }

@@ -92,10 +92,8 @@ impl Config {
             ca_file: self.outbound.ca_file.clone(),
         };
         Federation::new(config, clock, tasks).map_err(|error| {
-            self.locate(ConfigError::Named {
-                setting: error.setting,
-                reason: format!("cannot be used: {}", error.reason),
-            })
+            let reason = format!("cannot be used: {}", error.reason);
+            self.locate(ConfigError::value(&error.setting, reason))
         })
     }
 
@@ -178,10 +176,10 @@ impl LdapSection {
         }
         match text::read_file(&self.bind_password_file, PASSWORD_LEN_MAX) {
             Ok(content) => Ok(content.trim_end_matches('\n').to_owned()),
-            Err(error) => Err(ConfigError::Value {
-                setting: "ldap.bind_password_file",
-                reason: format!("cannot be read: {error}"),
-            }),
+            Err(error) => Err(ConfigError::value(
+                "ldap.bind_password_file",
+                format!("cannot be read: {error}"),
+            )),
         }
     }
 }

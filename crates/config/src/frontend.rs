@@ -80,19 +80,15 @@ impl S3Section {
             (false, true) => ("s3.tls_key_file", "s3.tls_certificate_file"),
             _ => return Ok(()),
         };
-        Err(ConfigError::Value {
-            setting,
-            reason: format!("is set, but {missing} is missing: HTTPS needs both"),
-        })
+        let reason = format!("is set, but {missing} is missing: HTTPS needs both");
+        Err(ConfigError::value(setting, reason))
     }
 
     pub(super) fn check_proxies(&self) -> Result<(), ConfigError> {
         if self.proxy_protocol && self.trusted_proxies.is_empty() {
-            return Err(ConfigError::Value {
-                setting: "s3.proxy_protocol",
-                reason: "is on, but s3.trusted_proxies is empty: list the addresses of the proxies"
-                    .to_owned(),
-            });
+            let reason =
+                "is on, but s3.trusted_proxies is empty: list the addresses of the proxies";
+            return Err(ConfigError::value("s3.proxy_protocol", reason));
         }
         Ok(())
     }

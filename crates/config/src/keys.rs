@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use cairn_policy::AccessKey;
+use cairn_admin::peer::Signer;
+use cairn_policy::{AccessKey, SecretKey};
 use cairn_runtime::{Secret, text};
 
 use crate::aliases::KeyNames;
@@ -62,6 +63,15 @@ impl RootCredentials {
     /// Returns the name of the alias that set the secret key, or `None` if no alias set it.
     pub fn alias(&self) -> Option<&'static str> {
         self.source.filter(|name| *name != OWN_NAMES.secret_key)
+    }
+
+    /// Returns the signer of admin requests with these keys.
+    pub fn signer(&self, config: &Config) -> Signer {
+        Signer {
+            access_key: self.access_key.clone(),
+            secret_key: SecretKey::new(self.secret_key.expose()),
+            region: config.s3.region.clone(),
+        }
     }
 
     fn well_known(key: &str) -> Self {

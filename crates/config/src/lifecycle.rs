@@ -28,10 +28,10 @@ impl LifecycleSection {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         match Day::new(self.day.get()) {
             Some(_) => Ok(()),
-            None => Err(ConfigError::Value {
-                setting: "lifecycle.day",
-                reason: format!("must be 100ms to 1d, not {}", self.day),
-            }),
+            None => Err(ConfigError::value(
+                "lifecycle.day",
+                format!("must be 100ms to 1d, not {}", self.day),
+            )),
         }
     }
 }

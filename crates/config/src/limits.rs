@@ -120,10 +120,8 @@ impl Config {
             Some((_, setting, allowed)) => {
                 let value = self.value(setting);
                 let value = value.map_or_else(String::new, |value| format!(", not {value}"));
-                Err(ConfigError::Value {
-                    setting,
-                    reason: format!("must be {allowed}{value}"),
-                })
+                let reason = format!("must be {allowed}{value}");
+                Err(ConfigError::value(setting, reason))
             }
         }
     }

@@ -34,16 +34,19 @@ pub enum ConfigError {
     #[error("invalid configuration: {setting} {reason}")]
     Value {
         /// Name as `section.key`.
-        setting: &'static str,
+        setting: String,
         /// Description of the problem, worded to follow the setting's name in the message.
         reason: String,
     },
-    /// Like `Value`, for a setting whose section may have any name.
-    #[error("invalid configuration: {setting} {reason}")]
-    Named { setting: String, reason: String },
 }
 
 impl ConfigError {
+    /// Creates the error for a setting, given as `section.key`.
+    pub(super) fn value(setting: &str, reason: impl Into<String>) -> Self {
+        let (setting, reason) = (setting.to_owned(), reason.into());
+        Self::Value { setting, reason }
+    }
+
     /// Creates the error for an environment variable, or for a command-line option if `name` begins with `--`.
     pub(super) fn named(name: &str, reason: impl Into<String>) -> Self {
         let (name, reason) = (name.to_owned(), reason.into());
@@ -96,20 +99,11 @@ impl Draft {
         self.sections.get(&setting.section)?.get(&setting.key)
     }
 
-    /// Replaces the value of a setting.
-    pub(super) fn assign(&mut self, assignment: Assignment) {
-        let Assignment {
-            setting,
-            value,
-            origin,
-        } = assignment;
-        setting.insert(&mut self.sections, value);
-        self.origins.insert(setting.name.clone(), origin);
-    }
-
-    fn assign_all(&mut self, assignments: Vec<Assignment>) {
-        for assignment in assignments {
-            self.assign(assignment);
+    /// Replaces the values of settings, in order.
+    pub(super) fn assign(&mut self, assignments: impl IntoIterator<Item = Assignment>) {
+        for one in assignments {
+            one.setting.insert(&mut self.sections, one.value);
+            self.origins.insert(one.setting.name.clone(), one.origin);
         }
     }
 }
@@ -146,9 +140,9 @@ impl Config {
         let is_drop_in = is_container || aliases.select_drop_in_mode();
 
         let mut draft = Draft::new(&defaults);
-        draft.assign_all(from_file);
+        draft.assign(from_file);
         aliases.apply_variables(&mut draft, is_drop_in)?;
-        draft.assign_all(from_environment);
+        draft.assign(from_environment);
         aliases.apply_flags(&mut draft)?;
         let values = draft.sections.try_into();
         let mut config = Self {
@@ -217,21 +211,17 @@ impl Config {
         if values::is_plain_name(region) {
             return Ok(());
         }
-        Err(self.locate(ConfigError::Value {
-            setting: "s3.region",
-            reason: format!(
-                "must be a name such as us-east-1 (letters, digits, -, _ and .), not {region:?}"
-            ),
-        }))
+        let reason = format!(
+            "must be a name such as us-east-1 (letters, digits, -, _ and .), not {region:?}"
+        );
+        Err(self.locate(ConfigError::value("s3.region", reason)))
     }
 
     /// Adds the origin of an invalid value to its error: the file and line, or the environment variable.
     /// Other errors, and errors about default values, are returned unchanged.
     pub(super) fn locate(&self, error: ConfigError) -> ConfigError {
-        let (setting, reason) = match &error {
-            ConfigError::Value { setting, reason } => (*setting, reason),
-            ConfigError::Named { setting, reason } => (setting.as_str(), reason),
-            _ => return error,
+        let ConfigError::Value { setting, reason } = &error else {
+            return error;
         };
         let reason = format!("{setting} {reason}");
         match self.origins.get(setting).cloned() {

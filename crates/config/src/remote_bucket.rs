@@ -107,24 +107,17 @@ impl RemoteBucket {
     }
 
     fn invalid(&self, key: &str, expected: &str, value: &str) -> ConfigError {
-        ConfigError::Named {
-            setting: format!("{}.{key}", self.section),
-            reason: must_be(expected, value),
-        }
+        invalid(&format!("{}.{key}", self.section), expected, value)
     }
 }
 
 /// Creates the error for a setting whose value may be a URL.
-pub(super) fn invalid(setting: &'static str, expected: &str, value: &str) -> ConfigError {
-    let reason = must_be(expected, value);
-    ConfigError::Value { setting, reason }
-}
-
-fn must_be(expected: &str, value: &str) -> String {
+pub(super) fn invalid(setting: &str, expected: &str, value: &str) -> ConfigError {
     // A URL may have a secret key before its host.
-    if value.contains('@') {
+    let reason = if value.contains('@') {
         format!("must be {expected}, without keys")
     } else {
         format!("must be {expected}, not {value:?}")
-    }
+    };
+    ConfigError::value(setting, reason)
 }

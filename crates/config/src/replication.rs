@@ -45,10 +45,9 @@ impl Config {
             server.server()?;
             let is_invalid = |owner: &&String| *owner != "*" && CanonicalId::parse(owner).is_err();
             if let Some(owner) = owners.iter().find(is_invalid) {
-                return Err(ConfigError::Named {
-                    setting: format!("{}.owners", server.section),
-                    reason: format!("must be ids of users and accounts, or \"*\", not {owner:?}"),
-                });
+                let reason = format!("must be ids of users and accounts, or \"*\", not {owner:?}");
+                let setting = format!("{}.owners", server.section);
+                return Err(ConfigError::value(&setting, reason));
             }
         }
         Ok(())

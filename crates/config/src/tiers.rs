@@ -28,10 +28,8 @@ pub(super) const TIERS: Family = Family {
 impl Config {
     pub(super) fn check_tiers(&self) -> Result<(), ConfigError> {
         if self.tiers.len() > COUNT_MAX {
-            return Err(ConfigError::Value {
-                setting: TIERS.section,
-                reason: format!("must be at most {COUNT_MAX}, not {}", self.tiers.len()),
-            });
+            let reason = format!("must be at most {COUNT_MAX}, not {}", self.tiers.len());
+            return Err(ConfigError::value(TIERS.section, reason));
         }
         let mut tiers = self.tiers.values();
         tiers.try_for_each(|tier| tier.address().map(drop))

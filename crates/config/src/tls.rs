@@ -35,12 +35,12 @@ impl TlsSection {
         let unset = files.iter().find(|(_, path)| path.as_os_str().is_empty());
         match set.zip(unset) {
             None => Ok(()),
-            Some(((setting, _), (missing, _))) => Err(ConfigError::Value {
+            Some(((setting, _), (missing, _))) => Err(ConfigError::value(
                 setting,
-                reason: format!(
+                format!(
                     "is set, but {missing} is missing: TLS between roles needs a CA, a certificate and a key"
                 ),
-            }),
+            )),
         }
     }
 }
