@@ -103,7 +103,7 @@ pub(crate) fn run(arguments: &Arguments, is_json: bool) -> Result<()> {
                 Authority::create(directory, &name, period(*days))?;
             }
             let authority = Authority::open(directory, now)?;
-            let cluster = authority.cluster();
+            let cluster = &authority.cluster;
             ensure!(
                 name.as_ref().is_none_or(|name| name == cluster),
                 "{} already holds the CA of cluster {cluster}: use another directory for another cluster",
@@ -113,7 +113,7 @@ pub(crate) fn run(arguments: &Arguments, is_json: bool) -> Result<()> {
                 cluster,
                 directory,
                 created,
-                expires: date(authority.expiry())?,
+                expires: date(authority.expiry)?,
             };
             print(is_json, &report)
         }
@@ -125,7 +125,7 @@ pub(crate) fn run(arguments: &Arguments, is_json: bool) -> Result<()> {
             days,
         } => {
             let (authority, role) = (Authority::open(directory, now)?, Role::from(*role));
-            let holder = Holder::new(authority.cluster(), role, node)?;
+            let holder = Holder::new(&authority.cluster, role, node)?;
             ensure!(
                 out.is_some() || !matches!(node.as_str(), "." | ".."),
                 "{node} cannot be the name of a directory: use --out"

@@ -32,7 +32,7 @@ impl AdminClient {
         &self,
         path: &'static str,
     ) -> Result<T, CommandError> {
-        parse(&self.send_to_any(peer::get(path), RESPONSE_TIMEOUT).await?)
+        self.send_to_any(peer::get(path), RESPONSE_TIMEOUT).await
     }
 
     /// Sends `body` to an endpoint as JSON. The response may take up to 90 s.
@@ -71,7 +71,7 @@ impl AdminClient {
     ) -> Result<T, CommandError> {
         let request = with_body(Method::POST, path, json(body));
         let response = self.send_to_any(request, SLOW_TIMEOUT).await;
-        parse(&response.map_err(CommandError::explain_old)?)
+        response.map_err(CommandError::explain_old)
     }
 
     /// Like `change`, with any method and body.
@@ -82,25 +82,22 @@ impl AdminClient {
         body: Bytes,
     ) -> Result<T, CommandError> {
         let request = with_body(method, path, body);
-        parse(&self.send_to_any(request, CHANGE_TIMEOUT).await?)
+        self.send_to_any(request, CHANGE_TIMEOUT).await
     }
 
     /// Sends a request to the first server that can process it. Servers that are unreachable or return 503
     /// (starting, or without a connection to the other nodes) are skipped.
-    async fn send_to_any(
+    async fn send_to_any<T: DeserializeOwned>(
         &self,
         request: Request<Bytes>,
         timeout: Duration,
-    ) -> Result<Bytes, CommandError> {
+    ) -> Result<T, CommandError> {
         let mut last: Option<CommandError> = None;
         for console in &self.consoles {
             let now = SystemClock::shared().now();
-            let error = match self
-                .signer
-                .send(*console, request.clone(), now, timeout)
-                .await
-            {
-                Ok(response) => return Ok(response),
+            let sending = self.signer.send(*console, request.clone(), now, timeout);
+            let error = match sending.await {
+                Ok(response) => return Ok(serde_json::from_slice(&response)?),
                 Err(error) => error,
             };
             let tries_next = match &error {
@@ -141,8 +138,4 @@ fn with_body(method: Method, path: &'static str, body: Bytes) -> Request<Bytes> 
 
 fn json(body: &impl Serialize) -> Bytes {
     Bytes::from(serde_json::to_vec(body).expect("all keys of a request body are strings"))
-}
-
-fn parse<T: DeserializeOwned>(response: &[u8]) -> Result<T, CommandError> {
-    Ok(serde_json::from_slice(response)?)
 }

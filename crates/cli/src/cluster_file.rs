@@ -2,8 +2,9 @@
 //! `deploy/local/cluster` runs.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use anyhow::{Context, Result, anyhow};
 use cairn_admin::peer::Signer;
 use cairn_policy::SecretKey;
 use serde::Deserialize;
@@ -12,27 +13,6 @@ use crate::client::AdminClient;
 
 /// Maximum length of the file in bytes. Each process takes a few hundred bytes.
 const LEN_MAX: u64 = 16 * 1024 * 1024;
-
-/// Error while reading a `cluster.json`. Each message, including its source, is one line.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ClusterFileError {
-    /// The file cannot be read.
-    #[error("cannot read {}", path.display())]
-    Unreadable {
-        /// Path of the file.
-        path: PathBuf,
-        /// Cause.
-        source: std::io::Error,
-    },
-    /// The file is not a valid `cluster.json`.
-    #[error("{} is not a valid cluster.json: {reason}", path.display())]
-    Invalid {
-        /// Path of the file.
-        path: PathBuf,
-        /// Description of the error.
-        reason: String,
-    },
-}
 
 /// Fields of the file that are needed here. Others are ignored.
 #[derive(Deserialize)]
@@ -53,24 +33,16 @@ struct Process {
 /// each in the order of the file. Does blocking I/O.
 ///
 /// # Errors
-/// `Unreadable` if the file cannot be read. `Invalid` if it is malformed or too long, or contains neither a
-/// gateway nor a metadata node.
-pub(crate) fn read(path: &Path) -> Result<AdminClient, ClusterFileError> {
-    let unreadable = |source| ClusterFileError::Unreadable {
-        path: path.to_owned(),
-        source,
-    };
-    let len = std::fs::metadata(path).map_err(unreadable)?.len();
-    let invalid = |reason: String| ClusterFileError::Invalid {
-        path: path.to_owned(),
-        reason,
-    };
+/// When the file cannot be read, is malformed or too long, or contains neither a gateway nor a metadata node.
+pub(crate) fn read(path: &Path) -> Result<AdminClient> {
+    let unreadable = || format!("cannot read {}", path.display());
+    let invalid = |reason| anyhow!("{} is not a valid cluster.json: {reason}", path.display());
+    let len = std::fs::metadata(path).with_context(unreadable)?.len();
     if len > LEN_MAX {
-        return Err(invalid(format!(
-            "the file has {len} bytes, more than {LEN_MAX}"
-        )));
+        let reason = format!("the file has {len} bytes, more than {LEN_MAX}");
+        return Err(invalid(reason));
     }
-    let text = cairn_runtime::text::read_file(path, LEN_MAX).map_err(unreadable)?;
+    let text = cairn_runtime::text::read_file(path, LEN_MAX).with_context(unreadable)?;
     parse(text.as_bytes()).map_err(invalid)
 }
 

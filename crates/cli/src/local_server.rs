@@ -7,7 +7,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use anyhow::Result;
-use cairn_config::{Aliases, Config, ConfigError, Environment, RootCredentials, RootKeys};
+use cairn_admin::peer::Signer;
+use cairn_config::{Aliases, Config, Environment, RootKeys};
 
 use crate::arguments::{Arguments, Command, DevArguments, is_program_name};
 use crate::configure;
@@ -55,14 +56,10 @@ impl LocalServer {
         local_address(self.config.console.address)
     }
 
-    /// Returns the region to sign requests for.
-    pub(crate) fn region(&self) -> &str {
-        &self.config.s3.region
-    }
-
-    /// Returns the root keys. Blocks if they are in files.
-    pub(crate) fn credentials(&self) -> Result<RootCredentials, ConfigError> {
-        Ok(RootKeys::of_dev(&self.config, &self.environment, &self.aliases)?.primary)
+    /// Returns the root key with the region to sign for. Blocks if the keys are in files.
+    pub(crate) fn signer(&self) -> Result<Signer> {
+        let root = RootKeys::of_dev(&self.config, &self.environment, &self.aliases)?;
+        Ok(root.primary.signer(&self.config))
     }
 }
 

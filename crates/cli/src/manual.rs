@@ -1,7 +1,6 @@
 //! Manual pages and shell completions, generated from the definition of the command line.
 
 use std::fs;
-use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -9,6 +8,7 @@ use anyhow::{Context, Result};
 use clap_complete::Shell;
 
 use crate::help;
+use crate::text::write_stdout;
 
 /// Runs `cairn manpage`: writes `cairn.1`, and one page for each subcommand, into `directory`.
 ///
@@ -29,10 +29,6 @@ pub fn print_completions(shell: Shell) -> Result<ExitCode> {
     // The script is buffered, because the generator panics if a write fails.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut help::command(), "cairn", &mut script);
-    match io::stdout().write_all(&script) {
-        // The reader, such as `head`, closed the pipe early. That must not change the command's exit code.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
-        written => written.context("cannot write to standard output")?,
-    }
+    write_stdout(script)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -38,9 +38,8 @@ use std::str::FromStr;
 use anyhow::{Context, Result, bail};
 use cairn_admin::ChangeResult;
 use cairn_admin::listener::api::{self, LeaderTransfer, NodeReference};
-use cairn_admin::peer::{CommandError, Signer, check_ready};
+use cairn_admin::peer::{CommandError, check_ready};
 use cairn_admin::status::ClusterStatus;
-use cairn_policy::SecretKey;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -49,7 +48,7 @@ use crate::arguments::{
 };
 use crate::client::AdminClient;
 use crate::local_server::LocalServer;
-use crate::text::Text;
+use crate::text::{Text, write_stdout};
 use crate::{ca, cluster_file};
 
 use status::FullStatus;
@@ -212,11 +211,7 @@ pub fn print(json: bool, value: &impl Serialize, text: impl Fn() -> String) -> R
     } else {
         text()
     };
-    match writeln!(io::stdout(), "{}", text.trim_end()) {
-        // The reader, such as `head`, closed the pipe early. That must not change the command's exit code.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        written => written.context("cannot write to standard output"),
-    }
+    write_stdout(format!("{}\n", text.trim_end())).map(drop)
 }
 
 /// Returns the servers to contact, and the key for signing requests. With `--cluster`, both come from the
@@ -226,18 +221,13 @@ fn client(arguments: &TargetArguments) -> Result<AdminClient> {
         if arguments.console_address.is_some() || arguments.config.is_some() {
             bail!("--cluster cannot be combined with --console-address or --config");
         }
-        return Ok(cluster_file::read(file)?);
+        return cluster_file::read(file);
     }
     let server = LocalServer::find(arguments.config.as_deref())?;
-    let credentials = server.credentials()?;
+
     Ok(AdminClient {
         consoles: vec![arguments.console_address.unwrap_or(server.console())],
-        signer: Signer {
-            region: server.region().to_owned(),
-
-            access_key: credentials.access_key,
-            secret_key: SecretKey::new(credentials.secret_key.expose()),
-        },
+        signer: server.signer()?,
     })
 }
 

@@ -1,6 +1,9 @@
 //! Text output of results.
 
 use std::fmt;
+use std::io::{self, Write};
+
+use anyhow::{Context, Result};
 
 /// Result of the admin API with a text for terminals.
 pub(crate) trait Text {
@@ -13,36 +16,56 @@ pub(crate) trait Text {
     }
 }
 
-/// Formats a table with aligned columns. Empty cells are shown as dashes, so that scripts can split each line
-/// at white space.
-pub(crate) fn table<T, const N: usize>(
-    head: [&str; N],
-    rows: &[T],
-    cells: impl Fn(&T) -> [String; N],
-) -> String {
-    let dashed = |cell: String| {
-        if cell.is_empty() {
-            "-".to_owned()
-        } else {
-            cell
-        }
-    };
-    let mut lines = vec![head.map(str::to_owned)];
-    lines.extend(rows.iter().map(|row| cells(row).map(dashed)));
-    let mut widths = [0; N];
-    for line in &lines {
-        for (width, cell) in widths.iter_mut().zip(line) {
-            *width = (*width).max(cell.chars().count());
-        }
+/// Table with aligned columns. Empty cells are shown as dashes, so that scripts can split each line at white space.
+pub(crate) struct Table<'a, T> {
+    rows: &'a [T],
+    /// Header line and one line per row, with the columns so far.
+    lines: Vec<String>,
+}
+
+impl<'a, T> Table<'a, T> {
+    pub(crate) fn of(rows: &'a [T]) -> Self {
+        let lines = vec![String::new(); rows.len() + 1];
+        Self { rows, lines }
     }
-    let mut text = String::new();
-    for line in lines {
-        let padded = line.iter().zip(widths);
-        let padded: Vec<String> = padded
-            .map(|(cell, width)| format!("{cell:width$}"))
-            .collect();
-        text.push_str(padded.join("  ").trim_end());
-        text.push('\n');
+
+    pub(crate) fn column<C: ToString>(self, head: &str, cell: impl Fn(&'a T) -> C) -> Self {
+        self.optional(head, |row| Some(cell(row)))
     }
-    text
+
+    /// Adds a column in which some rows have no value.
+    pub(crate) fn optional<C: ToString>(
+        mut self,
+        head: &str,
+        cell: impl Fn(&'a T) -> Option<C>,
+    ) -> Self {
+        let mut cells = vec![head.to_owned()];
+        for row in self.rows {
+            let text = cell(row).map(|cell| cell.to_string());
+            cells.push(text.filter(|text| !text.is_empty()).unwrap_or("-".into()));
+        }
+        let width = cells.iter().map(|cell| cell.chars().count()).max();
+        let width = width.unwrap_or(0);
+        for (line, cell) in self.lines.iter_mut().zip(cells) {
+            *line = format!("{line}{cell:width$}  ");
+        }
+        self
+    }
+
+    /// Returns the lines, each with its line break.
+    pub(crate) fn finish(self) -> String {
+        let lines = self.lines.iter();
+        lines.flat_map(|line| [line.trim_end(), "\n"]).collect()
+    }
+}
+
+/// Writes to standard output. Returns `false` if the reader, such as `head`, has closed the pipe early. That must
+/// not change the command's exit code.
+pub(crate) fn write_stdout(bytes: impl AsRef<[u8]>) -> Result<bool> {
+    match io::stdout().write_all(bytes.as_ref()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        written => written
+            .map(|()| true)
+            .context("cannot write to standard output"),
+    }
 }

@@ -28,8 +28,8 @@ const SCHEME: &str = "cairn://";
 
 /// CA that can issue certificates.
 pub(super) struct Authority {
-    cluster: String,
-    expiry: Duration,
+    pub(super) cluster: String,
+    pub(super) expiry: Duration,
     issuer: Issuer<'static, KeyPair>,
     /// Content of `ca.crt`. While a CA is being replaced, it has the certificates of both.
     trusted: String,
@@ -89,14 +89,6 @@ impl Authority {
             issuer: Issuer::from_ca_cert_der(own, key)?,
             trusted,
         })
-    }
-
-    pub(super) fn cluster(&self) -> &str {
-        &self.cluster
-    }
-
-    pub(super) const fn expiry(&self) -> Duration {
-        self.expiry
     }
 
     /// Writes a new key, its certificate and the trusted CAs to `out`. Returns the expiry time. Blocks.

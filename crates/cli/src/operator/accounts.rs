@@ -3,17 +3,16 @@
 use anyhow::Result;
 use cairn_admin::accounts::{Account, LIST_PATH};
 use cairn_admin::listener::users::{
-    ADD_ACCOUNT, ADD_ACCOUNT_KEY, EDIT_ACCOUNT, KeyReference, NewKey, REMOVE_ACCOUNT, REMOVE_KEY,
-    UserReference,
+    ADD_ACCOUNT, ADD_ACCOUNT_KEY, EDIT_ACCOUNT, REMOVE_ACCOUNT, UserReference,
 };
 use cairn_admin::users::{Subject, UserEdit, UserSpec};
 use clap::Subcommand;
 
 use super::quotas::{self, QuotaArguments};
-use super::users::{change, key_ids, secret, state};
+use super::users::{add_key, change, key_ids, remove_key, secret, state};
 use super::{Cli, request};
 use crate::arguments::{KeyArguments, parse_boolean};
-use crate::text::table;
+use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccountCommand {
@@ -128,33 +127,18 @@ pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
             };
             change(cli, REMOVE_ACCOUNT, &body)
         }
-        AccountCommand::KeyAdd { account, key } => {
-            let body = NewKey {
-                id: account.clone(),
-                access_key: key.access_key.clone(),
-                secret_key: secret(key)?,
-            };
-            change(cli, ADD_ACCOUNT_KEY, &body)
-        }
-        AccountCommand::KeyRemove { access_key } => {
-            let body = KeyReference {
-                access_key: access_key.clone(),
-            };
-            change(cli, REMOVE_KEY, &body)
-        }
+        AccountCommand::KeyAdd { account, key } => add_key(cli, ADD_ACCOUNT_KEY, account, key),
+        AccountCommand::KeyRemove { access_key } => remove_key(cli, access_key),
     }
 }
 
 /// Returns the table for `cairn admin account list`.
 pub(crate) fn accounts_table(accounts: &[Account]) -> String {
-    let head = ["ACCOUNT", "NAME", "E-MAIL", "STATE", "ROOT-KEYS"];
-    table(head, accounts, |account| {
-        [
-            account.id.clone(),
-            account.name.clone(),
-            account.email.clone(),
-            state(account.suspended),
-            key_ids(&account.keys),
-        ]
-    })
+    Table::of(accounts)
+        .column("ACCOUNT", |account| &account.id)
+        .column("NAME", |account| &account.name)
+        .column("E-MAIL", |account| &account.email)
+        .column("STATE", |account| state(account.suspended))
+        .column("ROOT-KEYS", |account| key_ids(&account.keys))
+        .finish()
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use anyhow::Result;
 use cairn_admin::activity::{Activity, FailedRequest, LogLine, PATH, Reported};
-use cairn_admin::units::{Size, Time, counted};
+use cairn_admin::units::{Size, Time, counted, printable};
 
 use super::{Cli, request};
 use crate::text::Text;
@@ -24,7 +24,7 @@ fn write_list<T>(
     for reported in list.iter().take(LINES_MAX) {
         let (time, text) = describe(&reported.entry);
         // Anybody can put control characters into the key of a failing request. They must not reach a terminal.
-        let text = text.replace(char::is_control, "\u{fffd}");
+        let text = printable(&text);
         writeln!(f, "  {time} {} {}", reported.process, text.trim_end())?;
     }
     match list.len().saturating_sub(LINES_MAX) {

@@ -58,12 +58,8 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         Ok(requested)
     };
     let waited = wait.follow("backup", poll, |backup| {
-        (backup.is_requested && backup.log_error.is_none()).then(|| Progress {
-            left: 0,
-            total: 0,
-            unit: Unit::Bytes,
-            note: activity_text(backup).unwrap_or_default(),
-        })
+        (backup.is_requested && backup.log_error.is_none())
+            .then(|| Progress::left(0, Unit::Bytes, activity_text(backup).unwrap_or_default()))
     })?;
     let backup = &waited.last;
     cli.print(backup, || backup.text())?;

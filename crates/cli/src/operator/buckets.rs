@@ -13,10 +13,10 @@ use cairn_config::{Period, values};
 use cairn_runtime::text;
 use clap::Subcommand;
 
-use super::quotas::QuotaArguments;
+use super::quotas::{QuotaArguments, limits_text};
 use super::reports::describe_bytes;
 use super::{Cli, request};
-use crate::text::{Text, table};
+use crate::text::{Table, Text};
 
 #[derive(Debug, PartialEq, Eq, Subcommand)]
 pub(crate) enum BucketCommand {
@@ -87,7 +87,7 @@ pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<()> {
                 clear: *clear,
             };
             let feed: FeedStatus = request(cli.api.post(EDIT_PATH, &edit))?;
-            cli.print(&feed, || feed.text())
+            cli.print(&feed, || feed_table(&feed))
         }
         BucketCommand::Quota { name, limits } => {
             let changes = limits.edit();
@@ -129,43 +129,35 @@ fn parse_size(typed: &str) -> Result<u64, String> {
 
 /// Returns the table for `cairn admin bucket list`.
 pub(crate) fn buckets_table(buckets: &[Bucket]) -> String {
-    let head = ["BUCKET", "OWNER", "OBJECTS", "SIZE", "STORED", "QUOTA"];
-    table(head, buckets, |bucket| {
-        let owner = if bucket.owned_by_root {
-            ROOT_NAME
-        } else {
-            &bucket.owner
-        };
-        [
-            bucket.name.clone(),
-            owner.to_owned(),
-            bucket.objects.to_string(),
-            Size(bucket.bytes).to_string(),
-            Size(bucket.stored_bytes).to_string(),
-            bucket.quota.text(),
-        ]
-    })
+    Table::of(buckets)
+        .column("BUCKET", |bucket| &bucket.name)
+        .column("OWNER", |bucket| {
+            if bucket.owned_by_root {
+                ROOT_NAME
+            } else {
+                &bucket.owner
+            }
+        })
+        .column("OBJECTS", |bucket| bucket.objects)
+        .column("SIZE", |bucket| Size(bucket.bytes))
+        .column("STORED", |bucket| Size(bucket.stored_bytes))
+        .column("QUOTA", |bucket| limits_text(bucket.quota))
+        .finish()
 }
 
-impl Text for FeedStatus {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let head = ["BUCKET", "FEED", "CHANGES", "STORED", "LIMIT", "RETENTION"];
-        let state = match (self.has_limits, self.is_on) {
+fn feed_table(feed: &FeedStatus) -> String {
+    Table::of(std::slice::from_ref(feed))
+        .column("BUCKET", |feed| &feed.bucket)
+        .column("FEED", |feed| match (feed.has_limits, feed.is_on) {
             (true, _) => "on",
             (false, true) => "on for its consumers",
             (false, false) => "off",
-        };
-        f.write_str(&table(head, &[self], |feed| {
-            [
-                feed.bucket.clone(),
-                state.to_owned(),
-                feed.changes.to_string(),
-                Size(feed.stored_bytes).to_string(),
-                Size(feed.max_bytes).to_string(),
-                Seconds(feed.retention_seconds.into()).to_string(),
-            ]
-        }))
-    }
+        })
+        .column("CHANGES", |feed| feed.changes)
+        .column("STORED", |feed| Size(feed.stored_bytes))
+        .column("LIMIT", |feed| Size(feed.max_bytes))
+        .column("RETENTION", |feed| Seconds(feed.retention_seconds.into()))
+        .finish()
 }
 
 impl Text for BucketUsage {

@@ -77,11 +77,12 @@ pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
     let (census, affected) = count("fsck", cli, Scope::default(), arguments.limit)?;
     let mut search = StraySearch::new(arguments.limit);
     let progress = |left: &u64| {
-        (*left > 0).then(|| Progress {
-            left: *left,
-            total: 0,
-            unit: Unit::Items("disks"),
-            note: "searching for shards without a version".to_owned(),
+        (*left > 0).then(|| {
+            Progress::left(
+                *left,
+                Unit::Items("disks"),
+                "searching for shards without a version",
+            )
         })
     };
     WaitArguments::UNLIMITED.follow("fsck", async || search.step(&cli.api).await, progress)?;
@@ -111,12 +112,11 @@ fn count(
 ) -> Result<(Census, Vec<AffectedBlob>)> {
     let mut count = Count::new(scope, list_limit);
     let progress = |state: &CountState| match state {
-        CountState::Running { blobs, groups_left } => Some(Progress {
-            left: *groups_left,
-            total: 0,
-            unit: Unit::Items("placement groups"),
-            note: format!("{blobs} blobs counted"),
-        }),
+        CountState::Running { blobs, groups_left } => Some(Progress::left(
+            *groups_left,
+            Unit::Items("placement groups"),
+            format!("{blobs} blobs counted"),
+        )),
         CountState::Finished(..) => None,
     };
     let waited =
@@ -156,12 +156,8 @@ fn count_until_whole(cli: &Cli, scope: Scope, wait: WaitArguments) -> Result<Opt
         Ok((short, note))
     };
     wait.follow("census", poll, |(short, note): &(Option<u64>, String)| {
-        (*short != Some(0)).then(|| Progress {
-            left: short.unwrap_or(0),
-            total: 0,
-            unit: Unit::Items("versions"),
-            note: note.clone(),
-        })
+        (*short != Some(0))
+            .then(|| Progress::left(short.unwrap_or(0), Unit::Items("versions"), note.clone()))
     })?;
     Ok(last)
 }

@@ -12,7 +12,7 @@ use cairn_admin::units::{Size, counted};
 use clap::{ArgGroup, Args};
 
 use super::progress::{Progress, Unit, WaitArguments};
-use super::{Cli, EXIT_PROBLEMS, request};
+use super::{Cli, exit_code, request};
 
 /// Options of `cairn admin convert`.
 #[derive(Debug, Args)]
@@ -61,11 +61,8 @@ pub(super) fn run(cli: &Cli, arguments: &ConvertArguments) -> Result<ExitCode> {
     let is_complete = |one: &Conversion| {
         one.state == ConversionState::Done && one.failed.blobs + one.kept.blobs == 0
     };
-    if waited.last.conversions.iter().all(is_complete) {
-        Ok(waited.exit_code())
-    } else {
-        Ok(ExitCode::from(EXIT_PROBLEMS))
-    }
+    let are_complete = waited.last.conversions.iter().all(is_complete);
+    Ok(exit_code(are_complete && !waited.is_timed_out))
 }
 
 fn is_unfinished(conversion: &Conversion) -> bool {

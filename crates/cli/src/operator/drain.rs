@@ -148,12 +148,8 @@ fn start(cli: &Cli, targets: &[String], wait: WaitArguments) -> Result<Waited<Dr
         } else {
             (status.placement_groups, Unit::Items("placement groups"))
         };
-        (status.placement_groups > 0).then(|| Progress {
-            left,
-            total: 0,
-            unit,
-            note: delay_note(status.is_paused, &status.stuck),
-        })
+        (status.placement_groups > 0)
+            .then(|| Progress::left(left, unit, delay_note(status.is_paused, &status.stuck)))
     };
     let mut first = Some(first);
     let poll = async || match first.take() {

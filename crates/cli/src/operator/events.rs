@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::buckets::parse_name;
 use super::{Cli, request};
-use crate::text::{Text, table};
+use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum EventsCommand {
@@ -98,7 +98,8 @@ pub(super) fn run(cli: &Cli, command: &EventsCommand) -> Result<()> {
                 bucket: Some(bucket.clone()),
             };
             let done: Acknowledged = request(cli.api.post(cursor::ACKNOWLEDGE_PATH, &body))?;
-            return cli.print(&done, || done.text());
+            let missed = counted(done.missed, "missed change");
+            return cli.print(&done, || format!("acknowledged {missed}"));
         }
         EventsCommand::Replay {
             consumer,
@@ -121,7 +122,7 @@ pub(super) fn run(cli: &Cli, command: &EventsCommand) -> Result<()> {
         movement,
     };
     let moved: CursorMoved = request(cli.api.post(cursor::MOVE_PATH, &body))?;
-    cli.print(&moved, || moved.text())
+    cli.print(&moved, || movement_text(&moved))
 }
 
 fn status(cli: &Cli, bucket: Option<String>) -> Result<()> {
@@ -147,14 +148,13 @@ pub(crate) struct EventsStatus {
 
 impl fmt::Display for EventsStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let cells = |one: &Target| [&one.name, &one.kind, &one.arn].map(String::clone);
         match self.targets.as_deref() {
             None => writeln!(
                 f,
                 "the targets are shown only by the console of a gateway\n"
             )?,
             Some([]) => writeln!(f, "no targets are configured\n")?,
-            Some(targets) => writeln!(f, "{}", table(["TARGET", "TYPE", "ARN"], targets, cells))?,
+            Some(targets) => writeln!(f, "{}", targets_table(targets))?,
         }
         if self.consumers.is_empty() {
             return f.write_str("no notifications, replication or access logs are configured");
@@ -175,47 +175,40 @@ impl fmt::Display for EventsStatus {
     }
 }
 
+fn targets_table(targets: &[Target]) -> String {
+    Table::of(targets)
+        .column("TARGET", |target| &target.name)
+        .column("TYPE", |target| &target.kind)
+        .column("ARN", |target| &target.arn)
+        .finish()
+}
+
 fn consumers_table(consumers: &[ConsumerStatus]) -> String {
-    let head = [
-        "BUCKET", "KIND", "TO", "STATE", "CURSOR", "PENDING", "BEHIND", "MISSED",
-    ];
-    table(head, consumers, |one| {
-        let state = match (one.error.is_some(), one.is_draining) {
-            (true, true) => "removed, failing",
-            (true, false) => "failing",
-            (false, true) => "removed",
-            (false, false) => "ok",
-        };
-        [
-            one.bucket.clone(),
-            one.kind.clone(),
-            printable(&one.name),
-            state.to_owned(),
-            one.cursor.to_string(),
-            one.pending_changes.to_string(),
-            Seconds(one.seconds_behind).to_string(),
-            one.missed.to_string(),
-        ]
-    })
+    Table::of(consumers)
+        .column("BUCKET", |one| &one.bucket)
+        .column("KIND", |one| &one.kind)
+        .column("TO", |one| printable(&one.name))
+        .column("STATE", |one| {
+            match (one.error.is_some(), one.is_draining) {
+                (true, true) => "removed, failing",
+                (true, false) => "failing",
+                (false, true) => "removed",
+                (false, false) => "ok",
+            }
+        })
+        .column("CURSOR", |one| one.cursor)
+        .column("PENDING", |one| one.pending_changes)
+        .column("BEHIND", |one| Seconds(one.seconds_behind))
+        .column("MISSED", |one| one.missed)
+        .finish()
 }
 
-impl Text for CursorMoved {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (target, from, to) = (printable(&self.target), self.from, self.to);
-        if from == to {
-            return write!(f, "{target}: nothing to do; the cursor stays at {to}");
-        }
-        let verb = if to < from { "replaying" } else { "skipped" };
-        let changes = counted(from.abs_diff(to), "change");
-        write!(
-            f,
-            "{target}: {verb} {changes}; the cursor has moved from {from} to {to}"
-        )
+fn movement_text(moved: &CursorMoved) -> String {
+    let (target, from, to) = (printable(&moved.target), moved.from, moved.to);
+    if from == to {
+        return format!("{target}: nothing to do; the cursor stays at {to}");
     }
-}
-
-impl Text for Acknowledged {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "acknowledged {}", counted(self.missed, "missed change"))
-    }
+    let verb = if to < from { "replaying" } else { "skipped" };
+    let changes = counted(from.abs_diff(to), "change");
+    format!("{target}: {verb} {changes}; the cursor has moved from {from} to {to}")
 }

@@ -1,6 +1,5 @@
 //! `cairn admin key`.
 
-use std::fmt;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
@@ -13,7 +12,7 @@ use serde::Serialize;
 
 use super::progress::{Progress, Unit, WaitArguments};
 use super::{Cli, exit_code, request};
-use crate::text::{Text, table};
+use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
@@ -110,48 +109,39 @@ fn reseal(cli: &Cli, name: &str, version: Option<usize>) -> Result<ExitCode> {
         Some(version) if name == IDENTITY_KEY => {
             format!("key {name} has version {version}, which ends all sessions")
         }
-        Some(version) => format!("key {name} has version {version}: {}", tally.text()),
-        None => format!("key {name}: {}", tally.text()),
+        Some(version) => format!("key {name} has version {version}: {}", tally_text(tally)),
+        None => format!("key {name}: {}", tally_text(tally)),
     })?;
     Ok(exit_code(tally.unreadable == 0))
 }
 
 fn progress(state: &Resealing) -> Option<Progress> {
-    state.next.is_some().then(|| Progress {
-        left: state.buckets_left,
-        total: 0,
-        unit: Unit::Items("buckets"),
-        note: state.tally.text(),
+    state.next.is_some().then(|| {
+        Progress::left(
+            state.buckets_left,
+            Unit::Items("buckets"),
+            tally_text(state.tally),
+        )
     })
 }
 
 /// Returns a table with a header line and one line per key.
 pub(crate) fn keys_table(keys: &[Key]) -> String {
-    let head = ["KEY", "STATE", "VERSION", "CREATED", "ROTATED"];
-    table(head, keys, |key| {
-        let state = if key.is_enabled {
-            "enabled"
-        } else {
-            "disabled"
-        };
-        let rotated = key.rotated_ms.map(|time| Time(time).to_string());
-        [
-            key.name.clone(),
-            state.to_owned(),
-            key.version.to_string(),
-            Time(key.created_ms).to_string(),
-            rotated.unwrap_or_default(),
-        ]
-    })
+    let state = |is_enabled| if is_enabled { "enabled" } else { "disabled" };
+    Table::of(keys)
+        .column("KEY", |key| &key.name)
+        .column("STATE", |key| state(key.is_enabled))
+        .column("VERSION", |key| key.version)
+        .column("CREATED", |key| Time(key.created_ms))
+        .optional("ROTATED", |key| key.rotated_ms.map(Time))
+        .finish()
 }
 
-impl Text for Tally {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let resealed = counted(self.resealed, "data key");
-        write!(f, "resealed {resealed}, {} already current", self.current)?;
-        match self.unreadable {
-            0 => Ok(()),
-            count => write!(f, ", {count} under a version that is lost or retired"),
-        }
+fn tally_text(tally: Tally) -> String {
+    let resealed = counted(tally.resealed, "data key");
+    let text = format!("resealed {resealed}, {} already current", tally.current);
+    match tally.unreadable {
+        0 => text,
+        count => format!("{text}, {count} under a version that is lost or retired"),
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::peer::CommandError;
-use cairn_admin::units::Size;
+use cairn_admin::units::{Seconds, Size};
 use cairn_census::reports::Obstacle;
 use cairn_config::Period;
 use cairn_runtime::SystemClock;
@@ -65,6 +65,19 @@ pub(super) struct Progress {
     pub(super) unit: Unit,
     /// Remark for the end of the line, such as the reason for a delay; may be empty.
     pub(super) note: String,
+}
+
+impl Progress {
+    /// Describes work whose whole amount is not known.
+    pub(super) fn left(left: u64, unit: Unit, note: impl Into<String>) -> Self {
+        let (total, note) = (0, note.into());
+        Self {
+            left,
+            total,
+            unit,
+            note,
+        }
+    }
 }
 
 /// Last response of a wait.
@@ -263,8 +276,7 @@ fn scale(value: u64, numerator: u64, denominator: u64) -> u64 {
 
 fn time_left(seconds: u64) -> String {
     match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7200 => format!("{} min", seconds / 60),
+        0..7200 => Seconds(seconds).to_string(),
         _ => format!("{} h {} min", seconds / 3600, seconds % 3600 / 60),
     }
 }

@@ -1,6 +1,5 @@
 //! `cairn admin account quota` and `cairn admin user quota`, and the options that they share with buckets.
 
-use std::fmt;
 use std::num::NonZeroU32;
 
 use anyhow::Result;
@@ -14,7 +13,7 @@ use cairn_runtime::text;
 use clap::Args;
 
 use super::{Cli, request};
-use crate::text::{Text, table};
+use crate::text::Table;
 
 #[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct QuotaArguments {
@@ -76,27 +75,22 @@ fn limit<T>(parsed: Parsed<Option<T>>) -> Result<Limit<T>, String> {
     }
 }
 
-impl Text for QuotaLimits {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rate = self.requests_per_second.map(|rate| u64::from(rate.get()));
-        let limits = [
-            self.bytes.map(|bytes| Size(bytes).to_string()),
-            self.objects.map(|objects| counted(objects, "object")),
-            rate.map(|rate| format!("{}/s", counted(rate, "request"))),
-        ];
-        f.write_str(&limits.into_iter().flatten().collect::<Vec<_>>().join(", "))
-    }
+pub(super) fn limits_text(quota: QuotaLimits) -> String {
+    let rate = quota.requests_per_second.map(|rate| u64::from(rate.get()));
+    let limits = [
+        quota.bytes.map(|bytes| Size(bytes).to_string()),
+        quota.objects.map(|objects| counted(objects, "object")),
+        rate.map(|rate| format!("{}/s", counted(rate, "request"))),
+    ];
+    limits.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the table for humans, in which the owner is called `name`.
 fn quota_table(quota: &OwnerQuota, name: &str) -> String {
-    let head = ["OWNER", "OBJECTS", "STORED", "QUOTA"];
-    table(head, std::slice::from_ref(quota), |row| {
-        [
-            name.to_owned(),
-            row.objects.to_string(),
-            Size(row.stored_bytes).to_string(),
-            row.quota.text(),
-        ]
-    })
+    Table::of(std::slice::from_ref(quota))
+        .column("OWNER", |_| name)
+        .column("OBJECTS", |row| row.objects)
+        .column("STORED", |row| Size(row.stored_bytes))
+        .column("QUOTA", |row| limits_text(row.quota))
+        .finish()
 }

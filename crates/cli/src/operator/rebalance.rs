@@ -13,7 +13,7 @@ use clap::{Args, ValueEnum};
 
 use super::progress::{Progress, Unit, WaitArguments, delay_note, request};
 use super::{Cli, parse_percent};
-use crate::text::table;
+use crate::text::Table;
 
 /// Longest wait for a census that includes recent writes. Orphans make every census look outdated.
 const CENSUS_TIMEOUT: Duration = Duration::from_mins(1);
@@ -93,11 +93,12 @@ fn follow(cli: &Cli, first: Balance, lists_moves: bool, wait: WaitArguments) -> 
     let census_deadline = clock.monotonic() + CENSUS_TIMEOUT;
     let waited = wait.follow("rebalance", poll, |balance: &Balance| {
         let awaits_census = balance.is_census_outdated && clock.monotonic() < census_deadline;
-        (!balance.is_balanced || awaits_census).then(|| Progress {
-            left: balance.bytes,
-            total: 0,
-            unit: Unit::Bytes,
-            note: delay_note(balance.is_paused, &balance.stuck),
+        (!balance.is_balanced || awaits_census).then(|| {
+            Progress::left(
+                balance.bytes,
+                Unit::Bytes,
+                delay_note(balance.is_paused, &balance.stuck),
+            )
         })
     })?;
     let balance = &waited.last;
@@ -125,42 +126,26 @@ pub(crate) fn moves_table(moves: &[Move]) -> String {
     if moves.is_empty() {
         return String::new();
     }
-    let head = [
-        "PLACEMENT-GROUP",
-        "SHARD",
-        "FROM",
-        "DISK",
-        "TO",
-        "DISK",
-        "SIZE",
-    ];
-    table(head, moves, |one| {
-        [
-            one.placement_group.to_string(),
-            one.shard.to_string(),
-            one.from_node.clone(),
-            one.from_disk.clone(),
-            one.to_node.clone(),
-            one.to_disk.clone(),
-            Size(one.bytes).to_string(),
-        ]
-    })
+    Table::of(moves)
+        .column("PLACEMENT-GROUP", |one| one.placement_group)
+        .column("SHARD", |one| one.shard)
+        .column("FROM", |one| &one.from_node)
+        .column("DISK", |one| &one.from_disk)
+        .column("TO", |one| &one.to_node)
+        .column("DISK", |one| &one.to_disk)
+        .column("SIZE", |one| Size(one.bytes))
+        .finish()
 }
 
 /// Formats the disks as a table.
 fn disks_table(balance: &Balance) -> String {
-    let head = ["DISK", "NODE", "STATE", "WEIGHT", "SIZE", "STORED", "CLASS"];
-    table(head, &balance.disks, |disk| {
-        [
-            disk.disk.clone(),
-            disk.node.clone(),
-            disk.state.clone(),
-            format!("{}%", disk.weight_percent),
-            Size(disk.capacity_bytes).to_string(),
-            disk.live_bytes
-                .map(|bytes| Size(bytes).to_string())
-                .unwrap_or_default(),
-            disk.class.clone(),
-        ]
-    })
+    Table::of(&balance.disks)
+        .column("DISK", |disk| &disk.disk)
+        .column("NODE", |disk| &disk.node)
+        .column("STATE", |disk| &disk.state)
+        .column("WEIGHT", |disk| format!("{}%", disk.weight_percent))
+        .column("SIZE", |disk| Size(disk.capacity_bytes))
+        .optional("STORED", |disk| disk.live_bytes.map(Size))
+        .column("CLASS", |disk| &disk.class)
+        .finish()
 }

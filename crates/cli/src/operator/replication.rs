@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::buckets::parse_name;
 use super::progress::{self, Progress, Unit, WaitArguments};
 use super::{Cli, exit_code, print, request};
-use crate::text::table;
+use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReplicationCommand {
@@ -146,12 +146,7 @@ fn compare(cli: &Cli, arguments: &CompareArguments) -> Result<bool> {
 }
 
 fn without_total(note: String) -> Progress {
-    Progress {
-        left: 0,
-        total: 0,
-        unit: Unit::Items("versions"),
-        note,
-    }
+    Progress::left(0, Unit::Items("versions"), note)
 }
 
 /// Maximum number of differences that a [`Comparison`] lists.
@@ -198,17 +193,15 @@ pub(crate) fn status_text(all: &[BucketDestination]) -> String {
     let rules = all
         .iter()
         .flat_map(|one| one.status.rules.iter().map(move |rule| (one, rule)));
-    let head = ["BUCKET", "DESTINATION", "RULE", "PENDING", "SIZE", "BEHIND"];
-    let mut lines = vec![table(head, &rules.collect::<Vec<_>>(), |(one, rule)| {
-        [
-            one.bucket.clone(),
-            printable(&one.status.destination),
-            printable(&rule.id),
-            rule.pending_changes.to_string(),
-            Size(rule.pending_bytes).to_string(),
-            Seconds(rule.seconds_behind).to_string(),
-        ]
-    })];
+    let table = Table::of(&rules.collect::<Vec<_>>())
+        .column("BUCKET", |(one, _)| &one.bucket)
+        .column("DESTINATION", |(one, _)| printable(&one.status.destination))
+        .column("RULE", |(_, rule)| printable(&rule.id))
+        .column("PENDING", |(_, rule)| rule.pending_changes)
+        .column("SIZE", |(_, rule)| Size(rule.pending_bytes))
+        .column("BEHIND", |(_, rule)| Seconds(rule.seconds_behind))
+        .finish();
+    let mut lines = vec![table];
     lines.extend(all.iter().flat_map(remarks));
     lines.join("\n")
 }

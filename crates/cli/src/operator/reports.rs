@@ -1,19 +1,17 @@
 //! `cairn admin capacity` and `placement-groups`.
 
-use std::fmt;
-
 use anyhow::Result;
-use cairn_admin::placement::{self, Placement};
+use cairn_admin::placement::{self, Member, Placement};
 use cairn_admin::units::{Size, Time, counted};
 use cairn_admin::usage::{CAPACITY_PATH, Capacity, Trend};
 use cairn_census::storage_classes::disk_class_name;
 
 use super::{Cli, request};
-use crate::text::{Text, table};
+use crate::text::Table;
 
 pub(super) fn capacity(cli: &Cli) -> Result<()> {
     let classes: Vec<Capacity> = request(cli.api.get(CAPACITY_PATH))?;
-    let texts: Vec<String> = classes.iter().map(Text::text).collect();
+    let texts: Vec<String> = classes.iter().map(capacity_text).collect();
     cli.print(&classes, || texts.join("\n"))
 }
 
@@ -22,16 +20,14 @@ pub(super) fn placement_groups(cli: &Cli) -> Result<()> {
     cli.print(&groups, || placement_table(&groups))
 }
 
-impl Text for Capacity {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (used, free) = (Size(self.used_bytes), Size(self.available_bytes));
-        let class = disk_class_name(&self.class);
-        write!(f, "disks of class {class}: {used} used, {free} free")?;
-        if self.is_incomplete {
-            write!(f, ", without the disks that are not in service")?;
-        }
-        write!(f, "\n{}", describe_bytes(self.trend.as_ref()))
+fn capacity_text(capacity: &Capacity) -> String {
+    let (used, free) = (Size(capacity.used_bytes), Size(capacity.available_bytes));
+    let class = disk_class_name(&capacity.class);
+    let mut line = format!("disks of class {class}: {used} used, {free} free");
+    if capacity.is_incomplete {
+        line.push_str(", without the disks that are not in service");
     }
+    format!("{line}\n{}", describe_bytes(capacity.trend.as_ref()))
 }
 
 /// Describes a trend of bytes for the command line.
@@ -51,27 +47,28 @@ pub(crate) fn describe_bytes(trend: Option<&Trend>) -> String {
             format!("grows by {} a day: full in about {days}", Size(bytes))
         }
     };
-    let history = table(["TIME", "SIZE"], &trend.points, |point| {
-        [
-            Time(point.time_ms).to_string(),
-            Size(point.value).to_string(),
-        ]
-    });
+    let history = Table::of(&trend.points)
+        .column("TIME", |point| Time(point.time_ms))
+        .column("SIZE", |point| Size(point.value))
+        .finish();
     format!("{forecast}\n\n{history}")
 }
 
 /// Returns a table with a header line and one line per placement group.
 pub(crate) fn placement_table(groups: &[Placement]) -> String {
-    let head = ["GROUP", "POOL", "UNAVAILABLE", "MOVING", "MEMBERS"];
-    table(head, groups, |group| {
-        let members = group.members.iter();
-        let members = members.map(|member| format!("{}:{:.8}", member.node, member.disk));
-        [
-            group.group.to_string(),
-            group.pool.clone(),
-            group.unavailable().to_string(),
-            group.moving().to_string(),
-            members.collect::<Vec<_>>().join(","),
-        ]
-    })
+    let member = |one: &Member| format!("{}:{:.8}", one.node, one.disk);
+    Table::of(groups)
+        .column("GROUP", |group| group.group)
+        .column("POOL", |group| &group.pool)
+        .column("UNAVAILABLE", Placement::unavailable)
+        .column("MOVING", Placement::moving)
+        .column("MEMBERS", |group| {
+            group
+                .members
+                .iter()
+                .map(member)
+                .collect::<Vec<_>>()
+                .join(",")
+        })
+        .finish()
 }

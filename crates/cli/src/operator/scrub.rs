@@ -7,11 +7,12 @@ use anyhow::Result;
 use cairn_admin::scrub::{CHANGE_PATH, MetaScrub, STATUS_PATH, ScrubChange, ScrubStatus};
 use cairn_admin::units::{Seconds, Size, Time};
 use cairn_config::Period;
+use cairn_runtime::millis;
 use clap::Subcommand;
 
 use super::progress::{Progress, Unit, WaitArguments};
 use super::{Cli, exit_code, request};
-use crate::text::{Text, table};
+use crate::text::{Table, Text};
 
 #[derive(Debug, Clone, Copy, Subcommand)]
 pub(crate) enum ScrubCommand {
@@ -43,7 +44,7 @@ pub(super) fn run(cli: &Cli, command: Option<ScrubCommand>) -> Result<ExitCode> 
     let has_problems = match command.unwrap_or(ScrubCommand::Status) {
         ScrubCommand::Status => {
             let status: ScrubStatus = request(cli.api.get(STATUS_PATH))?;
-            cli.print(&status, || status.text())?;
+            cli.print(&status, || status_text(&status))?;
             status.has_problems()
         }
         ScrubCommand::Start(wait) if wait.wait => {
@@ -57,9 +58,7 @@ pub(super) fn run(cli: &Cli, command: Option<ScrubCommand>) -> Result<ExitCode> 
         ScrubCommand::Period {
             period: ClusterPeriod(period),
         } => {
-            let period_ms = period
-                .map(|period| u64::try_from(period.get().as_millis()))
-                .transpose()?;
+            let period_ms = period.map(|period| millis(period.get()));
             let status = change(ScrubChange::Period { period_ms })?;
             cli.print(&status, || match period {
                 None => "each node scrubs within the period of its own settings".to_owned(),
@@ -84,7 +83,7 @@ fn follow(cli: &Cli, started: &ScrubStatus, wait: WaitArguments) -> Result<bool>
         })
     })?;
     let status = &waited.last;
-    cli.print(status, || status.text())?;
+    cli.print(status, || status_text(status))?;
     Ok(waited.is_timed_out || status.has_problems() || status.has_found_damage(started))
 }
 
@@ -121,41 +120,26 @@ impl Text for MetaScrub {
     }
 }
 
-impl Text for ScrubStatus {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let head = [
-            "NODE",
-            "PATH",
-            "STATE",
-            "VERIFIED",
-            "OF",
-            "FOUND",
-            "UNREPAIRED",
-            "PERIOD",
-            "FINISHED",
-        ];
-        f.write_str(&table(head, &self.disks, |disk| {
-            let period = |millis| match millis {
-                0 => "on request".to_owned(),
-                _ => Seconds(millis / 1000).to_string(),
-            };
-            [
-                disk.node.clone(),
-                disk.path.clone(),
-                format!("{:?}", disk.state).to_lowercase(),
-                Size(disk.done_bytes).to_string(),
-                Size(disk.total_bytes).to_string(),
-                disk.found.to_string(),
-                disk.damaged_cells.to_string(),
-                disk.period_ms.map(period).unwrap_or_default(),
-                disk.last_finished_ms
-                    .map(|millis| Time(millis).to_string())
-                    .unwrap_or_default(),
-            ]
-        }))?;
-        writeln!(f)?;
-        self.metadata
-            .iter()
-            .try_for_each(|node| writeln!(f, "{}", node.text()))
-    }
+fn status_text(status: &ScrubStatus) -> String {
+    let period = |millis| match millis {
+        0 => "on request".to_owned(),
+        _ => Seconds(millis / 1000).to_string(),
+    };
+    let table = Table::of(&status.disks)
+        .column("NODE", |disk| &disk.node)
+        .column("PATH", |disk| &disk.path)
+        .column("STATE", |disk| format!("{:?}", disk.state).to_lowercase())
+        .column("VERIFIED", |disk| Size(disk.done_bytes))
+        .column("OF", |disk| Size(disk.total_bytes))
+        .column("FOUND", |disk| disk.found)
+        .column("UNREPAIRED", |disk| disk.damaged_cells)
+        .optional("PERIOD", |disk| disk.period_ms.map(period))
+        .optional("FINISHED", |disk| disk.last_finished_ms.map(Time))
+        .finish();
+    let nodes = status.metadata.iter().map(Text::text);
+    [table]
+        .into_iter()
+        .chain(nodes)
+        .collect::<Vec<_>>()
+        .join("\n")
 }

@@ -75,7 +75,10 @@ fn lines_of(findings: &[&Finding], limit: usize) -> Vec<String> {
         let count = counts.entry(&finding.kind).or_default();
         *count += 1;
         if *count <= limit {
-            lines.push(finding.text());
+            lines.push(match finding.since_ms {
+                Some(since) => format!("{} (since {})", finding.message, Time(since)),
+                None => finding.message.clone(),
+            });
         }
     }
     let long = counts.into_iter().filter(|(_, count)| *count > limit);
@@ -91,24 +94,16 @@ fn example() -> ClusterStatus {
     serde_json::from_str(include_str!("status/example.json")).unwrap()
 }
 
-impl Text for FeedsSummary {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}, {} failing, ",
-            counted(self.consumers, "consumer"),
-            self.failing
-        )?;
-        match self.pending_changes {
-            0 => f.write_str("no backlog"),
-            count => write!(
-                f,
-                "{} pending for up to {}",
-                counted(count, "change"),
-                Seconds(self.seconds_behind)
-            ),
-        }
-    }
+fn feeds_text(feeds: FeedsSummary) -> String {
+    let (consumers, lag) = (
+        counted(feeds.consumers, "consumer"),
+        Seconds(feeds.seconds_behind),
+    );
+    let backlog = match feeds.pending_changes {
+        0 => "no backlog".to_owned(),
+        count => format!("{} pending for up to {lag}", counted(count, "change")),
+    };
+    format!("{consumers}, {} failing, {backlog}", feeds.failing)
 }
 
 impl Text for ClusterStatus {
@@ -124,50 +119,6 @@ impl Text for ClusterStatus {
             write!(f, "\n{}", master_keys_table(&self.master_keys))?;
         }
         write_findings(self, f, SHORT_LEN)
-    }
-}
-
-impl Text for RepairStatus {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let report = &self.report;
-        let mut parts = Vec::new();
-        if self.is_paused {
-            parts.push("paused".to_owned());
-        }
-        if report.pending_shards > 0 {
-            let shards = counted(report.pending_shards, "shard");
-            parts.push(format!(
-                "{shards} ({}) to rebuild or copy",
-                Size(report.pending_bytes)
-            ));
-        }
-        if report.open_moves > 0 {
-            parts.push(counted(report.open_moves, "open move"));
-        }
-        if let Some(seconds) = self.seconds_left {
-            let rate = Size(report.bytes_per_second);
-            parts.push(format!("done in about {} at {rate}/s", Seconds(seconds)));
-        }
-        if !report.stuck.is_empty() {
-            parts.push("waiting for an operator".to_owned());
-        }
-        if parts.is_empty() {
-            parts.push("idle".to_owned());
-        }
-        if self.is_rebalancing_paused {
-            parts.push("rebalancing is paused".to_owned());
-        }
-        f.write_str(&parts.join(", "))
-    }
-}
-
-impl Text for Finding {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)?;
-        match self.since_ms {
-            Some(since) => write!(f, " (since {})", Time(since)),
-            None => Ok(()),
-        }
     }
 }
 
@@ -199,7 +150,7 @@ pub(super) fn headlines(status: &ClusterStatus) -> Vec<(String, String)> {
     let census = census.map(|census| format!("census: {}", summary(&census.counts)));
     lines.extend(census.map(|line| ("census".to_owned(), line)));
     let repair = status.repair.as_ref();
-    lines.extend(repair.map(|repair| ("repair".to_owned(), format!("repair: {}", repair.text()))));
+    lines.extend(repair.map(|repair| ("repair".to_owned(), repair_line(repair))));
     lines.extend(conversion_line(status).map(|line| ("conversion".to_owned(), line)));
     for finding in &status.findings {
         let level = if finding.warning {
@@ -251,13 +202,13 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
         None => {}
     }
     if let Some(repair) = &status.repair {
-        writeln!(f, "repair: {}", repair.text())?;
+        writeln!(f, "{}", repair_line(repair))?;
     }
     if let Some(line) = conversion_line(status) {
         writeln!(f, "{line}")?;
     }
     if let Some(feeds) = status.feeds.filter(|feeds| feeds.consumers > 0) {
-        writeln!(f, "change feeds: {}", feeds.text())?;
+        writeln!(f, "change feeds: {}", feeds_text(feeds))?;
     }
     status
         .hints
@@ -281,6 +232,38 @@ fn write_space(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Resul
         writeln!(f, "  class {name}: {count}; {}", space(disks))?;
     }
     Ok(())
+}
+
+fn repair_line(repair: &RepairStatus) -> String {
+    let report = &repair.report;
+    let mut parts = Vec::new();
+    if repair.is_paused {
+        parts.push("paused".to_owned());
+    }
+    if report.pending_shards > 0 {
+        let shards = counted(report.pending_shards, "shard");
+        parts.push(format!(
+            "{shards} ({}) to rebuild or copy",
+            Size(report.pending_bytes)
+        ));
+    }
+    if report.open_moves > 0 {
+        parts.push(counted(report.open_moves, "open move"));
+    }
+    if let Some(seconds) = repair.seconds_left {
+        let rate = Size(report.bytes_per_second);
+        parts.push(format!("done in about {} at {rate}/s", Seconds(seconds)));
+    }
+    if !report.stuck.is_empty() {
+        parts.push("waiting for an operator".to_owned());
+    }
+    if parts.is_empty() {
+        parts.push("idle".to_owned());
+    }
+    if repair.is_rebalancing_paused {
+        parts.push("rebalancing is paused".to_owned());
+    }
+    format!("repair: {}", parts.join(", "))
 }
 
 fn conversion_line(status: &ClusterStatus) -> Option<String> {

@@ -1,14 +1,12 @@
 //! `cairn admin storage-class`.
 
-use std::fmt;
-
 use anyhow::Result;
 use cairn_admin::storage_classes::{ClassChange, ClassMapping, LIST_PATH, MAP_PATH, Target};
 use cairn_census::storage_classes::disk_class_name;
 use clap::{ArgGroup, Subcommand};
 
 use super::{Cli, report_line, request};
-use crate::text::{Text, table};
+use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StorageClassCommand {
@@ -66,7 +64,7 @@ pub(super) fn run(cli: &Cli, command: &StorageClassCommand) -> Result<()> {
     let body = ClassChange { class, target };
     let mapping: ClassMapping = request(cli.api.post(MAP_PATH, &body))?;
     warn(&mapping);
-    cli.print(&mapping, || mapping.text())
+    cli.print(&mapping, || mapping_text(&mapping))
 }
 
 fn warn(mapping: &ClassMapping) {
@@ -77,33 +75,34 @@ fn warn(mapping: &ClassMapping) {
 
 /// Returns a table with a header line and one line per storage class.
 pub(crate) fn classes_table(mappings: &[ClassMapping]) -> String {
-    let head = ["CLASS", "TARGET", "PROFILE", "DISK-CLASS", "TIER"];
-    table(head, mappings, |one| {
-        let (target, disk_class) = match (one.pool, &one.tier) {
-            (_, Some(_)) => ("tier", ""),
-            (Some(_), None) => ("pool", disk_class_name(&one.disk_class)),
-            (None, None) => ("write-pool", disk_class_name("")),
-        };
-        let tier = one.tier.as_deref().unwrap_or_default();
-        [&one.class, target, &one.profile, disk_class, tier].map(str::to_owned)
-    })
+    Table::of(mappings)
+        .column("CLASS", |one| &one.class)
+        .column("TARGET", |one| match (one.pool, &one.tier) {
+            (_, Some(_)) => "tier",
+            (Some(_), None) => "pool",
+            (None, None) => "write-pool",
+        })
+        .column("PROFILE", |one| &one.profile)
+        .column("DISK-CLASS", |one| match (one.pool, &one.tier) {
+            (_, Some(_)) => "",
+            (Some(_), None) => disk_class_name(&one.disk_class),
+            (None, None) => disk_class_name(""),
+        })
+        .optional("TIER", |one| one.tier.as_ref())
+        .finish()
 }
 
-impl Text for ClassMapping {
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { class, profile, .. } = self;
-        match (self.pool, &self.tier) {
-            (_, Some(tier)) => write!(f, "new and existing objects of {class} move to tier {tier}"),
-            (Some(_), None) => write!(
-                f,
-                "new objects of {class} are stored as {profile} on disks of class {}; `cairn admin convert --all` moves \
-                 existing ones",
-                disk_class_name(&self.disk_class)
-            ),
-            (None, None) => write!(
-                f,
-                "new objects of {class} are stored like those of STANDARD; existing ones stay where they are"
-            ),
-        }
+fn mapping_text(mapping: &ClassMapping) -> String {
+    let ClassMapping { class, profile, .. } = mapping;
+    match (mapping.pool, &mapping.tier) {
+        (_, Some(tier)) => format!("new and existing objects of {class} move to tier {tier}"),
+        (Some(_), None) => format!(
+            "new objects of {class} are stored as {profile} on disks of class {}; `cairn admin convert --all` moves \
+             existing ones",
+            disk_class_name(&mapping.disk_class)
+        ),
+        (None, None) => format!(
+            "new objects of {class} are stored like those of STANDARD; existing ones stay where they are"
+        ),
     }
 }

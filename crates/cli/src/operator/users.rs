@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::{Cli, quotas, report_line, request};
 use crate::arguments::{KeyArguments, UserCommand};
-use crate::text::table;
+use crate::text::Table;
 
 /// Maximum length of a secret key file in bytes.
 const SECRET_LEN_MAX: u64 = 4096;
@@ -69,20 +69,8 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
             let body = UserReference { id: id.clone() };
             change(cli, REMOVE_USER, &body)
         }
-        UserCommand::KeyAdd { id, key } => {
-            let body = NewKey {
-                id: id.clone(),
-                access_key: key.access_key.clone(),
-                secret_key: secret(key)?,
-            };
-            change(cli, ADD_KEY, &body)
-        }
-        UserCommand::KeyRemove { access_key } => {
-            let body = KeyReference {
-                access_key: access_key.clone(),
-            };
-            change(cli, REMOVE_KEY, &body)
-        }
+        UserCommand::KeyAdd { id, key } => add_key(cli, ADD_KEY, id, key),
+        UserCommand::KeyRemove { access_key } => remove_key(cli, access_key),
     }
 }
 
@@ -90,6 +78,21 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
 pub(super) fn change(cli: &Cli, path: &'static str, body: &impl Serialize) -> Result<()> {
     let done: UserChangeResult = request(cli.api.post(path, body))?;
     cli.print(&done, || done.done.clone())
+}
+
+/// Gives a user or an account another access key.
+pub(super) fn add_key(cli: &Cli, path: &'static str, id: &str, key: &KeyArguments) -> Result<()> {
+    let body = NewKey {
+        id: id.to_owned(),
+        access_key: key.access_key.clone(),
+        secret_key: secret(key)?,
+    };
+    change(cli, path, &body)
+}
+
+pub(super) fn remove_key(cli: &Cli, access_key: &str) -> Result<()> {
+    let access_key = access_key.to_owned();
+    change(cli, REMOVE_KEY, &KeyReference { access_key })
 }
 
 /// Reads a secret key from a file. Secrets are not accepted as command-line arguments, because other users of
@@ -116,22 +119,19 @@ pub(super) fn secret(key: &KeyArguments) -> Result<Option<String>> {
 
 /// Returns the table for `cairn admin user list`.
 pub(crate) fn users_table(users: &[User]) -> String {
-    let head = ["USER", "NAME", "E-MAIL", "TENANT", "STATE", "KEYS"];
-    table(head, users, |user| {
-        [
-            user.id.clone(),
-            user.display_name.clone(),
-            user.email.clone(),
-            user.tenant.clone(),
-            state(user.suspended),
-            key_ids(&user.keys),
-        ]
-    })
+    Table::of(users)
+        .column("USER", |user| &user.id)
+        .column("NAME", |user| &user.display_name)
+        .column("E-MAIL", |user| &user.email)
+        .column("TENANT", |user| &user.tenant)
+        .column("STATE", |user| state(user.suspended))
+        .column("KEYS", |user| key_ids(&user.keys))
+        .finish()
 }
 
 /// Returns the text of the column `STATE`.
-pub(crate) fn state(is_suspended: bool) -> String {
-    if is_suspended { "suspended" } else { "active" }.to_owned()
+pub(crate) const fn state(is_suspended: bool) -> &'static str {
+    if is_suspended { "suspended" } else { "active" }
 }
 
 /// Returns the text of the column `KEYS`.

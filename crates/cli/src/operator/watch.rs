@@ -1,9 +1,9 @@
 //! `cairn admin watch`.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use cairn_admin::listener::api;
 use cairn_admin::peer::CommandError;
 use cairn_admin::status::ClusterStatus;
@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::status::headlines;
 use super::{Cli, block_on};
-use crate::text::Text;
+use crate::text::{Text, write_stdout};
 
 /// Lines of a status, each with the key of its subject.
 type Headlines = Vec<(String, String)>;
@@ -60,11 +60,8 @@ pub(super) fn run(cli: &Cli, arguments: &WatchArguments) -> Result<ExitCode> {
                 }),
             };
             shown = lines;
-            match io::stdout().write_all(text.as_bytes()) {
-                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-                    return Ok(ExitCode::SUCCESS);
-                }
-                written => written.context("cannot write to standard output")?,
+            if !write_stdout(text)? {
+                return Ok(ExitCode::SUCCESS);
             }
             tokio::time::sleep(interval).await;
         }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cairn_admin::census::affected::AffectedBlob;
+use cairn_admin::census::affected::{AffectedBlob, MissingShard};
 use cairn_admin::census::outlook::Outlook;
 use cairn_admin::census::strays::{Collection, Strays, UnreferencedShard};
 use cairn_admin::status::Writes;
@@ -11,7 +11,7 @@ use cairn_census::Census;
 use cairn_census::reports::Counts;
 use serde::Serialize;
 
-use crate::text::table;
+use crate::text::Table;
 
 /// Text of a census: a table of the buckets, the totals and a verdict.
 pub(crate) struct CensusText<'a>(pub &'a Census);
@@ -93,29 +93,23 @@ impl LossReport {
 impl fmt::Display for CensusText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let census = self.0;
-        let head = [
-            "BUCKET",
-            "VERSIONS",
-            "WHOLE",
-            "1-LOST",
-            "2-LOST",
-            "3+LOST",
-            "UNREADABLE",
-        ];
-        let buckets = table(head, &census.buckets, |bucket| {
-            let counts = &bucket.counts;
-            let by_lost = || counts.versions_by_lost_shards.iter();
-            let lost = |shards| by_lost().nth(shards).unwrap_or(&0).to_string();
-            [
-                bucket.bucket.clone(),
-                counts.versions.to_string(),
-                lost(0),
-                lost(1),
-                lost(2),
-                by_lost().skip(3).sum::<u64>().to_string(),
-                counts.unreadable_versions.to_string(),
-            ]
-        });
+        let lost = |counts: &Counts, shards, len| -> u64 {
+            counts
+                .versions_by_lost_shards
+                .iter()
+                .skip(shards)
+                .take(len)
+                .sum()
+        };
+        let buckets = Table::of(&census.buckets)
+            .column("BUCKET", |bucket| &bucket.bucket)
+            .column("VERSIONS", |bucket| bucket.counts.versions)
+            .column("WHOLE", |bucket| lost(&bucket.counts, 0, 1))
+            .column("1-LOST", |bucket| lost(&bucket.counts, 1, 1))
+            .column("2-LOST", |bucket| lost(&bucket.counts, 2, 1))
+            .column("3+LOST", |bucket| lost(&bucket.counts, 3, usize::MAX))
+            .column("UNREADABLE", |bucket| bucket.counts.unreadable_versions)
+            .finish();
         writeln!(f, "{buckets}")?;
         if census.is_approximate {
             writeln!(
@@ -251,28 +245,25 @@ fn unlisted(all: u64, listed: usize) -> String {
 }
 
 fn affected_table(blobs: &[AffectedBlob]) -> String {
-    let head = ["STATE", "BUCKET", "VERSION", "PART", "SHARDS", "KEY"];
-    table(head, blobs, |blob| {
-        let state = if blob.is_readable {
+    let state = |is_readable| {
+        if is_readable {
             "degraded"
         } else {
             "unreadable"
-        };
-        let upload = blob
-            .upload
-            .as_ref()
-            .map(|upload| format!("upload:{upload}"));
-        let shards = blob.shards.iter();
-        let shards = shards.map(|shard| format!("{}:{}@{}", shard.shard, shard.state, shard.node));
-        [
-            state.to_owned(),
-            blob.bucket.clone(),
-            blob.version.clone().or(upload).unwrap_or_default(),
-            blob.part.as_ref().map(u16::to_string).unwrap_or_default(),
-            shards.collect::<Vec<_>>().join(","),
-            printable(&blob.key),
-        ]
-    })
+        }
+    };
+    let upload = |blob: &AffectedBlob| Some(format!("upload:{}", blob.upload.as_ref()?));
+    let shard = |one: &MissingShard| format!("{}:{}@{}", one.shard, one.state, one.node);
+    Table::of(blobs)
+        .column("STATE", |blob| state(blob.is_readable))
+        .column("BUCKET", |blob| &blob.bucket)
+        .optional("VERSION", |blob| blob.version.clone().or(upload(blob)))
+        .optional("PART", |blob| blob.part)
+        .column("SHARDS", |blob| {
+            blob.shards.iter().map(shard).collect::<Vec<_>>().join(",")
+        })
+        .column("KEY", |blob| printable(&blob.key))
+        .finish()
 }
 
 /// Escapes control characters. Clients choose keys, and must not be able to control the operator's terminal.
@@ -289,24 +280,20 @@ fn printable(key: &str) -> String {
 }
 
 fn unreferenced_table(shards: &[UnreferencedShard]) -> String {
-    let head = ["BLOB", "SHARD", "NODE", "DISK", "SIZE", "AGE", "COLLECTED"];
-    table(head, shards, |shard| {
-        let collected = match shard.collected {
+    Table::of(shards)
+        .column("BLOB", |shard| &shard.blob)
+        .column("SHARD", |shard| shard.shard)
+        .column("NODE", |shard| &shard.node)
+        .column("DISK", |shard| &shard.disk)
+        .column("SIZE", |shard| Size(shard.bytes))
+        .column("AGE", |shard| Seconds(shard.age_ms / 1000))
+        .column("COLLECTED", |shard| match shard.collected {
             Collection::NextPass => "in the next pass",
             Collection::WhenOld => "when old enough, unless its write ends",
             Collection::CollectorOff => "not while the collector is off",
             Collection::Never => "never: unknown data group",
-        };
-        [
-            shard.blob.clone(),
-            shard.shard.to_string(),
-            shard.node.clone(),
-            shard.disk.clone(),
-            Size(shard.bytes).to_string(),
-            Seconds(shard.age_ms / 1000).to_string(),
-            collected.to_owned(),
-        ]
-    })
+        })
+        .finish()
 }
 
 #[cfg(test)]

@@ -1,52 +1,43 @@
 //! Tables and units in the text output of `cairn admin`.
 
 use cairn_admin::status::{
-    ClusterStatus, DiskStatus, GroupStatus, MasterKeyState, MasterKeyStatus, MetaDiskStatus,
-    NodeStatus, ReplicaStatus,
+    ClusterStatus, DiskStatus, GroupBacklog, GroupStatus, MasterKeyState, MasterKeyStatus,
+    MetaDiskStatus, NodeStatus, ReplicaStatus,
 };
 use cairn_admin::units::{Size, Time, counted};
 use cairn_types::cluster::DiskCondition;
 
-use crate::text::table;
+use crate::text::Table;
 
 /// Returns a table with a header line and one line per node.
 pub(crate) fn nodes_table(nodes: &[NodeStatus]) -> String {
-    let head = [
-        "NODE", "ROLE", "STATE", "ADDRESS", "ADMIN", "ZONE", "ID", "RELEASE", "FORMAT",
-    ];
-    table(head, nodes, |node| {
-        [
-            node.name.clone(),
-            node.role.to_string(),
-            if node.replaced {
-                "replaced".to_owned()
-            } else {
-                node.state.to_string()
-            },
-            node.address.clone(),
-            node.admin.clone(),
-            node.zone.clone(),
-            node.id.to_string(),
-            node.release.clone().unwrap_or_default(),
-            node.format.as_ref().map(u32::to_string).unwrap_or_default(),
-        ]
-    })
+    Table::of(nodes)
+        .column("NODE", |node| &node.name)
+        .column("ROLE", |node| node.role)
+        .column("STATE", |node| match node.state {
+            _ if node.replaced => "replaced".to_owned(),
+            state => state.to_string(),
+        })
+        .column("ADDRESS", |node| &node.address)
+        .column("ADMIN", |node| &node.admin)
+        .column("ZONE", |node| &node.zone)
+        .column("ID", |node| node.id)
+        .optional("RELEASE", |node| node.release.as_ref())
+        .optional("FORMAT", |node| node.format)
+        .finish()
 }
 
 /// Returns a table with a header line and one line per disk.
 pub(crate) fn disks_table(disks: &[DiskStatus]) -> String {
-    let head = ["DISK", "NODE", "STATE", "USED", "FREE", "SIZE", "PATH"];
-    table(head, disks, |disk| {
-        [
-            disk.disk.clone(),
-            disk.node.clone(),
-            disk_state(disk),
-            Size(disk.live_bytes).to_string(),
-            Size(disk.available_bytes).to_string(),
-            Size(disk.capacity_bytes).to_string(),
-            disk.path.clone(),
-        ]
-    })
+    Table::of(disks)
+        .column("DISK", |disk| &disk.disk)
+        .column("NODE", |disk| &disk.node)
+        .column("STATE", disk_state)
+        .column("USED", |disk| Size(disk.live_bytes))
+        .column("FREE", |disk| Size(disk.available_bytes))
+        .column("SIZE", |disk| Size(disk.capacity_bytes))
+        .column("PATH", |disk| &disk.path)
+        .finish()
 }
 
 /// Describes the state of a disk with its condition, its damage, its weight and its class.
@@ -79,57 +70,46 @@ fn disk_state(disk: &DiskStatus) -> String {
 }
 
 pub(super) fn master_keys_table(keys: &[MasterKeyStatus]) -> String {
-    table(["MASTER-KEY", "SECRETS", "STATE", "NOTE"], keys, |key| {
-        let state = match key.state {
+    Table::of(keys)
+        .column("MASTER-KEY", |key| &key.id)
+        .column("SECRETS", |key| key.secrets)
+        .column("STATE", |key| match key.state {
             MasterKeyState::Current => "current",
             MasterKeyState::Needed => "needed",
             MasterKeyState::Unused => "unused",
             MasterKeyState::Missing => "missing",
-        };
-        [
-            key.id.clone(),
-            key.secrets.to_string(),
-            state.to_owned(),
-            key.note.clone(),
-        ]
-    })
+        })
+        .column("NOTE", |key| &key.note)
+        .finish()
 }
 
 pub(super) fn meta_disks_table(disks: &[MetaDiskStatus]) -> String {
-    let head = ["METADATA", "FREE", "RESERVE", "SIZE", "PATH"];
-    table(head, disks, |disk| {
-        [
-            disk.node.clone(),
-            Size(disk.available_bytes).to_string(),
-            Size(disk.reserve_bytes).to_string(),
-            Size(disk.capacity_bytes).to_string(),
-            disk.path.clone(),
-        ]
-    })
+    Table::of(disks)
+        .column("METADATA", |disk| &disk.node)
+        .column("FREE", |disk| Size(disk.available_bytes))
+        .column("RESERVE", |disk| Size(disk.reserve_bytes))
+        .column("SIZE", |disk| Size(disk.capacity_bytes))
+        .column("PATH", |disk| &disk.path)
+        .finish()
 }
 
 /// Returns a table with a header line and one line per Raft group.
 pub(crate) fn groups_table(groups: &[GroupStatus]) -> String {
-    let head = [
-        "GROUP", "LEADER", "TERM", "VOTERS", "LEARNERS", "APPLIED", "BLOBS",
-    ];
-    table(head, groups, |group| {
-        let backlog = group.backlog.as_ref();
-        [
-            group.group.to_string(),
-            group.leader.clone().unwrap_or_else(|| "none".to_owned()),
-            group.term.to_string(),
-            group.voters.join(","),
-            group.learners.join(","),
-            applied(&group.replicas),
-            backlog.map_or_else(String::new, |backlog| {
-                format!(
-                    "{} to remove, {} condemned, {} degraded",
-                    backlog.freed_blobs, backlog.condemned_blobs, backlog.degraded_blobs
-                )
-            }),
-        ]
-    })
+    let blobs = |backlog: &GroupBacklog| {
+        format!(
+            "{} to remove, {} condemned, {} degraded",
+            backlog.freed_blobs, backlog.condemned_blobs, backlog.degraded_blobs
+        )
+    };
+    Table::of(groups)
+        .column("GROUP", |group| group.group)
+        .column("LEADER", |group| group.leader.as_deref().unwrap_or("none"))
+        .column("TERM", |group| group.term)
+        .column("VOTERS", |group| group.voters.join(","))
+        .column("LEARNERS", |group| group.learners.join(","))
+        .column("APPLIED", |group| applied(&group.replicas))
+        .optional("BLOBS", |group| group.backlog.as_ref().map(blobs))
+        .finish()
 }
 
 /// Returns the applied index of the replicas, or the lowest and the highest index if they differ.
