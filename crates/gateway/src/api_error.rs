@@ -143,14 +143,11 @@ impl ApiError {
 
     /// Creates a temporary error (503). The request certainly had no effect.
     pub fn unavailable(reason: UnavailableReason, cause: &impl ToString) -> Self {
+        let error = S3Error::new(Code::ServiceUnavailable).detail("Reason", reason.name());
         Self {
-            s3_error: S3Error::new(Code::ServiceUnavailable).detail("Reason", reason.name()),
-            outcome: Outcome::Refused,
             reason: Some(reason),
             cause: Some(cause.to_string()),
-            delete_marker: None,
-            denied_by: None,
-            is_injected: false,
+            ..error.into()
         }
     }
 
@@ -179,26 +176,18 @@ impl ApiError {
     /// Creates an error (500) for a request that may have taken effect, or may yet do so.
     pub fn unknown_outcome(cause: &impl ToString) -> Self {
         Self {
-            s3_error: S3Error::new(Code::InternalError),
             outcome: Outcome::Unknown,
-            reason: None,
-            cause: Some(cause.to_string()),
-            delete_marker: None,
-            denied_by: None,
-            is_injected: false,
+            ..Self::internal(cause.to_string())
         }
     }
 
     /// Creates the error for an overloaded gateway (`SlowDown`). The request certainly had no effect.
     pub fn slow_down() -> Self {
+        let reason = UnavailableReason::Busy;
+        let error = S3Error::new(Code::SlowDown).detail("Reason", reason.name());
         Self {
-            s3_error: S3Error::new(Code::SlowDown).detail("Reason", UnavailableReason::Busy.name()),
-            outcome: Outcome::Refused,
-            reason: Some(UnavailableReason::Busy),
-            cause: None,
-            delete_marker: None,
-            denied_by: None,
-            is_injected: false,
+            reason: Some(reason),
+            ..error.into()
         }
     }
 
@@ -228,13 +217,8 @@ impl ApiError {
     /// effect.
     pub(crate) fn internal(cause: String) -> Self {
         Self {
-            s3_error: S3Error::new(Code::InternalError),
-            outcome: Outcome::Refused,
-            reason: None,
             cause: Some(cause),
-            delete_marker: None,
-            denied_by: None,
-            is_injected: false,
+            ..Code::InternalError.into()
         }
     }
 
