@@ -289,7 +289,7 @@ impl BucketAdmin {
 
     /// Returns the directory entries of all buckets, sorted by name.
     pub(crate) async fn entries(&self) -> Result<Vec<BucketEntry>, ChangeError> {
-        all_entries(&self.buckets).await
+        all_entries(&self.buckets).await.map_err(unavailable)
     }
 
     /// Validates `spec`, and checks that the users that it names exist. Also returns the id of the owner, if
@@ -460,7 +460,7 @@ pub(crate) fn keeps_changing(name: &BucketName) -> ChangeError {
 }
 
 pub(crate) fn bucket_name(text: &str) -> Result<BucketName, ChangeError> {
-    BucketName::parse(text).map_err(|error| ChangeError::Refused(error.to_string()))
+    BucketName::parse(text).map_err(ChangeError::refused)
 }
 
 fn not_empty() -> Conflict {
@@ -469,12 +469,11 @@ fn not_empty() -> Conflict {
 }
 
 /// Returns the entries of all buckets, sorted by name.
-pub(crate) async fn all_entries(buckets: &Buckets) -> Result<Vec<BucketEntry>, ChangeError> {
+pub(crate) async fn all_entries(buckets: &Buckets) -> Result<Vec<BucketEntry>, QueryError> {
     let mut entries: Vec<BucketEntry> = Vec::new();
     loop {
         let after = entries.last().map_or("", |entry| entry.name.as_str());
-        let page = buckets.list(after, "", PAGE_LEN).await;
-        let page = page.map_err(unavailable)?.value;
+        let page = buckets.list(after, "", PAGE_LEN).await?.value;
         entries.extend(page.entries);
         if !page.truncated {
             return Ok(entries);

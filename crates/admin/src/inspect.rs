@@ -379,22 +379,15 @@ pub(crate) async fn query_meta_nodes(meta: &MetaClient, layout: &Layout) -> Meta
         nodes.extend(known.into_iter().map(|id| (id, None)));
     }
     let reports = nodes.into_iter().map(|(id, row)| async move {
-        let (replicas, disk, backup, scrub) = match meta.node_status(id).await {
-            Ok(status) => (
-                Ok(status.replicas),
-                status.disk,
-                status.backup,
-                status.scrub,
-            ),
-            Err(error) => (Err(error), None, None, None),
-        };
+        let status = meta.node_status(id).await;
+        let reported = status.as_ref().ok();
         MetaNodeReport {
             id,
             row,
-            replicas,
-            disk,
-            backup,
-            scrub,
+            disk: reported.and_then(|status| status.disk.clone()),
+            backup: reported.and_then(|status| status.backup.clone()),
+            scrub: reported.and_then(|status| status.scrub.clone()),
+            replicas: status.map(|status| status.replicas),
         }
     });
     MetadataReport::new(join_all(reports).await)

@@ -206,7 +206,7 @@ impl AdminListener {
             not_ready @ Readiness::NotReady(_) => return not_ready,
         }
         match self.admin.get() {
-            Some(admin) => admin.monitor.writable().await,
+            Some(admin) => admin.monitor.inspector.writable().await,
             None => Readiness::NotReady("starting"),
         }
     }

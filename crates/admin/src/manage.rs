@@ -11,7 +11,9 @@ use std::time::Duration;
 use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 use cairn_types::id::GroupId;
-use cairn_types::namespace::{MAINTENANCE_VERSION, MaintenanceMutation, Refusal, RootMutation};
+use cairn_types::namespace::{
+    Control, MAINTENANCE_VERSION, MaintenanceMutation, Refusal, RootMutation,
+};
 use tokio::time::{sleep, timeout};
 
 use crate::inspect::metadata::GroupView;
@@ -33,21 +35,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Changes nodes and leaders of a cluster.
 #[derive(Clone)]
 pub struct ClusterManager {
-    pub(crate) meta: MetaClient,
-    pub(crate) topology: TopologyCache,
-    pub(crate) shards: ShardClient,
+    /// Client of the metadata nodes.
+    pub meta: MetaClient,
+    /// Nodes, disks and pools.
+    pub topology: TopologyCache,
+    /// Client of the storage nodes.
+    pub shards: ShardClient,
 }
 
 impl ClusterManager {
-    /// Creates a `ClusterManager` that uses these clients.
-    pub fn new(meta: MetaClient, topology: TopologyCache, shards: ShardClient) -> Self {
-        Self {
-            meta,
-            topology,
-            shards,
-        }
-    }
-
     /// Returns the monotonic time.
     fn now(&self) -> Duration {
         self.meta.clock().monotonic()
@@ -90,6 +86,12 @@ impl ClusterManager {
     pub(crate) async fn maintain(&self, mutation: MaintenanceMutation) -> Result<(), ChangeError> {
         self.require_maintenance().await?;
         self.change(RootMutation::Maintenance(mutation)).await
+    }
+
+    /// Sets a switch or a limit of the background work.
+    pub(crate) async fn set_control(&self, control: Control) -> Result<(), ChangeError> {
+        self.maintain(MaintenanceMutation::SetControl(control))
+            .await
     }
 
     pub(crate) async fn change(&self, mutation: RootMutation) -> Result<(), ChangeError> {

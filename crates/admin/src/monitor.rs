@@ -9,18 +9,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_census::Surveyor;
 use cairn_census::reports::Counts;
-use cairn_client::reports::ProcessReport;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock, millis, random};
 use cairn_types::cluster::DiskHealth;
 use futures::future::BoxFuture;
 
-use crate::inspect::{Inspector, KeyChecks};
-use crate::model::ChangeResult;
-use crate::model::error::ChangeError;
-use crate::model::status::{ClusterStatus, Finding, FindingKind, NodeStatus, Readiness};
+use crate::inspect::Inspector;
+use crate::model::status::{ClusterStatus, Finding, FindingKind, NodeStatus};
 
 use traffic::TrafficRecorder;
 
@@ -39,7 +35,7 @@ const LOGGED_KINDS: [FindingKind; 2] = [FindingKind::MasterKey, FindingKind::Roo
 /// Source of the cluster's status. It records when each finding first appeared; clones share these times.
 #[derive(Clone)]
 pub struct Monitor {
-    inspector: Inspector,
+    pub(crate) inspector: Inspector,
     clock: SharedClock,
     metrics: Metrics,
     /// Time at which each current finding first appeared, in milliseconds since 1970, keyed by kind and
@@ -61,7 +57,8 @@ struct Check {
 
 impl Monitor {
     /// Creates a monitor. Until `run` is called, it checks the cluster only on request.
-    pub fn new(inspector: Inspector, clock: SharedClock, metrics: Metrics) -> Self {
+    pub fn new(inspector: Inspector, metrics: Metrics) -> Self {
+        let clock = Arc::clone(inspector.meta.clock());
         Self {
             traffic: Arc::new(TrafficRecorder::new(metrics.clone(), Arc::clone(&clock))),
             inspector,
@@ -103,11 +100,6 @@ impl Monitor {
             .collect()
     }
 
-    /// Returns the name and the keys of this process.
-    pub(crate) fn keys(&self) -> &KeyChecks {
-        &self.inspector.keys
-    }
-
     /// Checks the cluster now, and updates the metrics.
     pub(crate) async fn status(&self) -> ClusterStatus {
         let mut status = Box::pin(self.inspector.status()).await;
@@ -120,31 +112,11 @@ impl Monitor {
         status
     }
 
-    /// Returns the surveyor that all counts of this process share.
-    pub(crate) fn surveyor(&self) -> &Surveyor {
-        &self.inspector.surveyor
-    }
-
-    /// Returns the reports of the running metadata nodes; none if no node responds.
-    pub(crate) async fn meta_reports(&self) -> Vec<ProcessReport> {
-        self.inspector.meta_reports().await
-    }
-
-    /// Checks whether the cluster accepts writes.
-    pub(crate) async fn writable(&self) -> Readiness {
-        self.inspector.writable().await
-    }
-
-    /// Lets the next metadata format become active although the storage node with this name or id is down.
-    pub(crate) async fn upgrade_without(&self, name: &str) -> Result<ChangeResult, ChangeError> {
-        self.inspector.upgrade_without(name).await
-    }
-
     async fn keep_checking(&self) {
         loop {
             self.status().await;
             tokio::time::sleep(CHECK_INTERVAL).await;
-            if self.keys().serves_s3 {
+            if self.inspector.keys.serves_s3 {
                 self.traffic.sample();
             }
         }

@@ -123,9 +123,7 @@ impl Users {
     /// Nothing is changed if the id, the e-mail address or the key is in use.
     pub(crate) async fn add(&self, spec: &UserSpec) -> Result<UserChangeResult, ChangeError> {
         if spec.quota.is_some() {
-            return Err(ChangeError::refused(
-                "quota: set it after the creation".to_owned(),
-            ));
+            return Err(ChangeError::refused("quota: set it after the creation"));
         }
         let account = spec.account(self.subject)?;
         let key_pair = self.key(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
@@ -321,11 +319,8 @@ impl Users {
 
     fn master_keys(&self) -> Result<&MasterKeys, ChangeError> {
         self.master_keys.as_ref().ok_or_else(|| {
-            ChangeError::refused(
-                "access keys of users require a master key: set cluster.master_key_file or CAIRN_MASTER_KEY to the same key for \
-                 all processes"
-                    .to_owned(),
-            )
+            ChangeError::refused("access keys of users require a master key: set cluster.master_key_file or CAIRN_MASTER_KEY to the same key for \
+                 all processes")
         })
     }
 

@@ -1,4 +1,4 @@
-//! Clients of the metadata and storage roles, and the engine, workers and admin API built on them.
+//! Clients of the metadata and storage roles, and the engine built on them.
 
 use std::future::Future;
 use std::io;
@@ -8,14 +8,18 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::master_key::ClusterKeyList;
-use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_config::{BUDGET_BYTES_MIN, Config, RootCredentials};
 use cairn_engine::{Dependencies, Engine};
 use cairn_policy::SecretKey;
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, process};
-use cairn_types::cluster::Profile;
-use cairn_workers::{Coordinator, IsResponsible, Planner, UploadExpiry, Workers, WorkersConfig};
 use tokio::net::TcpListener;
+
+/// Timeout for requests in flight to finish after a stop signal.
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Timeout for ending the remaining tasks, whose results are no longer needed.
+pub(crate) const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Timeout for background tasks to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,10 +35,11 @@ pub(crate) struct ProcessContext {
 /// Clients of the other roles.
 #[derive(Clone)]
 pub(crate) struct Clients {
+    pub(crate) context: ProcessContext,
     pub(crate) meta: MetaClient,
     pub(crate) topology: TopologyCache,
     pub(crate) shards: ShardClient,
-    pub(crate) blobs: Blobs,
+
     /// Sealed cluster keys, for the checks of the master key. The monitor refreshes them.
     pub(crate) cluster_keys: ClusterKeyList,
 }
@@ -53,7 +58,7 @@ impl Clients {
         let shards = ShardClient::new(peers, topology.clone(), Arc::clone(&context.clock));
         shards.watch(tasks);
         Self {
-            blobs: Blobs::new(meta.clone()),
+            context: context.clone(),
             cluster_keys: ClusterKeyList::new(meta.clone()),
             meta,
             topology,
@@ -67,87 +72,23 @@ impl Clients {
     }
 
     /// Creates the engine for object I/O.
-    pub(crate) fn engine(
-        &self,
-        config: &Config,
-        context: &ProcessContext,
-        tasks: &Tasks,
-    ) -> Result<Engine> {
-        let parts = Dependencies {
-            buckets: Buckets::new(self.meta.clone()),
-            shards: self.shards.clone(),
-            topology: self.topology.clone(),
-            cpu: CpuPool::new(cores())?,
-            clock: Arc::clone(&context.clock),
-            tasks: tasks.clone(),
-            metrics: context.metrics.clone(),
-        };
+    pub(crate) fn engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let parts = self.engine_parts(cores, tasks)?;
         Ok(Engine::new(parts, engine_config(config)))
     }
 
-    /// Starts the workers for the groups that this process is responsible for.
-    pub(crate) fn start_workers(
-        &self,
-        config: &Config,
-        is_responsible: IsResponsible,
-        context: &ProcessContext,
-        tasks: &Tasks,
-    ) {
-        let section = &config.workers;
-        let workers_config = WorkersConfig {
-            reclaim_interval: Duration::from_millis(section.reclaim_interval_ms),
-            collect_interval: Duration::from_millis(section.collect_interval_ms),
-            collect_age: Duration::from_millis(section.collect_age_ms),
-        };
-        let abort_after = config.cluster.abort_uploads_after.get();
-        if !abort_after.is_zero() {
-            let expiry = UploadExpiry {
-                is_responsible: Arc::clone(&is_responsible),
-                meta: self.meta.clone(),
-                topology: self.topology.clone(),
-                metrics: context.metrics.clone(),
-                abort_after,
-            };
-            tasks.spawn_essential("abort uploads", expiry.run());
-        }
-        let coordinator = Coordinator {
-            is_responsible: Arc::clone(&is_responsible),
-            meta: self.meta.clone(),
-            topology: self.topology.clone(),
+    /// Returns the parts of an engine that encodes and hashes on this number of threads.
+    pub(crate) fn engine_parts(&self, threads: usize, tasks: &Tasks) -> Result<Dependencies> {
+        Ok(Dependencies {
+            buckets: Buckets::new(self.meta.clone()),
             shards: self.shards.clone(),
-            clock: Arc::clone(&context.clock),
-            away_grace: config.cluster.away_grace.get(),
-        };
-        tasks.spawn_essential("coordinator", coordinator.run());
-        let workers = Workers::new(
-            is_responsible,
-            self.blobs.clone(),
-            self.shards.clone(),
-            self.topology.clone(),
-            Arc::clone(&context.clock),
-            context.metrics.clone(),
-        );
-        workers.start(workers_config, tasks);
-    }
-
-    /// Starts the planner of pools and placement groups. It does nothing while this process is not
-    /// responsible for the root group.
-    pub(crate) fn start_planner(
-        &self,
-        profile: Option<Profile>,
-        cell_len: u32,
-        is_responsible: IsResponsible,
-        tasks: &Tasks,
-    ) {
-        let planner = Planner {
-            is_responsible,
-            meta: self.meta.clone(),
             topology: self.topology.clone(),
-            shards: self.shards.clone(),
-            profile,
-            cell_len,
-        };
-        tasks.spawn_essential("planner", planner.run());
+            cpu: CpuPool::new(threads)?,
+            clock: Arc::clone(&self.context.clock),
+            tasks: tasks.clone(),
+            metrics: self.context.metrics.clone(),
+        })
     }
 }
 
@@ -185,6 +126,14 @@ where
     });
 }
 
+/// Stops the S3 listeners, and waits for their requests. Logs a warning if some take too long.
+pub(crate) async fn drain(tasks: &Tasks, config: &Config) {
+    let delay = Duration::from_millis(config.s3.drain_delay_ms);
+    if !tasks.stop_and_join(DRAIN_TIMEOUT + delay).await {
+        tracing::warn!("some requests did not finish in time");
+    }
+}
+
 /// Stops tasks and waits for them. Logs a warning if some take too long.
 pub(crate) async fn stop(tasks: &Tasks) {
     if !tasks.stop_and_join(STOP_TIMEOUT).await {
@@ -218,9 +167,4 @@ fn engine_config(config: &Config) -> cairn_engine::Config {
         reduce: config.reduce_limits(),
         ..cairn_engine::Config::default()
     }
-}
-
-/// Returns the number of threads for encoding and hashing.
-fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }

@@ -82,7 +82,7 @@ impl Roles {
 
         storage.watch(&topology);
         let clients = Clients::new(meta, topology, peers, context, &client_tasks);
-        let engine = clients.engine(config, context, &client_tasks)?;
+        let engine = clients.engine(config, &client_tasks)?;
         let pool = engine.reduction_pool().clone();
         let memory_bytes = config.reduce_limits().memory_bytes;
         let compute = Compute::new(pool, memory_bytes, None, &context.metrics);
@@ -90,10 +90,8 @@ impl Roles {
         let share = move || topology.current().controls().repair_share_percent;
         let work = (compute, Repair::new(None, share, &context.metrics));
         serve_storage(&storage, work, cluster, listener, context, &server_tasks);
-        clients.start_converter(engine.clone(), Arc::new(|_| true), context, &client_tasks);
-        let stores = (engine.clone(), remotes);
-        clients.start_lifecycle(config, stores, Arc::new(|_| true), context, &client_tasks);
-        clients.start_workers(config, Arc::new(|_| true), context, &client_tasks);
+        let all = Arc::new(|_| true);
+        clients.start_workers(config, engine.clone(), remotes, all, &client_tasks);
         Ok(Self {
             cluster,
             replicas,
@@ -113,11 +111,10 @@ impl Roles {
         secrets: &Secrets,
         remotes: &Remotes,
         federation: &Federation,
-        context: &ProcessContext,
     ) -> Result<(Services, Admin)> {
         let clients = &self.clients;
-        let realm = (self.cluster, Some(federation));
-        let services = Services::new(clients, config, secrets, remotes, &context.metrics, realm);
+        let federation = Some(federation);
+        let services = Services::new(clients, config, secrets, remotes, self.cluster, federation);
         let directory = services
             .identities
             .latest()
@@ -141,7 +138,7 @@ impl Roles {
         // encrypts anything.
         secrets.check_master_key(directory.accounts(), &cluster_keys, replaces_lost)?;
         secrets.store_master_key()?;
-        let monitor = DEV.monitor(clients, config, secrets, context);
+        let monitor = DEV.monitor(clients, config, secrets);
         if replaces_lost {
             clients.renew_lost_keys(&services.keys, secrets).await;
         }
@@ -156,7 +153,6 @@ impl Roles {
         services: &Services,
         admin: &Admin,
         secrets: &Secrets,
-        context: &ProcessContext,
     ) -> Result<()> {
         let (clients, tasks) = (&self.clients, &self.client_tasks);
         let identities = &services.identities;
@@ -168,7 +164,7 @@ impl Roles {
         if let Some(keys) = services.master_keys.clone() {
             tasks.spawn_essential("reseal secrets", keys.keep_resealing());
         }
-        DEV.start_monitor(admin.monitor.clone(), clients, &context.metrics, tasks);
+        DEV.start_monitor(admin.monitor.clone(), clients, tasks);
         Ok(())
     }
 

@@ -9,7 +9,6 @@ mod serve;
 mod setup;
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_cli::arguments::DevArguments;
@@ -18,14 +17,11 @@ use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_storage::memory::{Memory, MemoryDirectory};
 use rustix::fs::Access;
 
-use crate::clients;
+use crate::clients::{self, EXIT_TIMEOUT};
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
 
 use setup::Setup;
-
-/// Timeout for ending the remaining tasks, whose results are no longer needed.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Checked inputs of a server. They are all read before the server opens a port or a data directory.
 struct Plan {

@@ -12,10 +12,10 @@ mod inventory;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result, bail, ensure};
 use cairn_meta::{LabelError, identify};
 use cairn_storage::memory::Memory;
 use cairn_types::id::{ClusterId, NodeId};
@@ -48,41 +48,6 @@ pub(crate) struct Directories {
     pub(crate) memory: Option<Memory>,
 }
 
-/// Reason why the directories cannot be used. Except for I/O errors, each message explains how to fix the
-/// problem.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum DirectoryError {
-    /// The same directory was given twice.
-    #[error("{} is given twice: use a separate directory for each disk", path.display())]
-    Twice { path: PathBuf },
-    /// A directory cannot be created or read.
-    #[error("cannot use the directory {}", path.display())]
-    Unusable { path: PathBuf, source: io::Error },
-    /// The label of a metadata replica cannot be read.
-    #[error(transparent)]
-    Label(#[from] LabelError),
-    /// Two directories hold metadata of different clusters.
-    #[error(
-        "{} and {} hold the metadata of different clusters: start a separate server for each",
-        first.display(),
-        second.display()
-    )]
-    TwoClusters { first: PathBuf, second: PathBuf },
-    /// Two directories hold the same replica.
-    #[error("{} is a copy of {}: leave one of them out", second.display(), first.display())]
-    Copy { first: PathBuf, second: PathBuf },
-    /// The directories hold disks of a cluster, but none of its metadata.
-    #[error(
-        "{} holds a disk of a cluster, but none of the directories holds the cluster's metadata: add {}",
-        disk.display(),
-        missing.as_deref().unwrap_or("the directories that contain `meta`")
-    )]
-    MetadataMissing {
-        disk: PathBuf,
-        missing: Option<String>,
-    },
-}
-
 /// Returns the intended number of metadata replicas.
 const fn replica_count(directory_count: usize) -> usize {
     match directory_count {
@@ -96,8 +61,8 @@ impl Directories {
     /// Creates missing directories and detects what each one contains. Does blocking I/O, but no sync.
     ///
     /// # Errors
-    /// See `DirectoryError`. After an error, the contents of the directories are unchanged.
-    pub(crate) fn prepare(paths: &[PathBuf]) -> Result<Self, DirectoryError> {
+    /// When the directories cannot be used, or do not form one cluster. Their contents are unchanged then.
+    pub(crate) fn prepare(paths: &[PathBuf]) -> Result<Self> {
         let paths = create(paths)?;
         let mut directories = Self {
             cluster: None,
@@ -120,10 +85,13 @@ impl Directories {
         if let (false, Some(disk)) = (has_metadata, disk) {
             let missing = Inventory::read(&paths).missing(&paths, &BTreeSet::new());
             let missing = missing.map(|missing| format!("or restore {missing}"));
-            return Err(DirectoryError::MetadataMissing {
-                disk: disk.clone(),
-                missing,
-            });
+            bail!(
+                "{} holds a disk of a cluster, but none of the directories holds the cluster's metadata: add {}",
+                disk.display(),
+                missing
+                    .as_deref()
+                    .unwrap_or("the directories that contain `meta`")
+            );
         }
         let existing = directories.replicas.len() + directories.damaged.len();
         let missing = directories.replica_count.saturating_sub(existing);
@@ -154,7 +122,7 @@ impl Directories {
         reserves.collect()
     }
 
-    fn add_replica(&mut self, dir: &Path) -> Result<(), DirectoryError> {
+    fn add_replica(&mut self, dir: &Path) -> Result<()> {
         let (cluster, node) = match identify(dir) {
             Ok(Some(identity)) => identity,
             Ok(None) if cairn_meta::node_of(dir)?.is_none() && dir.join("db/CURRENT").exists() => {
@@ -171,22 +139,19 @@ impl Directories {
             }
             Err(error) => return Err(error.into()),
         };
-        let first = self.replicas.first().map(|(_, first)| first.clone());
-        match (self.cluster, first) {
-            (Some(known), Some(first)) if known != cluster => {
-                return Err(DirectoryError::TwoClusters {
-                    first,
-                    second: dir.to_owned(),
-                });
-            }
-            _ => self.cluster = Some(cluster),
+        if let Some((_, first)) = self.replicas.first()
+            && self.cluster != Some(cluster)
+        {
+            let (first, second) = (first.display(), dir.display());
+            bail!(
+                "{first} and {second} hold the metadata of different clusters: start a separate server for each"
+            );
         }
+        self.cluster = Some(cluster);
         let twin = self.replicas.iter().find(|(known, _)| *known == node);
         if let Some((_, first)) = twin {
-            return Err(DirectoryError::Copy {
-                first: first.clone(),
-                second: dir.to_owned(),
-            });
+            let (first, second) = (first.display(), dir.display());
+            bail!("{second} is a copy of {first}: leave one of them out");
         }
         self.replicas.push((node, dir.to_owned()));
         Ok(())
@@ -194,18 +159,17 @@ impl Directories {
 }
 
 /// Creates missing directories, and returns the canonical paths of all directories.
-fn create(paths: &[PathBuf]) -> Result<Vec<PathBuf>, DirectoryError> {
+fn create(paths: &[PathBuf]) -> Result<Vec<PathBuf>> {
     let mut directories: Vec<PathBuf> = Vec::with_capacity(paths.len());
     for path in paths {
-        let unusable = |source| DirectoryError::Unusable {
-            path: path.clone(),
-            source,
-        };
-        fs::create_dir_all(path).map_err(unusable)?;
-        let path = fs::canonicalize(path).map_err(unusable)?;
-        if directories.contains(&path) {
-            return Err(DirectoryError::Twice { path });
-        }
+        let unusable = || format!("cannot use the directory {}", path.display());
+        fs::create_dir_all(path).with_context(unusable)?;
+        let path = fs::canonicalize(path).with_context(unusable)?;
+        ensure!(
+            !directories.contains(&path),
+            "{} is given twice: use a separate directory for each disk",
+            path.display()
+        );
         directories.push(path);
     }
     Ok(directories)
@@ -278,12 +242,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let (a, b) = (root.path().join("a"), root.path().join("b"));
         let twice = Directories::prepare(&[a.clone(), a.clone()]);
-        assert!(matches!(twice, Err(DirectoryError::Twice { .. })));
+        assert!(twice.unwrap_err().to_string().contains("is given twice"));
         fill(&a.join("disk"));
         let without_metadata = Directories::prepare(&[a, b]);
-        assert!(matches!(
-            without_metadata,
-            Err(DirectoryError::MetadataMissing { .. })
-        ));
+        let error = without_metadata.unwrap_err().to_string();
+        assert!(error.contains("none of the directories holds"), "{error}");
     }
 }

@@ -1,18 +1,14 @@
-//! Start of key management: the providers of data keys, and the recovery from a lost master key.
+//! Start of key management: the wait for its metadata format, and the recovery from a lost master key.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::master_key::{MasterKeys, is_opened_by};
-use cairn_client::{Buckets, Reports};
-use cairn_config::Config;
-use cairn_keys::{IDENTITY_KEY, Keys, KeysConfig};
-use cairn_runtime::Metrics;
+use cairn_admin::master_key::is_opened_by;
+use cairn_client::Buckets;
+use cairn_keys::{IDENTITY_KEY, Keys};
 use cairn_types::namespace::IDENTITY_VERSION;
 
 use crate::clients::Clients;
 use crate::master_key::Secrets;
-use crate::remotes::Remotes;
 
 /// Longest wait for the metadata format. A process of an earlier release may hold it back for any time.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,39 +43,9 @@ impl Clients {
         }
     }
 
-    fn is_cluster(&self) -> bool {
+    pub(crate) fn is_cluster(&self) -> bool {
         // Metadata nodes are registered unless one process runs all roles.
         !self.topology.current().topology().meta_nodes.is_empty()
-    }
-
-    /// Returns the master keys of the process, with access to the key ids of the other processes.
-    pub(crate) fn master_keys(&self, config: &Config, secrets: &Secrets) -> Option<MasterKeys> {
-        Some(MasterKeys {
-            ring: secrets.ring()?.clone(),
-            meta: self.meta.clone(),
-            reports: self.is_cluster().then(|| Reports::new(self.meta.clone())),
-            replaces_lost_key: config.cluster.replace_lost_master_key,
-        })
-    }
-
-    /// Creates the providers of data keys, without any request.
-    pub(crate) fn keys(
-        &self,
-        config: &Config,
-        secrets: &Secrets,
-        remotes: &Remotes,
-        metrics: &Metrics,
-    ) -> Keys {
-        let section = &config.encryption;
-        let keys_config = KeysConfig {
-            encrypts_by_default: section.enabled,
-            default_kms_key: Some(section.default_kms_key.clone()).filter(|id| !id.is_empty()),
-            replaces_lost_master_key: config.cluster.replace_lost_master_key,
-            vault: remotes.vault.clone(),
-        };
-        let master = self.master_keys(config, secrets);
-        let master = master.map(|keys| Arc::new(keys) as Arc<dyn cairn_keys::MasterKeys>);
-        Keys::new(self.meta.clone(), master, keys_config, metrics)
     }
 
     /// Gives a new version to each enabled cluster key whose master key is lost. A write would do the same, but

@@ -4,7 +4,6 @@ mod caller;
 mod conditions;
 mod sign_on;
 
-use std::fmt::Display;
 use std::sync::Arc;
 
 use cairn_admin::ChangeError;
@@ -68,8 +67,8 @@ impl Decider {
             let sender = identity
                 .map(TrustCaller::Signed)
                 .or(federated.as_ref().map(TrustCaller::Web));
-            let sender =
-                sender.ok_or_else(|| refused(format!("{action} needs a signed request")))?;
+            let sender = sender
+                .ok_or_else(|| ChangeError::refused(format!("{action} needs a signed request")))?;
             (
                 decide_iam(&directory, sender, action, resource, &context)?,
                 resource.to_owned(),
@@ -118,18 +117,18 @@ impl Decider {
         let bucket = (path != "*")
             .then(|| BucketName::parse(name))
             .transpose()
-            .map_err(refused)?;
+            .map_err(ChangeError::refused)?;
         let key = (!key.is_empty())
             .then(|| ObjectKey::parse(key))
             .transpose()
-            .map_err(refused)?;
+            .map_err(ChangeError::refused)?;
         let resource = match (&bucket, &key) {
             (None, _) => Resource::Service,
             (Some(bucket), None) => Resource::Bucket(bucket),
             (Some(bucket), Some(key)) => Resource::Object(bucket, key),
         };
         if !action.applies_to(resource) {
-            return Err(refused(format!(
+            return Err(ChangeError::refused(format!(
                 "{action} does not apply to {typed}: give BUCKET/KEY for actions on objects, BUCKET for those on buckets, \
                  and * for s3:ListAllMyBuckets"
             )));
@@ -146,7 +145,7 @@ impl Decider {
         .await;
         let decision = decided.map_err(|error| match error.s3_error.code() {
             Code::NoSuchBucket => ChangeError::NoSuch(format!("bucket {name} does not exist")),
-            code if code.status().is_client_error() => refused(error.s3_error),
+            code if code.status().is_client_error() => ChangeError::refused(error.s3_error),
             _ => {
                 ChangeError::Unavailable(error.cause.unwrap_or_else(|| error.s3_error.to_string()))
             }
@@ -168,7 +167,7 @@ fn decide_iam(
         && Topic::parse_arn(resource).is_none()
         && directory.by_arn::<ManagedPolicy>(resource).is_none()
     {
-        return Err(refused(format!(
+        return Err(ChangeError::refused(format!(
             "the resource must be * or an ARN such as arn:aws:iam::000000000000:role/NAME, not {resource:?}"
         )));
     }
@@ -190,7 +189,7 @@ fn parse_action(typed: &str) -> Result<Action, ChangeError> {
         .chain([Topic::PUBLISH]);
     let found = Action::s3(typed)
         .or_else(|| others.find(|action| action.as_str().eq_ignore_ascii_case(typed)));
-    found.ok_or_else(|| refused(format!(
+    found.ok_or_else(|| ChangeError::refused(format!(
         "cannot explain the action {typed:?}: name one of S3, IAM, STS or SNS as policies spell it, such as s3:GetObject, \
          s3:ListBucket, iam:CreateUser or sts:AssumeRole"
     )))
@@ -198,8 +197,4 @@ fn parse_action(typed: &str) -> Result<Action, ChangeError> {
 
 fn is_of_s3(action: Action) -> bool {
     action.as_str().starts_with("s3:")
-}
-
-fn refused(reason: impl Display) -> ChangeError {
-    ChangeError::Refused(reason.to_string())
 }

@@ -14,9 +14,11 @@ use cairn_events::Notifier;
 use cairn_federation::Federation;
 use cairn_feed::{Handler, Runner};
 use cairn_gateway::{
-    ActiveStorageConfig, ConsoleOrigins, DevOptions, Gateway, GatewayConfig, Signatures,
-    TrustedProxies,
+    ActiveStorageConfig, ConsoleOrigins, DevOptions, Gateway, GatewayConfig, Identities,
+    Signatures, TrustedProxies,
 };
+use cairn_identity_api::IdentityApi;
+use cairn_identity_api::sts::Sts;
 use cairn_replication::{Dependencies, Replication};
 use cairn_request_log::AuditLog;
 use cairn_runtime::Tasks;
@@ -63,9 +65,10 @@ impl GatewayParts<'_> {
         let meta = self.services.clients.meta.clone();
         let notifier = Notifier::new(notifier_config, meta, identities.clone(), metrics.clone());
         let with_api = || {
-            self.services
-                .clients
-                .gateway_identities(config, identities.clone(), federation.clone())
+            let sts = Sts::new(federation.clone(), Arc::clone(&self.context.clock));
+            let api = IdentityApi::new(identities.clone(), sts, config.s3.dialect.into());
+            let service = identities.clone();
+            Identities { service, api }
         };
         let services = cairn_gateway::Services {
             identities: with_api(),
@@ -109,20 +112,14 @@ impl GatewayParts<'_> {
         federation: Federation,
     ) -> Arc<Pages> {
         let Config { console, s3, .. } = self.config;
+        let layout = self.services.clients.topology.current();
         let config = cairn_console::Config {
             public_url: console.public_url(),
             s3_url: console.s3_url(),
             s3_port,
             s3_has_tls: !s3.tls_certificate_file.as_os_str().is_empty(),
             region: s3.region.clone(),
-            cluster_id: self
-                .services
-                .clients
-                .topology
-                .current()
-                .topology()
-                .cluster
-                .to_string(),
+            cluster_id: layout.topology().cluster.to_string(),
         };
         let services = cairn_console::Services {
             gateway: Arc::clone(gateway),

@@ -1,63 +1,14 @@
-//! Start of identity management: the service that holds all identities, its APIs, and the root user.
+//! The root user, and the check of its signatures.
 
 use std::sync::Arc;
 
 use cairn_admin::Authenticate;
-use cairn_config::Config;
-use cairn_federation::Federation;
-use cairn_gateway::Identities;
-use cairn_identity::{IdentityConfig, IdentityService};
-use cairn_identity_api::IdentityApi;
-use cairn_identity_api::sts::Sts;
-use cairn_keys::Keys;
-use cairn_policy::{CanonicalId, Credential, Identity};
+use cairn_identity::IdentityService;
+use cairn_policy::{CanonicalId, Credential};
 use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Authenticator, Caller};
-use cairn_s3::dialect::Dialect;
 use cairn_s3::query::Query;
 use cairn_types::id::ClusterId;
-
-use crate::clients::{Clients, key_pair};
-use crate::master_key::Secrets;
-
-impl Clients {
-    /// Creates the identity service, without any request. `federation` is `None` in a process that serves no
-    /// sessions.
-    pub(crate) fn identities(
-        &self,
-        config: &Config,
-        secrets: &Secrets,
-        cluster: ClusterId,
-        keys: Keys,
-        federation: Option<&Federation>,
-    ) -> IdentityService {
-        let (root_key, secret) = key_pair(&secrets.root.primary);
-        let identity = Arc::new(Identity::root(root_id(cluster)));
-        let identity_config = IdentityConfig {
-            root_key,
-            root: Credential { secret, identity },
-            further_root_keys: secrets.root.further.iter().map(key_pair).collect(),
-            is_ceph: Dialect::from(config.s3.dialect) == Dialect::Ceph,
-            limits: config.iam.limits(),
-            configured_providers: federation
-                .map(Federation::provider_names)
-                .unwrap_or_default(),
-        };
-        IdentityService::new(self.meta.clone(), keys, identity_config)
-    }
-
-    /// Returns the parts with which a gateway authenticates requests, and serves IAM and STS.
-    pub(crate) fn gateway_identities(
-        &self,
-        config: &Config,
-        service: IdentityService,
-        federation: Federation,
-    ) -> Identities {
-        let sts = Sts::new(federation, Arc::clone(self.meta.clock()));
-        let api = IdentityApi::new(service.clone(), sts, config.s3.dialect.into());
-        Identities { service, api }
-    }
-}
 
 /// Returns the canonical id of a cluster's root user.
 pub(crate) fn root_id(cluster: ClusterId) -> CanonicalId {

@@ -7,7 +7,6 @@ mod backup;
 mod certificate;
 mod clients;
 mod composition;
-mod converter;
 mod dev;
 mod directories;
 mod encryption;
@@ -28,6 +27,7 @@ mod services;
 mod signals;
 mod testing;
 mod web_pages;
+mod workers;
 
 use std::io::Write;
 use std::process::ExitCode;

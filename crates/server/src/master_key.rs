@@ -9,10 +9,11 @@ mod reload;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use cairn_admin::master_key::UnreadableKeys;
 use cairn_client::Identities;
 use cairn_config::{Config, Environment, RootKeys, atomic_file};
-use cairn_crypto::{KeyRing, KeyRingError, MasterKey, parse_keys};
+use cairn_crypto::{KeyRing, MasterKey, parse_keys};
 use cairn_runtime::text;
 use cairn_types::encryption::ClusterKey;
 
@@ -47,39 +48,6 @@ pub(crate) struct LoadedKeys {
     files: Vec<PathBuf>,
 }
 
-/// Failure to determine the master key. Except for I/O errors, each message explains how to fix the problem.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum MasterKeySourceError {
-    #[error("CAIRN_MASTER_KEY and cluster.master_key_file are both set: remove one of them")]
-    Twice,
-    #[error("invalid environment variable CAIRN_MASTER_KEY: {0}")]
-    Variable(KeyRingError),
-    #[error("invalid master key file {}: {reason}", path.display())]
-    File { path: PathBuf, reason: KeyRingError },
-    /// A key file cannot be read or written.
-    #[error("cannot use the master key file {}", path.display())]
-    Unusable { path: PathBuf, source: io::Error },
-    /// Two directories have different keys.
-    #[error(
-        "{} and {} contain different master keys: remove the wrong one, which cannot decrypt the objects and the users' secret keys; during a rotation, give all copies the same lines",
-        first.display(),
-        second.display()
-    )]
-    TwoKeys { first: PathBuf, second: PathBuf },
-    /// The configured key differs from the stored one.
-    #[error(
-        "the configured master key differs from {}, which may have encrypted objects and users' secret keys: configure the key from that file, or no key at all; after a completed rotation, delete that file",
-        path.display()
-    )]
-    ConflictsWithStored { path: PathBuf },
-    /// The key decrypts none of the stored access keys and cluster keys.
-    #[error(
-        "this server {0}: restore the file master.key, or set cluster.master_key_file or CAIRN_MASTER_KEY to that key; \
-         if the key is lost for good, set cluster.replace_lost_master_key"
-    )]
-    Wrong(UnreadableKeys),
-}
-
 impl Secrets {
     /// Reads the configured master key, if there is one. Blocks if the key is in a file.
     ///
@@ -89,12 +57,16 @@ impl Secrets {
         root: RootKeys,
         config: &Config,
         environment: &Environment,
-    ) -> Result<Self, MasterKeySourceError> {
+    ) -> Result<Self> {
         let file = &config.cluster.master_key_file;
         let master_key = match (environment.get(VARIABLE), file.as_os_str().is_empty()) {
-            (Some(_), false) => return Err(MasterKeySourceError::Twice),
+            (Some(_), false) => bail!(
+                "CAIRN_MASTER_KEY and cluster.master_key_file are both set: remove one of them"
+            ),
             (Some(value), true) => {
-                let keys = parse_keys(value).map_err(MasterKeySourceError::Variable)?;
+                let invalid =
+                    |error| anyhow!("invalid environment variable CAIRN_MASTER_KEY: {error}");
+                let keys = parse_keys(value).map_err(invalid)?;
                 Some(LoadedKeys::new(keys, Vec::new()))
             }
             (None, false) => Some(LoadedKeys::new(read(file)?, vec![file.clone()])),
@@ -112,10 +84,7 @@ impl Secrets {
     ///
     /// # Errors
     /// When there are different keys, or a file cannot be read.
-    pub(crate) fn with_stored_key(
-        mut self,
-        directories: &Directories,
-    ) -> Result<Self, MasterKeySourceError> {
+    pub(crate) fn with_stored_key(mut self, directories: &Directories) -> Result<Self> {
         let mut files: Vec<PathBuf> = directories
             .disks
             .iter()
@@ -125,9 +94,13 @@ impl Secrets {
         let keys = match (configured, read_copies(&files)?) {
             (Some(configured), Some((path, stored))) if configured != stored => {
                 // A rotation from the stored keys to configured ones begins with both in the configuration.
-                let has_stored = stored.iter().all(|key| configured.contains(key));
-                let conflict = MasterKeySourceError::ConflictsWithStored { path };
-                return if has_stored { Ok(self) } else { Err(conflict) };
+                ensure!(
+                    stored.iter().all(|key| configured.contains(key)),
+                    "the configured master key differs from {}, which may have encrypted objects and users' secret keys: \
+                     configure the key from that file, or no key at all; after a completed rotation, delete that file",
+                    path.display()
+                );
+                return Ok(self);
             }
             // A configured key is not written to the directories: the operator keeps it.
             (Some(_), None) => return Ok(self),
@@ -159,9 +132,12 @@ impl Secrets {
         identities: &Identities,
         cluster_keys: &[ClusterKey],
         replaces_lost: bool,
-    ) -> Result<(), MasterKeySourceError> {
+    ) -> Result<()> {
         match UnreadableKeys::of_wrong_key(self.ring(), identities, cluster_keys) {
-            Some(unreadable) if !replaces_lost => Err(MasterKeySourceError::Wrong(unreadable)),
+            Some(unreadable) if !replaces_lost => bail!(
+                "this server {unreadable}: restore the file master.key, or set cluster.master_key_file or \
+                 CAIRN_MASTER_KEY to that key; if the key is lost for good, set cluster.replace_lost_master_key"
+            ),
             _ => Ok(()),
         }
     }
@@ -170,16 +146,13 @@ impl Secrets {
     ///
     /// # Errors
     /// When a file cannot be written.
-    pub(crate) fn store_master_key(&self) -> Result<(), MasterKeySourceError> {
+    pub(crate) fn store_master_key(&self) -> Result<()> {
         let keys = self.ring().map(KeyRing::keys).unwrap_or_default();
         let Some(key) = keys.first() else {
             return Ok(());
         };
         for path in &self.missing_key_files {
-            write(path, &keys).map_err(|source| MasterKeySourceError::Unusable {
-                path: path.clone(),
-                source,
-            })?;
+            write(path, &keys).with_context(|| unusable(path))?;
             tracing::info!(path = %path.display(), key = %key.id(), "stored the master key");
         }
         Ok(())
@@ -200,33 +173,32 @@ fn key_path(part: &Path) -> PathBuf {
 
 /// Reads those of `files` that exist, and checks that they are equal. Returns the first one with its keys;
 /// `None` if none exists. Blocks.
-fn read_copies(
-    files: &[PathBuf],
-) -> Result<Option<(PathBuf, Vec<MasterKey>)>, MasterKeySourceError> {
+fn read_copies(files: &[PathBuf]) -> Result<Option<(PathBuf, Vec<MasterKey>)>> {
     let mut existing = files.iter().filter(|path| path.exists());
     let Some(first) = existing.next() else {
         return Ok(None);
     };
     let keys = read(first)?;
     for second in existing {
-        if read(second)? != keys {
-            let (first, second) = (first.clone(), second.clone());
-            return Err(MasterKeySourceError::TwoKeys { first, second });
-        }
+        ensure!(
+            read(second)? == keys,
+            "{} and {} contain different master keys: remove the wrong one, which cannot decrypt the objects and the \
+             users' secret keys; during a rotation, give all copies the same lines",
+            first.display(),
+            second.display()
+        );
     }
     Ok(Some((first.clone(), keys)))
 }
 
-fn read(path: &Path) -> Result<Vec<MasterKey>, MasterKeySourceError> {
-    let unusable = |source| MasterKeySourceError::Unusable {
-        path: path.to_owned(),
-        source,
-    };
-    let content = text::read_file(path, LEN_MAX).map_err(unusable)?;
-    parse_keys(&content).map_err(|reason| MasterKeySourceError::File {
-        path: path.to_owned(),
-        reason,
-    })
+fn read(path: &Path) -> Result<Vec<MasterKey>> {
+    let content = text::read_file(path, LEN_MAX).with_context(|| unusable(path))?;
+    let invalid = |reason| anyhow!("invalid master key file {}: {reason}", path.display());
+    parse_keys(&content).map_err(invalid)
+}
+
+fn unusable(path: &Path) -> String {
+    format!("cannot use the master key file {}", path.display())
 }
 
 /// Writes keys atomically and durably, readable by its owner only.
@@ -247,19 +219,13 @@ mod tests {
     use super::*;
     use cairn_config::Aliases;
 
-    fn secrets(
-        config: &Config,
-        variables: &[(&str, &str)],
-    ) -> Result<Secrets, MasterKeySourceError> {
+    fn secrets(config: &Config, variables: &[(&str, &str)]) -> Result<Secrets> {
         let environment = Environment::from_pairs(variables);
         let root = RootKeys::of_dev(config, &environment, &Aliases::default()).unwrap();
         Secrets::configured(root, config, &environment)
     }
 
-    fn master_key(
-        paths: &[PathBuf],
-        variables: &[(&str, &str)],
-    ) -> Result<Vec<MasterKey>, MasterKeySourceError> {
+    fn master_key(paths: &[PathBuf], variables: &[(&str, &str)]) -> Result<Vec<MasterKey>> {
         let directories = Directories::prepare(paths).unwrap();
         let secrets = secrets(&Config::default(), variables)?;
         let secrets = secrets.with_stored_key(&directories)?;
@@ -285,10 +251,8 @@ mod tests {
         config.cluster.master_key_file = root.path().join("key");
         fs::write(root.path().join("key"), format!("{text}\n")).unwrap();
         assert_eq!(keys(&config, &[]), Some(vec![key]));
-        assert!(matches!(
-            secrets(&config, &variable),
-            Err(MasterKeySourceError::Twice)
-        ));
+        let twice = secrets(&config, &variable).unwrap_err().to_string();
+        assert!(twice.contains("are both set"), "{twice}");
         fs::write(root.path().join("key"), "swordfish").unwrap();
         let refused = secrets(&config, &[]).unwrap_err().to_string();
         assert!(!refused.contains("swordfish"), "{refused}");
@@ -326,15 +290,11 @@ mod tests {
         let paths = vec![root.path().join("a"), root.path().join("b")];
         master_key(&paths, &[]).unwrap();
         let other = [("CAIRN_MASTER_KEY", &*"0f".repeat(32))];
-        assert!(matches!(
-            master_key(&paths, &other),
-            Err(MasterKeySourceError::ConflictsWithStored { .. })
-        ));
+        let error = master_key(&paths, &other).unwrap_err().to_string();
+        assert!(error.contains("configured master key differs"), "{error}");
         let without_key = paths.iter().find(|path| !path.join(FILE).exists()).unwrap();
         fs::write(without_key.join(FILE), "0f".repeat(32)).unwrap();
-        assert!(matches!(
-            master_key(&paths, &[]),
-            Err(MasterKeySourceError::TwoKeys { .. })
-        ));
+        let error = master_key(&paths, &[]).unwrap_err().to_string();
+        assert!(error.contains("contain different master keys"), "{error}");
     }
 }

@@ -1,15 +1,11 @@
 //! Metrics that describe a process, its audit log, and its background checks of the cluster.
 
-use std::sync::Arc;
-
 use anyhow::{Context, Result};
 use cairn_admin::inspect::{Inspector, KeyChecks};
-use cairn_admin::peer::Signer;
 use cairn_admin::{Monitor, gauges};
 use cairn_client::reports::ProcessReport;
 use cairn_client::{Buckets, IdentityCache};
 use cairn_config::{Config, Role};
-use cairn_policy::SecretKey;
 use cairn_request_log::{AuditConfig, AuditLog};
 use cairn_runtime::{Metrics, Tasks};
 
@@ -90,24 +86,14 @@ impl<'a> MonitoredProcess<'a> {
     }
 
     /// Creates the monitor, which checks the cluster. Its periodic checks begin with `start_monitor`.
-    pub(crate) fn monitor(
-        self,
-        clients: &Clients,
-        config: &Config,
-        secrets: &Secrets,
-        context: &ProcessContext,
-    ) -> Monitor {
+    pub(crate) fn monitor(self, clients: &Clients, config: &Config, secrets: &Secrets) -> Monitor {
         let keys = KeyChecks {
             process: self.name.to_owned(),
             serves_s3: self.serves_s3,
             master_key: secrets.ring().cloned(),
             identities: IdentityCache::new(clients.meta.clone()),
             cluster_keys: clients.cluster_keys.clone(),
-            root: Signer {
-                access_key: secrets.root.primary.access_key.clone(),
-                secret_key: SecretKey::new(secrets.root.primary.secret_key.expose()),
-                region: config.s3.region.clone(),
-            },
+            root: secrets.root.primary.signer(config),
         };
         let inspector = Inspector::new(
             clients.meta.clone(),
@@ -116,25 +102,15 @@ impl<'a> MonitoredProcess<'a> {
             keys,
             self.report(config),
         );
-        Monitor::new(
-            inspector,
-            Arc::clone(&context.clock),
-            context.metrics.clone(),
-        )
+        Monitor::new(inspector, clients.context.metrics.clone())
     }
 
     /// Starts the periodic check of the cluster. A process that serves S3 also exports metrics of buckets.
-    pub(crate) fn start_monitor(
-        self,
-        monitor: Monitor,
-        clients: &Clients,
-        metrics: &Metrics,
-        tasks: &Tasks,
-    ) {
+    pub(crate) fn start_monitor(self, monitor: Monitor, clients: &Clients, tasks: &Tasks) {
         tasks.spawn_essential("monitor", monitor.run());
         if self.serves_s3 {
             let buckets = Buckets::new(clients.meta.clone());
-            gauges::start(buckets, metrics.clone(), tasks);
+            gauges::start(buckets, clients.context.metrics.clone(), tasks);
         }
     }
 }

@@ -62,10 +62,10 @@ pub(crate) fn connections(
     reserved: ReservedFiles,
     wanted: usize,
 ) -> Result<usize, TooFewFiles> {
-    check(limit, reserved, CONNECTIONS_MIN.min(count(wanted)))?;
+    check(limit, reserved, CONNECTIONS_MIN.min(wanted as u64))?;
     let unreserved = limit.saturating_sub(total(reserved));
     // If only the minimum is left, browsers use the spare descriptors of `PER_PROCESS`.
-    let available = unreserved.saturating_sub(count(browser_connections(limit)));
+    let available = unreserved.saturating_sub(browser_connections(limit) as u64);
     let available = available.max(unreserved.min(CONNECTIONS_MIN));
     let available = usize::try_from(available).unwrap_or(usize::MAX);
     if available < wanted {
@@ -98,12 +98,8 @@ fn check(limit: u64, reserved: ReservedFiles, connections: u64) -> Result<(), To
 
 /// Returns the total number of reserved file descriptors.
 fn total(reserved: ReservedFiles) -> u64 {
-    let files = count(reserved.disks) * PER_DISK + count(reserved.replicas) * PER_REPLICA;
-    PER_PROCESS + files + count(reserved.role_connections)
-}
-
-fn count(number: usize) -> u64 {
-    u64::try_from(number).unwrap_or(u64::MAX)
+    let files = reserved.disks as u64 * PER_DISK + reserved.replicas as u64 * PER_REPLICA;
+    PER_PROCESS + files + reserved.role_connections as u64
 }
 
 #[cfg(test)]

@@ -18,7 +18,6 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_admin::Admin;
@@ -34,7 +33,7 @@ use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Mutex, SystemClock, Tasks};
 use cairn_types::id::{ClusterId, NodeId};
 
-use crate::clients::{self, Clients, ProcessContext};
+use crate::clients::{self, Clients, EXIT_TIMEOUT, ProcessContext};
 use crate::master_key::Secrets;
 use crate::monitoring::MonitoredProcess;
 use crate::remotes::Remotes;
@@ -47,9 +46,6 @@ pub(crate) use registration::wait_for_class_support;
 pub(crate) use restore::check_nobody_runs;
 use stopping::Stop;
 use transport::Transport;
-
-/// Timeout for ending the remaining tasks, whose results are no longer needed.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Resources that every role has when it starts.
 struct Process {
@@ -195,23 +191,16 @@ impl Process {
         clients: &Clients,
         federation: Option<&Federation>,
     ) -> Services {
-        let (remotes, metrics) = (&self.remotes, &self.context.metrics);
-        Services::new(
-            clients,
-            &self.config,
-            &self.secrets,
-            remotes,
-            metrics,
-            (cluster, federation),
-        )
+        let (config, secrets, remotes) = (&self.config, &self.secrets, &self.remotes);
+        Services::new(clients, config, secrets, remotes, cluster, federation)
     }
 
     /// Starts the monitor, and creates the admin API.
     fn start_admin(&self, role: Role, services: &Services, tasks: &Tasks) -> Admin {
         let (config, clients) = (&self.config, &services.clients);
         let process = MonitoredProcess::new(role, config);
-        let monitor = process.monitor(clients, config, &self.secrets, &self.context);
-        process.start_monitor(monitor.clone(), clients, &self.context.metrics, tasks);
+        let monitor = process.monitor(clients, config, &self.secrets);
+        process.start_monitor(monitor.clone(), clients, tasks);
         services.admin(config, monitor)
     }
 

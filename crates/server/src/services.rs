@@ -7,17 +7,18 @@ use cairn_admin::manage::ClusterManager;
 use cairn_admin::master_key::MasterKeys;
 use cairn_admin::users::Users;
 use cairn_admin::{Admin, Monitor};
-use cairn_client::Buckets;
+use cairn_client::{Buckets, Reports};
 use cairn_config::Config;
 use cairn_federation::Federation;
-use cairn_identity::IdentityService;
-use cairn_keys::Keys;
-use cairn_runtime::Metrics;
+use cairn_identity::{IdentityConfig, IdentityService};
+use cairn_keys::{Keys, KeysConfig};
+use cairn_policy::{Credential, Identity};
+use cairn_s3::dialect::Dialect;
 use cairn_types::id::ClusterId;
 
-use crate::clients::Clients;
+use crate::clients::{Clients, key_pair};
 use crate::explain::explainer;
-use crate::identity::{root_check, root_credential};
+use crate::identity::{root_check, root_credential, root_id};
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
 
@@ -37,15 +38,43 @@ impl Services {
         config: &Config,
         secrets: &Secrets,
         remotes: &Remotes,
-        metrics: &Metrics,
-        (cluster, federation): (ClusterId, Option<&Federation>),
+        cluster: ClusterId,
+        federation: Option<&Federation>,
     ) -> Self {
-        let keys = clients.keys(config, secrets, remotes, metrics);
+        let (meta, section) = (&clients.meta, &config.encryption);
+        let master_keys = secrets.ring().map(|ring| MasterKeys {
+            ring: ring.clone(),
+            meta: meta.clone(),
+            reports: clients.is_cluster().then(|| Reports::new(meta.clone())),
+            replaces_lost_key: config.cluster.replace_lost_master_key,
+        });
+        let keys_config = KeysConfig {
+            encrypts_by_default: section.enabled,
+            default_kms_key: Some(section.default_kms_key.clone()).filter(|id| !id.is_empty()),
+            replaces_lost_master_key: config.cluster.replace_lost_master_key,
+            vault: remotes.vault.clone(),
+        };
+        let master = master_keys.clone();
+        let master = master.map(|keys| Arc::new(keys) as Arc<dyn cairn_keys::MasterKeys>);
+        let keys = Keys::new(meta.clone(), master, keys_config, &clients.context.metrics);
+
+        let (root_key, secret) = key_pair(&secrets.root.primary);
+        let identity = Arc::new(Identity::root(root_id(cluster)));
+        let identity_config = IdentityConfig {
+            root_key,
+            root: Credential { secret, identity },
+            further_root_keys: secrets.root.further.iter().map(key_pair).collect(),
+            is_ceph: Dialect::from(config.s3.dialect) == Dialect::Ceph,
+            limits: config.iam.limits(),
+            configured_providers: federation
+                .map(Federation::provider_names)
+                .unwrap_or_default(),
+        };
         Self {
             clients: clients.clone(),
-            identities: clients.identities(config, secrets, cluster, keys.clone(), federation),
+            identities: IdentityService::new(meta.clone(), keys.clone(), identity_config),
             keys,
-            master_keys: clients.master_keys(config, secrets),
+            master_keys,
         }
     }
 
@@ -78,11 +107,11 @@ impl Services {
             }),
             explainer: explainer(clients.meta.clone(), identities.clone(), config.s3.clone()),
             monitor,
-            manager: ClusterManager::new(
-                clients.meta.clone(),
-                clients.topology.clone(),
-                clients.shards.clone(),
-            ),
+            manager: ClusterManager {
+                meta: clients.meta.clone(),
+                topology: clients.topology.clone(),
+                shards: clients.shards.clone(),
+            },
             users,
             buckets: BucketAdmin::new(Buckets::new(clients.meta.clone()), bucket_options),
             keys: self.keys.clone(),

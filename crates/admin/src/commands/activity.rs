@@ -159,7 +159,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<Activity, ChangeError> {
         since_ms: admin.manager.meta.clock().now().as_millis(),
         ..Activity::default()
     };
-    let keys = admin.monitor.keys();
+    let keys = &admin.monitor.inspector.keys;
     activity.add(&keys.process, own_part);
     let mut responses = stream::iter(admin.monitor.processes().await)
         .map(|node| async move { (fetch(admin, &node).await, node) })
@@ -198,7 +198,10 @@ async fn fetch(admin: &Admin, node: &NodeStatus) -> Result<ProcessActivity, Stri
             )
         };
         let console = console.ok_or_else(unreachable)?;
-        let (signer, now) = (&admin.monitor.keys().root, admin.manager.meta.clock().now());
+        let (signer, now) = (
+            &admin.monitor.inspector.keys.root,
+            admin.manager.meta.clock().now(),
+        );
         let response = signer
             .send(console, peer::get(PROCESS_PATH), now, RESPONSE_TIMEOUT)
             .await;

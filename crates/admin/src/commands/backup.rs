@@ -56,7 +56,7 @@ async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Ba
     let metadata = query_meta_nodes(&manager.meta, &*manager.layout().await?).await;
     if metadata.nodes().iter().all(|node| node.backup.is_none()) {
         let reason = "no backup is configured: set backup.url on all metadata nodes";
-        return Err(ChangeError::Refused(reason.to_owned()));
+        return Err(ChangeError::refused(reason));
     }
     let node = writer(&metadata).and_then(|(index, _)| metadata.nodes().get(index));
     let reason = "no metadata node writes the backup at present: see `cairn admin backup`";

@@ -108,7 +108,7 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
     let mut namer = Namer::new(buckets.clone(), request.list_limit);
     let mut starts = group_starts(&layout, from).into_iter();
     while let Some(start) = starts.next() {
-        let scan = admin.monitor.surveyor();
+        let scan = &admin.monitor.inspector.surveyor;
         let scan = scan.scan_from(manager.topology.current(), start);
         let mut scan = scan.following(manager.topology.clone());
         while let Some(position) = scan.position() {
@@ -176,5 +176,5 @@ async fn find_bucket(buckets: &Buckets, name: &str) -> Result<Arc<BucketEntry>, 
 }
 
 fn parse_blob(text: &str) -> Result<BlobId, ChangeError> {
-    BlobId::parse(text).map_err(|error| ChangeError::Refused(error.to_string()))
+    BlobId::parse(text).map_err(ChangeError::refused)
 }

@@ -268,9 +268,8 @@ async fn describe(
     node: &StorageNode,
 ) -> Result<NodeDescription, ChangeError> {
     if node.address.is_empty() {
-        return Err(ChangeError::Refused(
-            "the disks of `cairn dev` are its arguments: start it again with the new directory"
-                .to_owned(),
+        return Err(ChangeError::refused(
+            "the disks of `cairn dev` are its arguments: start it again with the new directory",
         ));
     }
     let description = manager.shards.query_description(node).await;

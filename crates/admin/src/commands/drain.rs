@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Admin;
 pub use crate::manage::outlook::Move;
-use crate::manage::outlook::{Outlook, groups_on};
+use crate::manage::outlook::{Outlook, groups_on, node_name};
 use crate::model::error::ChangeError;
 use crate::model::units::{Size, counted};
 
@@ -144,7 +144,7 @@ fn check(outlook: &Outlook, disks: &[DiskId]) -> Result<Vec<PlannedMove>, Change
                 "in" => "unreachable",
                 state => state,
             };
-            Some(format!("{} ({state})", outlook.node_name(disk)))
+            Some(format!("{} ({state})", node_name(layout, disk)))
         })
         .collect();
     unusable.sort();

@@ -1,6 +1,6 @@
 //! Switch of the orphan collector, for `cairn admin collector`.
 
-use cairn_types::namespace::{Control, MaintenanceMutation};
+use cairn_types::namespace::Control;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
@@ -29,9 +29,8 @@ pub(crate) async fn switch(
     wanted: CollectorSwitch,
 ) -> Result<CollectorSwitch, ChangeError> {
     if show(admin).await? != wanted {
-        admin.manager.require_maintenance().await?;
-        let control = MaintenanceMutation::SetControl(Control::CollectorOff(!wanted.is_on));
-        admin.manager.maintain(control).await?;
+        let control = Control::CollectorOff(!wanted.is_on);
+        admin.manager.set_control(control).await?;
         tracing::info!(is_on = wanted.is_on, "switched the orphan collector");
     }
     Ok(wanted)

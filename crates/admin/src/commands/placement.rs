@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
+use crate::manage::outlook::node_name;
 use crate::model::error::ChangeError;
 
 /// Path of the endpoint that returns a [`Placement`] for each placement group, in the order of their ids.
@@ -58,10 +59,7 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<Placement>, ChangeError> {
         let members = group.members.iter().zip(0..).map(|(id, shard)| {
             let (disk, sources) = (id.to_string(), layout.sources(group.id, shard));
             Member {
-                node: layout
-                    .node_of(*id)
-                    .map(|node| node.name.clone())
-                    .unwrap_or_default(),
+                node: node_name(&layout, *id),
                 is_in_service: disks.get(&disk).is_some_and(|disk| disk.is_in_service()),
                 sources: sources.iter().map(ToString::to_string).collect(),
                 disk,

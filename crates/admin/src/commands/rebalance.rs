@@ -10,7 +10,7 @@ use cairn_types::namespace::{Control, MaintenanceMutation};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::manage::outlook::{Move, Outlook};
+use crate::manage::outlook::{Move, Outlook, node_name};
 use crate::model::error::ChangeError;
 use crate::model::units::{Size, counted};
 
@@ -89,8 +89,8 @@ pub struct DiskShare {
 
 pub(crate) async fn run(admin: &Admin, request: RebalanceRequest) -> Result<Balance, ChangeError> {
     if let Some(is_paused) = request.is_paused {
-        let change = MaintenanceMutation::SetControl(Control::RebalancingPaused(is_paused));
-        admin.manager.maintain(change).await?;
+        let control = Control::RebalancingPaused(is_paused);
+        admin.manager.set_control(control).await?;
         tracing::info!(is_paused, "paused or resumed rebalancing");
     }
     Ok(forecast(&admin.manager.outlook().await?))
@@ -152,7 +152,7 @@ fn obstacles(outlook: &Outlook) -> Vec<Obstacle> {
     let absent = absent.map(|disk| Obstacle {
         reason: format!(
             "rebalancing waits, because disk {disk} of {} is unavailable",
-            outlook.node_name(*disk)
+            node_name(&outlook.layout, *disk)
         ),
         advice: "bring it back, or drain it".to_owned(),
     });
@@ -171,7 +171,7 @@ fn forecast(outlook: &Outlook) -> Balance {
             let condition = layout.condition(disk.id);
             DiskShare {
                 disk: disk.id.to_string(),
-                node: outlook.node_name(disk.id),
+                node: node_name(layout, disk.id),
                 state: condition.state_name().to_owned(),
                 weight_percent: condition.weight_percent,
                 capacity_bytes: disk.capacity_bytes,

@@ -3,7 +3,7 @@
 use cairn_census::RepairReport;
 use cairn_census::reports::REPAIR_RECORD;
 use cairn_client::WorkRecords;
-use cairn_types::namespace::{Control, MaintenanceMutation};
+use cairn_types::namespace::Control;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
@@ -45,9 +45,7 @@ pub(crate) async fn run(
         .into_iter()
         .chain(request.is_paused.map(Control::RepairPaused))
     {
-        manager
-            .maintain(MaintenanceMutation::SetControl(control))
-            .await?;
+        manager.set_control(control).await?;
         tracing::info!(?control, "changed a control of repair");
     }
     let layout = manager.layout().await?;

@@ -3,7 +3,7 @@
 use cairn_client::shards::DiskSummary;
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::DiskId;
-use cairn_types::namespace::{Control, MaintenanceMutation};
+use cairn_types::namespace::Control;
 use cairn_types::time::Timestamp;
 use futures::future::{join, join_all};
 use serde::{Deserialize, Serialize};
@@ -95,37 +95,22 @@ impl ScrubStatus {
     pub fn remaining(&self, requested_ms: u64) -> Option<(u64, u64)> {
         let is_scrubbed =
             |disk: &&DiskScrub| matches!(disk.state, ScrubActivity::Running | ScrubActivity::Idle);
-        let disks = self.disks.iter().filter(is_scrubbed).map(|disk| {
-            let done_bytes = if disk.state == ScrubActivity::Running {
-                disk.done_bytes
-            } else {
-                0
-            };
-            (
-                disk.served_request_ms >= requested_ms,
-                done_bytes,
-                disk.total_bytes,
-            )
-        });
-        let nodes = self
-            .metadata
-            .iter()
-            .filter(|node| node.is_reachable)
-            .map(|node| {
-                let done_bytes = if node.is_running { node.done_bytes } else { 0 };
-                (
-                    node.has_served(Timestamp::from_millis(requested_ms)),
-                    done_bytes,
-                    node.total_bytes,
-                )
-            });
         let (mut is_pending, mut left, mut total) = (false, 0, 0);
-        for (has_served, done_bytes, total_bytes) in disks.chain(nodes) {
+        let mut add = |served_ms: u64, done_bytes: u64, total_bytes: u64| {
             total += total_bytes;
-            if !has_served {
+            if served_ms < requested_ms {
                 is_pending = true;
                 left += total_bytes.saturating_sub(done_bytes);
             }
+        };
+        for disk in self.disks.iter().filter(is_scrubbed) {
+            let is_running = disk.state == ScrubActivity::Running;
+            let done_bytes = if is_running { disk.done_bytes } else { 0 };
+            add(disk.served_request_ms, done_bytes, disk.total_bytes);
+        }
+        for node in self.metadata.iter().filter(|node| node.is_reachable) {
+            let done_bytes = if node.is_running { node.done_bytes } else { 0 };
+            add(node.served_request_ms, done_bytes, node.total_bytes);
         }
         is_pending.then_some((left, total))
     }
@@ -176,15 +161,11 @@ pub(crate) async fn change(admin: &Admin, change: ScrubChange) -> Result<ScrubSt
             period_ms: Some(..PERIOD_MIN_MS),
         } => {
             let reason = "the period must be at least 1s";
-            return Err(ChangeError::Refused(reason.to_owned()));
+            return Err(ChangeError::refused(reason));
         }
         ScrubChange::Period { period_ms } => Control::ScrubPeriod(period_ms),
     };
-    admin.manager.require_maintenance().await?;
-    admin
-        .manager
-        .maintain(MaintenanceMutation::SetControl(control))
-        .await?;
+    admin.manager.set_control(control).await?;
     show(admin).await
 }
 

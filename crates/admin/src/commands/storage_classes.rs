@@ -75,7 +75,7 @@ pub fn parse_disk_class(typed: &str) -> Option<&str> {
 
 pub(crate) async fn list(admin: &Admin) -> Result<Vec<ClassMapping>, ChangeError> {
     let layout = admin.manager.layout().await?;
-    let meta_nodes = admin.monitor.meta_reports().await;
+    let meta_nodes = admin.monitor.inspector.meta_reports().await;
     Ok(StorageClass::ALL
         .map(|class| describe(&layout, class, &meta_nodes))
         .into())
@@ -85,7 +85,7 @@ pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapp
     let manager = &admin.manager;
     let class = parse_class(&request.class)?;
     manager.require_format(LIFECYCLE_VERSION).await?;
-    let meta_nodes = admin.monitor.meta_reports().await;
+    let meta_nodes = admin.monitor.inspector.meta_reports().await;
     let ClusterManager {
         meta,
         topology,

@@ -130,6 +130,7 @@ impl ConsumerStatus {
         let (progress, head) = (&consumer.progress, consumer.head);
         let start = consumer.tail.min(head).max(progress.cursor);
         let age_ms = |time: Timestamp| now.as_millis().saturating_sub(time.as_millis());
+        let failure = progress.failure.as_ref();
         let kind = match consumer.id.kind {
             ConsumerKind::Notification => "notification",
             ConsumerKind::Replication => "replication",
@@ -148,14 +149,8 @@ impl ConsumerStatus {
             seconds_behind: consumer.oldest_pending.map_or(0, age_ms) / 1000,
             // The saved count lacks the entries that were removed since the consumer last ran.
             missed: progress.missed + (start.sequence - progress.cursor.sequence),
-            error: progress
-                .failure
-                .as_ref()
-                .map(|failure| failure.message.clone()),
-            failing_since_ms: progress
-                .failure
-                .as_ref()
-                .map(|failure| failure.since.as_millis()),
+            error: failure.map(|failure| failure.message.clone()),
+            failing_since_ms: failure.map(|failure| failure.since.as_millis()),
             is_busy: progress.is_busy,
             is_draining: consumer.is_draining,
         }

@@ -1,6 +1,5 @@
 //! Progress and results of the metadata nodes' scrub.
 
-use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::metadata::{MetaNodeReport, MetadataReport};
@@ -30,11 +29,6 @@ pub struct MetaScrub {
 }
 
 impl MetaScrub {
-    /// Whether a whole pass has ended that began after this request.
-    pub fn has_served(&self, requested: Timestamp) -> bool {
-        self.served_request_ms >= requested.as_millis()
-    }
-
     /// Returns `None` for a node that responds but does not scrub, such as one that keeps its data in memory.
     fn of(node: &MetaNodeReport) -> Option<Self> {
         let is_reachable = node.replicas.is_ok();
@@ -42,20 +36,13 @@ impl MetaScrub {
             .scrub
             .clone()
             .or_else(|| (!is_reachable).then(Default::default))?;
+        let of_pass = |bytes| if status.is_running { bytes } else { 0 };
         Some(Self {
             node: node.name(),
             is_reachable,
             is_running: status.is_running,
-            done_bytes: if status.is_running {
-                status.done_bytes
-            } else {
-                0
-            },
-            total_bytes: if status.is_running {
-                status.total_bytes
-            } else {
-                0
-            },
+            done_bytes: of_pass(status.done_bytes),
+            total_bytes: of_pass(status.total_bytes),
             last_finished_ms: (status.finished_ms > 0).then_some(status.finished_ms),
             served_request_ms: status.served_request_ms,
             found: status.found,

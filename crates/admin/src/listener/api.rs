@@ -175,7 +175,7 @@ endpoints! {
     POST, BODY_LIMIT {
         AddNode = ADD_NODE => change_cluster(admin.manager.add_node(&node(body)?)),
         RemoveNode = REMOVE_NODE => change_cluster(admin.manager.remove_node(&node(body)?)),
-        UpgradeWithout = UPGRADE_WITHOUT => change_cluster(admin.monitor.upgrade_without(&node(body)?)),
+        UpgradeWithout = UPGRADE_WITHOUT => change_cluster(admin.monitor.inspector.upgrade_without(&node(body)?)),
         TransferLeader = TRANSFER_LEADER => change_cluster(transfer_leader(admin, read(body)?)),
         EditQuota = EDIT_QUOTA => admin.buckets.edit_quota(&read(body)?),
         AddUser = users::ADD_USER => change_user(admin, Change::Add(User), path, body),

@@ -82,12 +82,6 @@ impl Outlook {
         self.layout.condition(disk).health == DiskHealth::In
     }
 
-    /// Returns the name of a disk's node.
-    pub(crate) fn node_name(&self, disk: DiskId) -> String {
-        let node = self.layout.node_of(disk);
-        node.map(|node| node.name.clone()).unwrap_or_default()
-    }
-
     /// Returns the part of `bytes`, the size of some open moves, that is not copied yet.
     pub(crate) fn uncopied(&self, bytes: u64) -> u64 {
         match self.report.pending_bytes {
@@ -102,9 +96,9 @@ impl Outlook {
             placement_group: planned.group.get(),
             shard: planned.shard,
             from_disk: planned.from.to_string(),
-            from_node: self.node_name(planned.from),
+            from_node: node_name(&self.layout, planned.from),
             to_disk: planned.to.to_string(),
-            to_node: self.node_name(planned.to),
+            to_node: node_name(&self.layout, planned.to),
             bytes: planned.bytes,
         };
         moves.iter().map(describe).collect()
@@ -117,4 +111,10 @@ pub(crate) fn groups_on(layout: &Layout, disks: &[DiskId]) -> Vec<PlacementGroup
     let ids = groups.map(|group| group.id);
     ids.filter(|id| layout.holders(*id).iter().any(|disk| disks.contains(disk)))
         .collect()
+}
+
+/// Returns the name of a disk's node.
+pub(crate) fn node_name(layout: &Layout, disk: DiskId) -> String {
+    let node = layout.node_of(disk);
+    node.map(|node| node.name.clone()).unwrap_or_default()
 }

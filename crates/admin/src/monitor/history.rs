@@ -90,7 +90,7 @@ pub(crate) async fn record(meta: &MetaClient, disks: &[DiskStatus]) -> Result<()
         disks: complete.map(|one| (one.class, one.used_bytes)).collect(),
         buckets: count_buckets(&Buckets::new(meta.clone())).await?,
     };
-    let too_long = || ChangeError::Refused("there are too many classes of disks".to_owned());
+    let too_long = || ChangeError::refused("there are too many classes of disks");
     let record = sample.into_record().ok_or_else(too_long)?;
     let records = WorkRecords::new(meta.clone());
     for name in names {

@@ -55,7 +55,7 @@ impl Users {
     ) -> Result<UserChangeResult, ChangeError> {
         if edit.display_name.is_some() || edit.email.is_some() {
             let reason = "an IAM user has no display name or e-mail address: give it tags through the IAM API";
-            return Err(ChangeError::refused(reason.to_owned()));
+            return Err(ChangeError::refused(reason));
         }
         let editing = self.change_iam(user, |transaction, mut user| {
             user.is_suspended = edit.suspended.unwrap_or(user.is_suspended);

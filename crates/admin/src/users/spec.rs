@@ -115,7 +115,7 @@ pub(super) fn check_secret(text: &str) -> Result<String, ChangeError> {
         Ok(text.to_owned())
     } else {
         Err(ChangeError::refused(
-            "secret_key: must have 8 to 256 characters".to_owned(),
+            "secret_key: must have 8 to 256 characters",
         ))
     }
 }

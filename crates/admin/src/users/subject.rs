@@ -70,9 +70,7 @@ impl fmt::Display for Subject {
 
 /// Checks a user or an account by itself.
 pub(super) fn check_attributes(account: &Account) -> Result<(), ChangeError> {
-    account
-        .check()
-        .map_err(|error| ChangeError::refused(error.to_string()))?;
+    account.check().map_err(ChangeError::refused)?;
     if !account.is_account_root {
         return Ok(());
     }
@@ -88,7 +86,7 @@ pub(super) fn check_attributes(account: &Account) -> Result<(), ChangeError> {
     } else {
         return Ok(());
     };
-    Err(ChangeError::refused(reason.to_owned()))
+    Err(ChangeError::refused(reason))
 }
 
 /// Checks that neither commands nor policies could take `account` for one of `all`, which `get` looks up by id.

@@ -23,7 +23,7 @@ use super::init_directory::ScriptTarget;
 use super::ports::ReservedPort;
 use super::setup::Setup;
 use super::{Plan, banner, reaper};
-use crate::clients::{self, ProcessContext};
+use crate::clients::{self, DRAIN_TIMEOUT, ProcessContext};
 use crate::composition::Roles;
 use crate::directories::Directories;
 use crate::gateway::{GatewayParts, trusted_proxies};
@@ -33,9 +33,6 @@ use crate::services::Services;
 use crate::signals::Signals;
 use crate::web_pages::WebPages;
 use crate::{certificate, monitoring, testing};
-
-/// Timeout for requests in flight to finish after a stop signal.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Timeout for the console's connections to end.
 const CONSOLE_STOP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -123,14 +120,7 @@ async fn serve_until_stopped(
     };
     if let Ok(signal) = &reason {
         tracing::info!(signal, "stopping");
-        let drain_delay = Duration::from_millis(plan.config.s3.drain_delay_ms);
-        if !frontend
-            .s3_tasks
-            .stop_and_join(DRAIN_TIMEOUT + drain_delay)
-            .await
-        {
-            tracing::warn!("some requests did not finish in time");
-        }
+        clients::drain(&frontend.s3_tasks, &plan.config).await;
     }
     frontend
         .console_tasks
@@ -348,18 +338,12 @@ async fn start(
     plan.config.s3.region = roles.replicas.region(&plan.config);
     let opening = async {
         let (services, admin) = roles
-            .open_admin(
-                &plan.config,
-                &plan.secrets,
-                &plan.remotes,
-                federation,
-                context,
-            )
+            .open_admin(&plan.config, &plan.secrets, &plan.remotes, federation)
             .await?;
         plan.setup.provisioner.apply(&admin).await?;
         // The gateway must accept the keys of provisioned users from its first request on.
         roles
-            .start_watching(&services, &admin, &plan.secrets, context)
+            .start_watching(&services, &admin, &plan.secrets)
             .await?;
         anyhow::Ok((services, admin))
     };

@@ -9,7 +9,7 @@ use cairn_policy::Action;
 use cairn_policy::context::Context;
 use cairn_types::time::Timestamp;
 
-use super::{is_of_s3, refused};
+use super::is_of_s3;
 
 /// Adds the keys that every ordinary request has, unless `keys` has them already.
 pub(super) fn complete(
@@ -19,8 +19,8 @@ pub(super) fn complete(
     s3: &S3Section,
     now: Timestamp,
 ) -> Result<ConditionKeys, ChangeError> {
-    let seconds = i64::try_from(now.as_secs()).map_err(refused)?;
-    let time = jiff::Timestamp::from_second(seconds).map_err(refused)?;
+    let seconds = i64::try_from(now.as_secs()).map_err(ChangeError::refused)?;
+    let time = jiff::Timestamp::from_second(seconds).map_err(ChangeError::refused)?;
     let has_tls = !s3.tls_certificate_file.as_os_str().is_empty();
     let mut assume = |key: &str, value: &dyn ToString| {
         if !keys.keys().any(|given| given.eq_ignore_ascii_case(key)) {
@@ -59,10 +59,14 @@ pub(super) fn parse(keys: &ConditionKeys) -> Result<Context, ChangeError> {
                 _ => None,
             };
             if let Some(expected) = expected {
-                return Err(refused(format!("{key} must be {expected}, not {value:?}")));
+                return Err(ChangeError::refused(format!(
+                    "{key} must be {expected}, not {value:?}"
+                )));
             }
             let added = context.add_checked(key, value);
-            added.map_err(|_| refused(format!("no request has the condition key {key:?}")))?;
+            added.map_err(|_| {
+                ChangeError::refused(format!("no request has the condition key {key:?}"))
+            })?;
         }
     }
     Ok(context)

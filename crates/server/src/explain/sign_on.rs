@@ -3,8 +3,6 @@
 use cairn_admin::ChangeError;
 use cairn_policy::{Action, Arn, ArnKind, Provider, WebIdentity};
 
-use super::refused;
-
 /// Returns a user of the provider that `typed` names; `None` if the request is not a sign-on. The user has no
 /// claims, because they are among the condition keys of the request.
 pub(super) fn find_user(
@@ -20,12 +18,14 @@ pub(super) fn find_user(
             Some(arn),
         ) => {
             if Arn::parse(role).is_some_and(|role| role.account != arn.account) {
-                return Err(refused("the provider must be in the account of the role"));
+                return Err(ChangeError::refused(
+                    "the provider must be in the account of the role",
+                ));
             }
             Provider::Oidc(arn)
         }
         ("sts:AssumeRoleWithLDAPIdentity" | "sts:AssumeRoleWithWebIdentity", _) | (_, Some(_)) => {
-            return Err(refused(
+            return Err(ChangeError::refused(
                 "the ARN of an OIDC provider goes with sts:AssumeRoleWithWebIdentity, and the user ldap with \
                  sts:AssumeRoleWithLDAPIdentity",
             ));

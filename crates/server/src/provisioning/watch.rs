@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::Admin;
+use cairn_config::Config;
 use cairn_config::provisioning::Plan;
 use cairn_config::toml_file::LEN_MAX;
 use cairn_runtime::metrics::Gauge;
-use cairn_runtime::{Metrics, SharedClock, random, text};
+use cairn_runtime::{SharedClock, Tasks, random, text};
 use cairn_s3::dialect::Dialect;
 
 use super::{apply, check, log_warnings};
+use crate::clients::ProcessContext;
 
 /// Interval at which the file is checked. The check compares the content, because the modification time may
 /// stay the same when Kubernetes replaces the file by swapping symbolic links.
@@ -49,24 +51,23 @@ struct Application {
 }
 
 impl WatchedFile {
-    pub(crate) fn new(
-        path: PathBuf,
-        dialect: Dialect,
-        admin: Admin,
-        clock: SharedClock,
-        metrics: &Metrics,
-    ) -> Self {
-        Self {
-            path,
-            dialect,
-            admin,
-            clock,
-            failed: metrics.gauge("cairn_provisioning_failed", &[]),
+    /// Starts applying `cluster.provision_file`, if it is set.
+    pub(crate) fn start(config: &Config, admin: Admin, context: &ProcessContext, tasks: &Tasks) {
+        if config.cluster.provision_file.as_os_str().is_empty() {
+            return;
         }
+        let file = Self {
+            path: config.cluster.provision_file.clone(),
+            dialect: config.s3.dialect.into(),
+            admin,
+            clock: context.clock.clone(),
+            failed: context.metrics.gauge("cairn_provisioning_failed", &[]),
+        };
+        tasks.spawn_essential("provision", file.run());
     }
 
     /// Keeps applying the file until the future is dropped. Logs each error once.
-    pub(crate) async fn run(self) {
+    async fn run(self) {
         let mut last: Option<Application> = None;
         loop {
             let content = self.read_content().await;

@@ -2,10 +2,8 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::Admin;
 use cairn_admin::status::Readiness;
 use cairn_gateway::Gateway;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
@@ -24,9 +22,6 @@ use crate::open_files::{self, ReservedFiles, TooFewFiles};
 use crate::provisioning::WatchedFile;
 use crate::signals::Signals;
 use crate::web_pages::WebPages;
-
-/// Timeout for requests in flight to finish after a stop signal.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Number of connections to other roles to reserve file descriptors for, until the gateway has found the
 /// cluster and can compute the real number.
@@ -98,10 +93,7 @@ pub(super) async fn serve(
         tracing::info!(signal, "stopping");
     }
     process.readiness.set(|| Readiness::NotReady("stopping"));
-    let drain_delay = Duration::from_millis(config.s3.drain_delay_ms);
-    if !frontend.stop_and_join(DRAIN_TIMEOUT + drain_delay).await {
-        tracing::warn!("some requests did not finish in time");
-    }
+    clients::drain(&frontend, config).await;
     clients::stop(&consumers).await;
     clients::stop(&clients).await;
     Ok(())
@@ -144,7 +136,7 @@ async fn open(
     check_master_key(&process.secrets, &clients, &identities, replaces_lost)?;
     identities.watch(tasks);
     cairn_client::outages::watch_metadata_nodes(&clients.meta, &clients.topology, tasks);
-    let engine = clients.engine(&process.config, context, tasks)?;
+    let engine = clients.engine(&process.config, tasks)?;
 
     let admin = process.start_admin(super::Role::Gateway, &services, tasks);
     if replaces_lost {
@@ -164,22 +156,8 @@ async fn open(
         pages,
     };
     let gateway = parts.start(vec![s3_address], federation, None, consumers);
-    start_provisioning(process, admin, tasks);
+    WatchedFile::start(&process.config, admin, context, tasks);
     Ok((gateway, readiness(process, clients, identities)))
-}
-
-/// Starts applying `cluster.provision_file`, if it is set.
-fn start_provisioning(process: &Process, admin: Admin, tasks: &Tasks) {
-    let Process {
-        config, context, ..
-    } = process;
-    let path = config.cluster.provision_file.clone();
-    if path.as_os_str().is_empty() {
-        return;
-    }
-    let (dialect, clock) = (config.s3.dialect.into(), Arc::clone(&context.clock));
-    let file = WatchedFile::new(path, dialect, admin, clock, &context.metrics);
-    tasks.spawn_essential("provision", file.run());
 }
 
 /// Loads the access keys and the cluster keys. Waits indefinitely for the root group.
@@ -204,7 +182,7 @@ fn check_master_key(
 ) -> Result<()> {
     let directory = identities.last_known();
     let cluster_keys = clients.cluster_keys.last_known();
-    Ok(secrets.check_master_key(directory.accounts(), &cluster_keys, replaces_lost)?)
+    secrets.check_master_key(directory.accounts(), &cluster_keys, replaces_lost)
 }
 
 /// Creates the readiness probe of a running gateway. The probe rechecks the master key, because a wrong key

@@ -19,7 +19,7 @@ use cairn_runtime::{RwLock, Tasks, random};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::namespace::{Refusal, RootMutation, RootQuery, RootView};
-use cairn_workers::IsResponsible;
+use cairn_workers::{IsResponsible, Planner};
 use tonic::Code;
 use tonic::service::interceptor::InterceptedService;
 
@@ -56,13 +56,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     })?;
     let (services, clients) = (context.tasks.child(), context.tasks.child());
     let dialer = process.transport.dialer();
-    let (address, incoming) = process
-        .transport
-        .listen(&process.config.node.address)
-        .await
-        .map_err(|error| {
-            clients::cannot_listen(error, &process.config.node.address, "node.address")
-        })?;
+    let (address, incoming) = process.transport.listen(&process.config).await?;
     let backup = crate::backup::config(&process.config.backup)?;
     let addresses = Addresses::default();
     let meta_config = meta_config(&process.config, dial(&addresses, &dialer));
@@ -172,14 +166,18 @@ fn start_workers(
     is_responsible: IsResponsible,
     tasks: &Tasks,
 ) -> Result<()> {
-    let (config, context) = (&process.config, &process.context);
-    let (profile, cell_len) = (config.pool_profile()?, config.pool.cell_len_bytes);
-    clients.start_planner(profile, cell_len, Arc::clone(&is_responsible), tasks);
-    let engine = clients.conversion_engine(context, tasks)?;
-    clients.start_converter(engine.clone(), Arc::clone(&is_responsible), context, tasks);
-    let stores = (engine, &process.remotes);
-    clients.start_lifecycle(config, stores, Arc::clone(&is_responsible), context, tasks);
-    clients.start_workers(config, is_responsible, context, tasks);
+    let config = &process.config;
+    let planner = Planner {
+        is_responsible: Arc::clone(&is_responsible),
+        meta: clients.meta.clone(),
+        topology: clients.topology.clone(),
+        shards: clients.shards.clone(),
+        profile: config.pool_profile()?,
+        cell_len: config.pool.cell_len_bytes,
+    };
+    tasks.spawn_essential("planner", planner.run());
+    let engine = clients.conversion_engine(tasks)?;
+    clients.start_workers(config, engine, &process.remotes, is_responsible, tasks);
     Ok(())
 }
 

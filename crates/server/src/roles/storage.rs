@@ -58,13 +58,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         ..ReservedFiles::default()
     })?;
     let (services, clients) = (context.tasks.child(), context.tasks.child());
-    let (address, incoming) = process
-        .transport
-        .listen(&process.config.node.address)
-        .await
-        .map_err(|error| {
-            clients::cannot_listen(error, &process.config.node.address, "node.address")
-        })?;
+    let (address, incoming) = process.transport.listen(&process.config).await?;
     tracing::info!(%address, "the storage node is listening");
     let turns = TurnsService::new(&process.stop);
     let starting = start(&process, incoming, &turns, &services);

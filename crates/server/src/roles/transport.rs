@@ -1,6 +1,5 @@
 //! Connections of a process to other roles: with mutual TLS if `[tls]` is configured, otherwise plain.
 
-use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 
 use crate::certificate::PemFiles;
+use crate::clients::cannot_listen;
 
 /// Interval at which the remaining lifetime of the certificate is checked.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -65,9 +65,11 @@ impl Transport {
         self.dialer.clone()
     }
 
-    /// Listens for other roles on `host:port`. Returns the bound address and the stream of connections.
-    pub(super) async fn listen(&self, address: &str) -> io::Result<(SocketAddr, Incoming)> {
-        let (address, incoming) = socket::listen(address, &self.metrics).await?;
+    /// Listens for other roles on `node.address`. Returns the bound address and the stream of connections.
+    pub(super) async fn listen(&self, config: &Config) -> Result<(SocketAddr, Incoming)> {
+        let listening = socket::listen(&config.node.address, &self.metrics).await;
+        let failed = |error| cannot_listen(error, &config.node.address, "node.address");
+        let (address, incoming) = listening.map_err(failed)?;
         Ok((address, incoming.with_tls(self.tls.clone())))
     }
 }

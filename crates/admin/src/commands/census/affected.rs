@@ -14,7 +14,10 @@ use cairn_types::object::Content;
 use cairn_types::version::NamedVersion;
 use serde::{Deserialize, Serialize};
 
-/// Number of buckets per query, and number of a key's newest versions that are searched for an upload.
+use crate::buckets::all_entries;
+use crate::manage::outlook::node_name;
+
+/// Number of a key's newest versions that are searched for an upload.
 const PAGE_LEN: u32 = 1000;
 
 /// Blob that lacks shards, in the format of `cairn admin fsck --json`.
@@ -124,16 +127,8 @@ impl Namer {
     /// Returns the bucket with this id; `None` if it was deleted.
     async fn bucket(&mut self, id: BucketId) -> Result<Option<Arc<BucketEntry>>, QueryError> {
         if self.buckets.is_none() {
-            let (mut all, mut after) = (HashMap::new(), Some(String::new()));
-            while let Some(name) = after {
-                let page = self.objects.buckets().list(&name, "", PAGE_LEN).await?;
-                let page = page.value;
-                let last = page.entries.last().filter(|_| page.truncated);
-                after = last.map(|entry| entry.name.as_str().to_owned());
-                let entries = page.entries.into_iter();
-                all.extend(entries.map(|entry| (entry.bucket, Arc::new(entry))));
-            }
-            self.buckets = Some(all);
+            let all = all_entries(self.objects.buckets()).await?.into_iter();
+            self.buckets = Some(all.map(|entry| (entry.bucket, Arc::new(entry))).collect());
         }
         Ok(self.buckets.as_ref().and_then(|all| all.get(&id).cloned()))
     }
@@ -206,11 +201,10 @@ fn missing_shards(layout: &Layout, blob: &BlobSurvey) -> Vec<MissingShard> {
             Presence::Different => "different",
             Presence::Unreachable => "unreachable",
         };
-        let node = layout.node_of(*disk);
         Some(MissingShard {
             shard: index,
             disk: disk.to_string(),
-            node: node.map(|node| node.name.clone()).unwrap_or_default(),
+            node: node_name(layout, *disk),
             state: state.to_owned(),
         })
     });

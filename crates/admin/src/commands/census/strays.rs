@@ -109,7 +109,7 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
     let (first, mut after) = match &request.from {
         None => (DiskId::new(0), None),
         Some(Position { disk, after }) => (
-            DiskId::parse(disk).map_err(|error| ChangeError::Refused(error.to_string()))?,
+            DiskId::parse(disk).map_err(ChangeError::refused)?,
             after.as_deref().map(parse_blob).transpose()?,
         ),
     };

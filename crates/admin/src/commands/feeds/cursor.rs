@@ -239,8 +239,8 @@ impl Editor {
                 return Ok((before, after));
             }
         }
-        Err(ChangeError::Refused(
-            "a gateway keeps advancing the consumer: try again".to_owned(),
+        Err(ChangeError::refused(
+            "a gateway keeps advancing the consumer: try again",
         ))
     }
 }

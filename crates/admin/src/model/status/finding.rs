@@ -17,9 +17,13 @@ pub struct Finding {
     pub since_ms: Option<u64>,
 }
 
-/// Defines `FindingKind` from rows `Variant = "name"`.
+/// Values of `Finding::warning`.
+const PROBLEM: bool = false;
+const WARNING: bool = true;
+
+/// Defines `FindingKind` from rows `Variant = "name", PROBLEM` or `WARNING`.
 macro_rules! kinds {
-    ($($(#[$doc:meta])* $kind:ident = $name:literal,)*) => {
+    ($($(#[$doc:meta])* $kind:ident = $name:literal, $is_warning:ident;)*) => {
         /// Kind of a problem or warning.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum FindingKind {
@@ -28,6 +32,12 @@ macro_rules! kinds {
 
         impl FindingKind {
             pub(crate) const ALL: &[Self] = &[$(Self::$kind,)*];
+
+            pub(crate) const fn is_warning(self) -> bool {
+                match self {
+                    $(Self::$kind => $is_warning,)*
+                }
+            }
 
             /// Returns the name in JSON and in metrics.
             pub(crate) const fn name(self) -> &'static str {
@@ -41,108 +51,86 @@ macro_rules! kinds {
 
 kinds! {
     /// A Raft group has no reachable leader.
-    NoLeader = "no-leader",
+    NoLeader = "no-leader", PROBLEM;
     /// A metadata node does not respond.
-    MetaNodeUnreachable = "meta-node-unreachable",
+    MetaNodeUnreachable = "meta-node-unreachable", PROBLEM;
     /// A metadata node is still catching up.
-    NotVoter = "not-voter",
+    NotVoter = "not-voter", PROBLEM;
     /// A replica has stopped after an error.
-    ReplicaStopped = "replica-stopped",
+    ReplicaStopped = "replica-stopped", PROBLEM;
     /// Replicas have different contents at the same index.
-    ReplicasDiffer = "replicas-differ",
+    ReplicasDiffer = "replicas-differ", PROBLEM;
     /// The disk of a metadata node has only its reserve left.
-    MetaDiskFull = "meta-disk-full",
+    MetaDiskFull = "meta-disk-full", PROBLEM;
     /// A metadata node runs with damaged files.
-    MetadataDamaged = "metadata-damaged",
+    MetadataDamaged = "metadata-damaged", PROBLEM;
     /// The backup of the metadata lacks changes that it should have by now.
-    BackupStale = "backup-stale",
-    /// Warning: a metadata node cannot write or verify the backup.
-    BackupFailing = "backup-failing",
+    BackupStale = "backup-stale", PROBLEM;
+    /// A metadata node cannot write or verify the backup.
+    BackupFailing = "backup-failing", WARNING;
     /// A storage node does not respond.
-    StorageNodeUnreachable = "storage-node-unreachable",
+    StorageNodeUnreachable = "storage-node-unreachable", PROBLEM;
     /// A running node cannot find one of its disks.
-    DiskMissing = "disk-missing",
+    DiskMissing = "disk-missing", PROBLEM;
     /// A disk was replaced, and some blobs had a shard on it.
-    DiskReplaced = "disk-replaced",
+    DiskReplaced = "disk-replaced", PROBLEM;
     /// A disk or a configured directory cannot be used.
-    DiskOutOfService = "disk-out-of-service",
+    DiskOutOfService = "disk-out-of-service", PROBLEM;
     /// A disk has almost no space left for shards.
-    DiskFull = "disk-full",
+    DiskFull = "disk-full", PROBLEM;
     /// Reads or the scrub have found damaged cells on a disk.
-    DamagedCells = "damaged-cells",
+    DamagedCells = "damaged-cells", PROBLEM;
     /// Blobs were written without some of their shards.
-    DegradedBlobs = "degraded-blobs",
+    DegradedBlobs = "degraded-blobs", PROBLEM;
     /// Blobs have too many shards on unavailable disks.
-    UnreadableBlobs = "unreadable-blobs",
+    UnreadableBlobs = "unreadable-blobs", PROBLEM;
     /// New blobs cannot be written with all of their shards.
-    PoolDegraded = "pool-degraded",
+    PoolDegraded = "pool-degraded", PROBLEM;
     /// New blobs cannot be written.
-    NoWriteQuorum = "no-write-quorum",
+    NoWriteQuorum = "no-write-quorum", PROBLEM;
     /// The process cannot decrypt some access keys or cluster keys.
-    MasterKey = "master-key",
-    /// Warning: a disk for shards or metadata will be full soon.
-    DiskNearlyFull = "disk-nearly-full",
-    /// Warning: the root keys of a metadata node differ from those of this process.
-    RootKeysDiffer = "root-keys-differ",
-    /// Warning: the next metadata format is not active yet.
-    UpgradeWaiting = "upgrade-waiting",
+    MasterKey = "master-key", PROBLEM;
+    /// A disk for shards or metadata will be full soon.
+    DiskNearlyFull = "disk-nearly-full", WARNING;
+    /// The root keys of a metadata node differ from those of this process.
+    RootKeysDiffer = "root-keys-differ", WARNING;
+    /// The next metadata format is not active yet.
+    UpgradeWaiting = "upgrade-waiting", WARNING;
     /// A disk serves only reads.
-    DiskReadOnly = "disk-read-only",
+    DiskReadOnly = "disk-read-only", PROBLEM;
     /// The last census has found versions or parts with missing shards.
-    UnderReplicated = "under-replicated-versions",
+    UnderReplicated = "under-replicated-versions", PROBLEM;
     /// The last census has found versions or parts that cannot be read.
-    UnreadableVersions = "unreadable-versions",
+    UnreadableVersions = "unreadable-versions", PROBLEM;
     /// No census shows the state after the loss of a disk.
-    CensusOutdated = "census-outdated",
-    /// Warning: a disk is much slower than its peers.
-    DiskSlow = "disk-slow",
-    /// Warning: repair or a move needs an operator.
-    RepairStuck = "repair-stuck",
-    /// Warning: an operator has paused repair.
-    RepairPaused = "repair-paused",
-    /// Warning: the collector is switched off.
-    CollectorOff = "collector-off",
-    /// Warning: the disks hold data that no census has counted within a day.
-    CensusMissing = "census-missing",
-    /// Warning: no process has the master key of some versions of cluster keys.
-    MasterKeyLost = "master-key-lost",
-    /// Warning: the gateways differ in their master keys or in `encryption.enabled`.
-    EncryptionDiffers = "encryption-differs",
-    /// Warning: a storage class is mapped to a tier that a metadata node lacks.
-    TierMissing = "tier-missing",
-    /// Warning: a target, a destination or a log bucket does not accept its entries.
-    ConsumerFailing = "consumer-failing",
-    /// Warning: notifications or replication are far behind, without an error.
-    ConsumerLagging = "consumer-lagging",
-    /// Warning: a feed has removed entries that a consumer had not handled.
-    ConsumerMissed = "consumer-missed-changes",
-    /// Warning: a destination has refused versions.
-    ReplicationRefused = "replication-refused",
+    CensusOutdated = "census-outdated", PROBLEM;
+    /// A disk is much slower than its peers.
+    DiskSlow = "disk-slow", WARNING;
+    /// Repair or a move needs an operator.
+    RepairStuck = "repair-stuck", WARNING;
+    /// An operator has paused repair.
+    RepairPaused = "repair-paused", WARNING;
+    /// The collector is switched off.
+    CollectorOff = "collector-off", WARNING;
+    /// The disks hold data that no census has counted within a day.
+    CensusMissing = "census-missing", WARNING;
+    /// No process has the master key of some versions of cluster keys.
+    MasterKeyLost = "master-key-lost", WARNING;
+    /// The gateways differ in their master keys or in `encryption.enabled`.
+    EncryptionDiffers = "encryption-differs", WARNING;
+    /// A storage class is mapped to a tier that a metadata node lacks.
+    TierMissing = "tier-missing", WARNING;
+    /// A target, a destination or a log bucket does not accept its entries.
+    ConsumerFailing = "consumer-failing", WARNING;
+    /// Notifications or replication are far behind, without an error.
+    ConsumerLagging = "consumer-lagging", WARNING;
+    /// A feed has removed entries that a consumer had not handled.
+    ConsumerMissed = "consumer-missed-changes", WARNING;
+    /// A destination has refused versions.
+    ReplicationRefused = "replication-refused", WARNING;
 }
 
 impl FindingKind {
-    pub(crate) const fn is_warning(self) -> bool {
-        matches!(
-            self,
-            Self::DiskNearlyFull
-                | Self::DiskSlow
-                | Self::RepairStuck
-                | Self::RepairPaused
-                | Self::CollectorOff
-                | Self::CensusMissing
-                | Self::RootKeysDiffer
-                | Self::UpgradeWaiting
-                | Self::BackupFailing
-                | Self::MasterKeyLost
-                | Self::EncryptionDiffers
-                | Self::TierMissing
-                | Self::ConsumerFailing
-                | Self::ConsumerLagging
-                | Self::ConsumerMissed
-                | Self::ReplicationRefused
-        )
-    }
-
     /// Returns the kind of a finding; `None` if a later release has created the finding.
     pub fn of(finding: &Finding) -> Option<Self> {
         Self::ALL

@@ -1,17 +1,20 @@
-//! Start of the workers that move object data: the converter, and the worker for lifecycle rules.
+//! Start of the background workers.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_client::Buckets;
+use cairn_client::Blobs;
 use cairn_config::Config;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
 use cairn_lifecycle::Day;
-use cairn_runtime::{CpuPool, Metrics, Tasks};
-use cairn_workers::{Converter, IsResponsible, Lifecycle, Transfers};
+use cairn_runtime::{Metrics, Tasks};
+use cairn_workers::{
+    Converter, Coordinator, IsResponsible, Lifecycle, Transfers, UploadExpiry, Workers,
+    WorkersConfig,
+};
 
-use crate::clients::{Clients, ProcessContext};
+use crate::clients::Clients;
 use crate::remotes::Remotes;
 
 /// Memory for the few blobs that a metadata node re-encodes or transfers at a time.
@@ -21,33 +24,70 @@ const BUDGET_BYTES: u64 = 128 * 1024 * 1024;
 const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
 
 impl Clients {
-    /// Starts the converter. It does nothing while this process is not responsible for the root group.
-    pub(crate) fn start_converter(
+    /// Starts the workers for the groups that this process is responsible for.
+    pub(crate) fn start_workers(
         &self,
+        config: &Config,
         engine: Engine,
+        remotes: &Remotes,
         is_responsible: IsResponsible,
-        context: &ProcessContext,
         tasks: &Tasks,
     ) {
         let converter = Converter {
-            is_responsible,
-            engine,
+            is_responsible: Arc::clone(&is_responsible),
+            engine: engine.clone(),
             meta: self.meta.clone(),
             topology: self.topology.clone(),
             shards: self.shards.clone(),
-            metrics: context.metrics.clone(),
+            metrics: self.context.metrics.clone(),
         };
         tasks.spawn_essential("convert", converter.run());
+        self.start_lifecycle(config, engine, remotes, Arc::clone(&is_responsible), tasks);
+        let section = &config.workers;
+        let workers_config = WorkersConfig {
+            reclaim_interval: Duration::from_millis(section.reclaim_interval_ms),
+            collect_interval: Duration::from_millis(section.collect_interval_ms),
+            collect_age: Duration::from_millis(section.collect_age_ms),
+        };
+        let abort_after = config.cluster.abort_uploads_after.get();
+        if !abort_after.is_zero() {
+            let expiry = UploadExpiry {
+                is_responsible: Arc::clone(&is_responsible),
+                meta: self.meta.clone(),
+                topology: self.topology.clone(),
+                metrics: self.context.metrics.clone(),
+                abort_after,
+            };
+            tasks.spawn_essential("abort uploads", expiry.run());
+        }
+        let coordinator = Coordinator {
+            is_responsible: Arc::clone(&is_responsible),
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            clock: Arc::clone(&self.context.clock),
+            away_grace: config.cluster.away_grace.get(),
+        };
+        tasks.spawn_essential("coordinator", coordinator.run());
+        let workers = Workers::new(
+            is_responsible,
+            Blobs::new(self.meta.clone()),
+            self.shards.clone(),
+            self.topology.clone(),
+            Arc::clone(&self.context.clock),
+            self.context.metrics.clone(),
+        );
+        workers.start(workers_config, tasks);
     }
 
     /// Starts the worker for lifecycle rules, and the removal of unreferenced copies from the cold tiers. Both
     /// work on the data groups that this process is responsible for.
-    pub(crate) fn start_lifecycle(
+    fn start_lifecycle(
         &self,
         config: &Config,
-        (engine, remotes): (Engine, &Remotes),
+        engine: Engine,
+        remotes: &Remotes,
         is_responsible: IsResponsible,
-        context: &ProcessContext,
         tasks: &Tasks,
     ) {
         let day = config.lifecycle.day();
@@ -60,7 +100,7 @@ impl Clients {
             self.meta.clone(),
             self.topology.clone(),
             remotes.tiers.clone(),
-            context.metrics.clone(),
+            self.context.metrics.clone(),
         );
         let sweeping = transfers
             .clone()
@@ -70,7 +110,7 @@ impl Clients {
             is_responsible,
             meta: self.meta.clone(),
             topology: self.topology.clone(),
-            metrics: context.metrics.clone(),
+            metrics: self.context.metrics.clone(),
             day,
             transfers,
         };
@@ -78,20 +118,11 @@ impl Clients {
     }
 
     /// Creates a small engine for these workers in a process that has no gateway.
-    pub(crate) fn conversion_engine(
-        &self,
-        context: &ProcessContext,
-        tasks: &Tasks,
-    ) -> Result<Engine> {
+    pub(crate) fn conversion_engine(&self, tasks: &Tasks) -> Result<Engine> {
         let parts = Dependencies {
-            buckets: Buckets::new(self.meta.clone()),
-            shards: self.shards.clone(),
-            topology: self.topology.clone(),
-            cpu: CpuPool::new(1)?,
-            clock: Arc::clone(&context.clock),
-            tasks: tasks.clone(),
             // The published metrics of an engine describe the requests of clients.
             metrics: Metrics::new(),
+            ..self.engine_parts(1, tasks)?
         };
         let config = cairn_engine::Config {
             budget_bytes: BUDGET_BYTES,
