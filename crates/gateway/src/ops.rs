@@ -343,6 +343,16 @@ impl<'a> OperationContext<'a> {
     pub(crate) async fn read_document<T: Send + 'static>(
         &self,
         body: RequestBody,
+        parse: impl FnOnce(&[u8]) -> Result<T, S3Error> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let declaration = self.body_declaration()?;
+        self.read_declared_document(body, declaration, parse).await
+    }
+
+    /// Like `read_document`, for an operation that checks the declaration first.
+    async fn read_declared_document<T: Send + 'static>(
+        &self,
+        body: RequestBody,
         declaration: BodyDeclaration,
         parse: impl FnOnce(&[u8]) -> Result<T, S3Error> + Send + 'static,
     ) -> Result<T, ApiError> {

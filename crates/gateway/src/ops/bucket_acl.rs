@@ -27,8 +27,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Sets the bucket's ACL.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let document = context.read_document(body, declaration, parse_access_control);
+    let document = context.read_document(body, parse_access_control);
     let input = PutBucketAclInput::parse(&context.request(), document.await?)?;
     let requested = RequestedAcl::resolve(context.gateway, input.acl).await?;
     let index = bucket_settings::change(context, |rules| {

@@ -15,8 +15,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 }
 
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let rules = context.read_document(body, declaration, parse_cors).await?;
+    let rules = context.read_document(body, parse_cors).await?;
     bucket_settings::put_document(context, KIND, write_cors(&rules)).await
 }
 

@@ -32,10 +32,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Stores the configuration. Existing objects and open uploads keep their encryption.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let configuration = context
-        .read_document(body, declaration, parse_encryption)
-        .await?;
+    let configuration = context.read_document(body, parse_encryption).await?;
     let engine = context.engine();
     engine.buckets().require_format(ENCRYPTION_VERSION).await?;
     if configuration.default == Some(EncryptionMode::S3) {

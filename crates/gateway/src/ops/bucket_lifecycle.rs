@@ -27,7 +27,6 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Replaces all rules. They also apply to the objects that the bucket already has.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
     let minimum_size = context.parts.headers.get(MINIMUM_SIZE_HEADER);
     let minimum_size =
         minimum_size.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
@@ -37,7 +36,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     );
     let parse =
         move |document: &[u8]| parse_lifecycle(document, minimum_size.as_deref(), dialect, random);
-    let configuration = context.read_document(body, declaration, parse).await?;
+    let configuration = context.read_document(body, parse).await?;
     let document = configuration.to_document();
     let change = SettingChange::Document {
         kind: KIND,

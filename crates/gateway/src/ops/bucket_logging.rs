@@ -34,10 +34,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Sets or removes the configuration. A change first closes the log under the old configuration.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let logging = context
-        .read_document(body, declaration, parse_logging)
-        .await?;
+    let logging = context.read_document(body, parse_logging).await?;
     let (access, dialect) = (context.bucket_access()?, context.gateway.config.dialect);
     let source = access.fresh_rules().await?;
     let is_owner = access.caller().writer(&source) == Some(&source.owner)

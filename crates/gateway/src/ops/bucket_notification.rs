@@ -23,10 +23,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Replaces all rules. A document without rules turns notifications off.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let rules = context
-        .read_document(body, declaration, parse_notification)
-        .await?;
+    let rules = context.read_document(body, parse_notification).await?;
     let index = if rules.is_empty() {
         bucket_settings::subscribe(context, KIND, None, Vec::new()).await?
     } else {

@@ -23,10 +23,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Enables object lock in a bucket with versioning, or changes the default retention.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let default = context
-        .read_document(body, declaration, parse_object_lock)
-        .await?;
+    let default = context.read_document(body, parse_object_lock).await?;
     let input = PutObjectLockInput::parse(&context.request(), default)?;
     let changed = bucket_settings::change(context, |rules| {
         // The metadata refuses a real change for the same reason.

@@ -19,8 +19,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 /// Sets the bucket's ownership controls. Controls that disable ACLs are rejected if the bucket's ACL grants
 /// access to anyone but the owner.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let ownership = context.read_document(body, declaration, parse_ownership_controls);
+    let ownership = context.read_document(body, parse_ownership_controls);
     let ownership = ownership.await?;
     let document = bucket_settings::document(write_ownership_controls(ownership))?;
     let index = bucket_settings::change(context, |rules| {

@@ -30,8 +30,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Sets the bucket policy. Rejects a public policy if the bucket blocks public policies.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let text = context.read_document(body, declaration, decode).await?;
+    let text = context.read_document(body, decode).await?;
     let request = context.request();
     let input = PutBucketPolicyInput::parse(&request)?;
     let stored = BucketPolicy {

@@ -47,10 +47,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Replaces all rules.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let configuration = context
-        .read_document(body, declaration, parse_replication)
-        .await?;
+    let configuration = context.read_document(body, parse_replication).await?;
     let document = bucket_settings::document(write_replication(&configuration))?;
     let (gateway, access) = (context.gateway, context.bucket_access()?);
     let source = access.fresh_rules().await?;

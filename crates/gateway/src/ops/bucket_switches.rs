@@ -24,8 +24,7 @@ pub(super) async fn put_payment(
     context: OperationContext<'_>,
     body: RequestBody,
 ) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let payer = context.read_document(body, declaration, parse_request_payment);
+    let payer = context.read_document(body, parse_request_payment);
     let text = write_request_payment(payer.await?);
     bucket_settings::put_document(context, DocumentKind::RequestPayment, text).await
 }
@@ -51,10 +50,7 @@ pub(super) async fn put_acceleration(
         )
         .into());
     }
-    let declaration = context.body_declaration()?;
-    let acceleration = context
-        .read_document(body, declaration, parse_accelerate)
-        .await?;
+    let acceleration = context.read_document(body, parse_accelerate).await?;
     let text = write_accelerate(Some(acceleration));
     bucket_settings::put_document(context, DocumentKind::Accelerate, text).await
 }

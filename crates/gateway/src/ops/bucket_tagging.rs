@@ -20,10 +20,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Sets the bucket's tags. An empty set removes them.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let pairs = context
-        .read_document(body, declaration, parse_tagging)
-        .await?;
+    let pairs = context.read_document(body, parse_tagging).await?;
     let tags = PutBucketTaggingInput::parse(&context.request(), pairs)?.tags;
     if tags.array_windows().any(|[left, right]| left.0 == right.0) {
         // Gateways of earlier releases cannot read a repeated key.

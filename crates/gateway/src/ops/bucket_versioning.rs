@@ -32,10 +32,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Enables or suspends versioning.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let versioning = context
-        .read_document(body, declaration, parse_versioning)
-        .await?;
+    let versioning = context.read_document(body, parse_versioning).await?;
     let access = context.bucket_access()?;
     access.fresh_rules().await?;
     let replicates = || {

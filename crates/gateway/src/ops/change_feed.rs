@@ -82,9 +82,8 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Sets the limits, which keep the feed on even without consumers.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
     let document = context
-        .read_document(body, declaration, |document| Ok(document.to_vec()))
+        .read_document(body, |document| Ok(document.to_vec()))
         .await?;
     let access = context.bucket_access()?;
     let current = access

@@ -27,10 +27,7 @@ use crate::request_url::request_url;
 
 /// Completes an upload: one commit turns its parts into an object. No data is copied.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let parts = context
-        .read_document(body, declaration, parse_complete)
-        .await?;
+    let parts = context.read_document(body, parse_complete).await?;
     let input = &CompleteUploadInput::parse(&context.request(), parts)?;
     let (access, target) = (context.bucket_access()?, &input.target);
     let info = &match context.upload_info(target).await {

@@ -27,10 +27,7 @@ use crate::{GatewayConfig, is_reserved_bucket_name};
 
 /// Creates a bucket that belongs to the caller's account.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let configuration = context
-        .read_document(body, declaration, parse_create_bucket)
-        .await?;
+    let configuration = context.read_document(body, parse_create_bucket).await?;
     let input = CreateBucketInput::parse(&context.request(), configuration)?;
     authorize(context, &input)?;
     let config = &context.gateway.config;

@@ -26,7 +26,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let declaration = context.body_declaration()?;
     DeleteObjectsInput::check_protected(&declaration)?;
     let document = context
-        .read_document(body, declaration, parse_delete)
+        .read_declared_document(body, declaration, parse_delete)
         .await?;
     let input = DeleteObjectsInput::parse(&context.request(), document)?;
     let authorize_all = || authorize_entries(context, access, &input.entries);

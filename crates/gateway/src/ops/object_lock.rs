@@ -33,10 +33,7 @@ pub(super) async fn put_retention(
     context: OperationContext<'_>,
     body: RequestBody,
 ) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let retention = context
-        .read_document(body, declaration, parse_retention)
-        .await?;
+    let retention = context.read_document(body, parse_retention).await?;
     let input = &PutRetentionInput::parse(&context.request(), retention)?;
     let (access, now) = (context.bucket_access()?, context.gateway.clock.now());
     let conditions = retention_conditions(input.retention, now);
@@ -72,10 +69,7 @@ pub(super) async fn put_legal_hold(
     context: OperationContext<'_>,
     body: RequestBody,
 ) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let hold = context
-        .read_document(body, declaration, parse_legal_hold)
-        .await?;
+    let hold = context.read_document(body, parse_legal_hold).await?;
     let input = &ObjectInput::parse(&context.request())?;
     let access = context.bucket_access()?;
     let check = PermissionCheck::on_object(context.action(), &input.key);

@@ -30,10 +30,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Sets the version's tags.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let pairs = context
-        .read_document(body, declaration, parse_tagging)
-        .await?;
+    let pairs = context.read_document(body, parse_tagging).await?;
     let input = PutObjectTaggingInput::parse(&context.request(), pairs)?;
     let target = ObjectInput {
         bucket: input.bucket,

@@ -18,8 +18,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 /// Sets the public access block. Existing public ACLs and policies stay, but `IgnorePublicAcls` and
 /// `RestrictPublicBuckets` limit their effect.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let declaration = context.body_declaration()?;
-    let block = context.read_document(body, declaration, parse_public_access_block);
+    let block = context.read_document(body, parse_public_access_block);
     let text = write_public_access_block(block.await?);
     bucket_settings::put_document(context, KIND, text).await
 }

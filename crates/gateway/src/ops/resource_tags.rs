@@ -28,8 +28,7 @@ pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
 
 pub(super) async fn tag(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let reading = async {
-        let declaration = context.body_declaration()?;
-        let pairs = context.read_document(body, declaration, parse_tag_resource);
+        let pairs = context.read_document(body, parse_tag_resource);
         Ok::<_, ApiError>(TagChange::set(pairs.await?)?)
     };
     let change = reading.await;

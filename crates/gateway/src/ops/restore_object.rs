@@ -17,10 +17,7 @@ use crate::request_body::RequestBody;
 /// Starts to copy an archived version back from its cold tier, or changes the lifetime of that copy.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let input = ObjectInput::parse(&context.request())?;
-    let declaration = context.body_declaration()?;
-    let days = context
-        .read_document(body, declaration, parse_restore)
-        .await?;
+    let days = context.read_document(body, parse_restore).await?;
     let (gateway, access, key) = (context.gateway, context.bucket_access()?, &input.key);
     let object = access.authorized_version(key, input.version, context.action(), false);
     let object = object.await?;
