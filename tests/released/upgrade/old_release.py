@@ -4,12 +4,19 @@ import os
 import shutil
 import subprocess
 import sys
+import tomllib
+from pathlib import Path
 
 from paths import CACHE, REPOSITORY
 
 COMMIT = "7e8c088"
 DIRECTORY = CACHE / f"release-{COMMIT}"
 BINARY = DIRECTORY / "cairn"
+
+
+def rocksdb_version(checkout: Path) -> str:
+    packages = tomllib.loads((checkout / "Cargo.lock").read_text())["package"]
+    return next(package["version"] for package in packages if package["name"] == "librocksdb-sys")
 
 
 def build() -> None:
@@ -32,9 +39,10 @@ def build() -> None:
     for crate in (source / "crates").iterdir():
         if crate.is_dir():
             settings.append(f"profile.release.package.cairn-{crate.name}.opt-level={int(crate.name == 'erasure')}")
-    # The release's own script finds the prebuilt RocksDB only if both releases use the same version of it.
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("ROCKSDB_")}
-    environment |= {"CARGO_TARGET_DIR": str(target), "RUSTC_WORKSPACE_WRAPPER": ""}
+    environment = os.environ | {"CARGO_TARGET_DIR": str(target), "RUSTC_WORKSPACE_WRAPPER": ""}
+    # The prebuilt RocksDB saves 40 CPU-minutes, but fits only the bindings of its own version.
+    if rocksdb_version(source) != rocksdb_version(REPOSITORY):
+        environment = {name: value for name, value in environment.items() if not name.startswith("ROCKSDB_")}
     cargo = ["cargo", "build", "--locked", "--release", "--workspace", "--bin", "cairn"]
     cargo += [f"--config={setting}" for setting in settings]
     subprocess.run(
