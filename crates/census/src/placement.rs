@@ -164,7 +164,7 @@ pub fn replacement(
 }
 
 /// Plans the moves that empty the disks `leaving` and all disks that are draining already, as repeated calls
-/// of [`replacement`] would.
+/// of [`replacement`] would after the open moves have ended.
 ///
 /// A disk that still works is not drained into the place that a lost member of the same group needs. Empty
 /// groups of a pool that no storage class uses any more need no place, because the coordinator removes them.
@@ -179,6 +179,7 @@ pub fn drain_plan(
 ) -> Result<Vec<PlannedMove>, NoPlace> {
     let is_leaving = |disk: DiskId| leaving.contains(&disk) || layout.condition(disk).is_draining();
     let mut forecast = Forecast::new(layout, usage, leaving, is_usable);
+    forecast.may_wait = true;
     let mut groups: Vec<&PlacementGroup> = layout.topology().placement_groups.iter().collect();
     // The largest groups are the hardest to fit.
     groups.sort_by_key(|group| std::cmp::Reverse(usage.member_bytes(group.id)));

@@ -24,6 +24,8 @@ pub(super) struct Forecast<'a> {
     /// Disks that are in service.
     pub(super) disks: BTreeMap<DiskId, DiskForecast<'a>>,
     pub(super) groups: BTreeMap<PlacementGroupId, GroupForecast<'a>>,
+    /// Whether the moves may wait for the open ones, whose sources can then take other members of their groups.
+    pub(super) may_wait: bool,
 }
 
 pub(super) struct DiskForecast<'a> {
@@ -105,6 +107,7 @@ impl<'a> Forecast<'a> {
             layout,
             disks: disks.collect(),
             groups: BTreeMap::new(),
+            may_wait: false,
         };
         forecast.add_groups(usage, stays);
         forecast
@@ -167,7 +170,7 @@ impl<'a> Forecast<'a> {
         let (holders, sources) = (self.layout.holders(id), self.layout.sources(id, shard));
         let mut places: Vec<(&DiskId, &DiskForecast)> = self.disks.iter().collect();
         places.retain(|(to, disk)| {
-            let is_free = !holders.contains(to) || sources.contains(to);
+            let is_free = self.may_wait || !holders.contains(to) || sources.contains(to);
             disk.is_target && disk.class == group.class && is_free && !group.members.contains(to)
         });
         if places.is_empty() {

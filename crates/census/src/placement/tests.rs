@@ -384,6 +384,24 @@ fn open_move_takes_room_and_its_source_is_a_place_for_its_own_index_only() {
 }
 
 #[test]
+fn drain_counts_on_the_source_of_an_open_move() {
+    let mut cluster = Simulation::filled("1+1", (2, 1), GIB, 1);
+    let new = cluster.add_node("", &[100 * GIB])[0];
+    let group = &mut cluster.topology.placement_groups[0];
+    let (id, source) = (group.id, std::mem::replace(&mut group.members[0], new));
+    let drained = group.members[1];
+    cluster.topology.maintenance.moves.push(MemberMove {
+        group: id,
+        shard: 0,
+        sources: vec![source],
+        since: Timestamp::from_millis(1),
+    });
+    let moves = cluster.drain(&[drained]).unwrap();
+    let planned = moves.iter().find(|planned| planned.group == id);
+    assert_eq!(planned.unwrap().to, source);
+}
+
+#[test]
 fn drain_is_refused_without_disks_nodes_or_space() {
     let mut six = Simulation::filled("4+2", (6, 1), 12 * GIB, 1);
     let first = six.disks()[0];
