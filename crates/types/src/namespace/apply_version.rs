@@ -31,10 +31,12 @@ use crate::storage_class::StorageClass;
 ///
 /// Version 8 adds feeds with their consumers, replicas, and version ids that are ordered by time.
 ///
+/// Version 9 adds:
+///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
 /// versions. For example, a stored quota also limits a command of version 2.
-pub const APPLY_VERSION: u32 = 8;
+pub const APPLY_VERSION: u32 = 9;
 
 /// Apply version that introduced the maintenance state. Once it is active, every process supports repair.
 pub const MAINTENANCE_VERSION: u32 = 5;
