@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use cairn_runtime::RwLock;
@@ -210,16 +211,21 @@ impl Index {
         })
     }
 
-    /// Returns up to `limit` garbage rows, oldest first. Only cells that became garbage at or before the time
-    /// `until` are included.
+    /// Returns up to `limit` garbage rows, oldest first. Only cells that became garbage at one of
+    /// these `times` are included.
     ///
     /// # Errors
     /// The index cannot be read.
-    pub fn garbage(&self, until: u64, limit: usize) -> Result<Vec<GarbageRow>, IndexError> {
+    pub fn garbage(
+        &self,
+        times: RangeInclusive<u64>,
+        limit: usize,
+    ) -> Result<Vec<GarbageRow>, IndexError> {
         let mut rows = Vec::new();
-        self.visit_rows(key::GARBAGE, &[key::GARBAGE], |_, value| {
+        let start = key::garbage(*times.start(), 0);
+        self.visit_rows(key::GARBAGE, &start, |_, value| {
             let row = GarbageRow::decode(value)?;
-            let is_wanted = row.since <= until && rows.len() < limit;
+            let is_wanted = times.contains(&row.since) && rows.len() < limit;
             if is_wanted {
                 rows.push(row);
             }
@@ -494,16 +500,16 @@ mod tests {
         }
         index.write(batch).unwrap();
         let found: Vec<u64> = index
-            .garbage(200, 10)
+            .garbage(0..=200, 10)
             .unwrap()
             .iter()
             .map(|row| row.sequence)
             .collect();
         assert_eq!(found, [9, 3, 4]);
-        assert_eq!(index.garbage(200, 1).unwrap().len(), 1);
+        assert_eq!(index.garbage(0..=200, 1).unwrap().len(), 1);
         let mut batch = Batch::default();
         batch.delete_garbage(&garbage(0, 9));
         index.write(batch).unwrap();
-        assert_eq!(index.garbage(u64::MAX, 10).unwrap().len(), 3);
+        assert_eq!(index.garbage(0..=u64::MAX, 10).unwrap().len(), 3);
     }
 }

@@ -142,7 +142,7 @@ fn open_complete(disk: &dyn Disk) -> Result<Option<(Index, IndexedState)>, Index
         complete: true,
         segments: index.segments()?,
         counters: index.counters()?,
-        garbage: index.garbage(u64::MAX, usize::MAX)?,
+        garbage: index.garbage(0..=u64::MAX, usize::MAX)?,
     };
     Ok(Some((index, indexed)))
 }
@@ -545,7 +545,7 @@ fn count_rows(usage: &mut SpaceUsage, index: &Index) -> Result<(), IndexError> {
         }
         true
     })?;
-    for row in index.garbage(u64::MAX, usize::MAX)? {
+    for row in index.garbage(0..=u64::MAX, usize::MAX)? {
         usage.add_live(&row.cells);
         usage.move_to_garbage(&row);
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::ops::Range;
+use std::ops::RangeInclusive;
 
 use super::{Core, OutOfService, damage, exhaustion};
 use crate::disk::is_full;
@@ -16,6 +17,9 @@ const ROUND_LEN: usize = 256;
 /// Maximum number of cells per collection round, unless a single garbage row has more. Reading the cell
 /// headers takes time, and a long round would be slow to notice newly pinned blobs.
 const ROUND_CELLS: usize = 1000;
+
+/// Time in milliseconds by which a removal must be in the future to count as dated by a wrong clock.
+const FAR_AHEAD_MS: u64 = 3_600_000;
 
 /// Block size of file systems in bytes: only whole blocks can be freed.
 const BLOCK_LEN: u64 = 4096;
@@ -152,23 +156,36 @@ fn forget(core: &Core, rows: &[GarbageRow]) -> Result<usize, OutOfService> {
 
 /// Returns the garbage rows that can be freed now: their grace period has ended, their blobs are not pinned,
 /// and their cells are synced. More than `limit` rows are read only if none of these can be freed.
-pub(super) fn collectable_rows(
-    core: &Core,
-    mut limit: usize,
-) -> Result<Vec<GarbageRow>, OutOfService> {
-    let until = if core.is_repin_grace_over() {
-        core.now().saturating_sub(core.grace_ms())
-    } else {
+pub(super) fn collectable_rows(core: &Core, limit: usize) -> Result<Vec<GarbageRow>, OutOfService> {
+    if !core.is_repin_grace_over() {
         // Readers may not have renewed their pins since the restart. So free only cells that no reader
         // needs; their rows have the time 0.
-        0
-    };
+        return unused_rows(core, &(0..=0), limit);
+    }
+    let rows = unused_rows(
+        core,
+        &(0..=core.now().saturating_sub(core.grace_ms())),
+        limit,
+    )?;
+    if !rows.is_empty() {
+        return Ok(rows);
+    }
+    // Cells that were removed while the clock was far ahead would keep their space until that time.
+    unused_rows(core, &(core.now() + FAR_AHEAD_MS..=u64::MAX), limit)
+}
+
+/// Returns the garbage rows with these times whose blobs are not pinned and whose cells are synced.
+fn unused_rows(
+    core: &Core,
+    times: &RangeInclusive<u64>,
+    mut limit: usize,
+) -> Result<Vec<GarbageRow>, OutOfService> {
     let now = core.monotonic();
     loop {
         let mut rows = core
             .ledger
             .index()
-            .garbage(until, limit)
+            .garbage(times.clone(), limit)
             .map_err(|error| core.handle_index_error(&error))?;
         let is_last = rows.len() < limit;
         rows.retain(|row| !core.ledger.is_pinned(row.blob, now));

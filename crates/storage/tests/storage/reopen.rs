@@ -212,6 +212,25 @@ async fn removed_shard_is_readable_until_the_grace_ends_and_its_space_is_freed()
 }
 
 #[tokio::test]
+async fn shard_that_was_removed_while_the_clock_was_ahead_is_freed() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open_dir(dir.path());
+    let shard = TestShard::new(blob(1), 0, &[100_000]);
+    store.write(&shard).await.unwrap();
+    store.clock.advance(Duration::from_hours(24));
+    store.shards.remove(vec![blob(1)]).await.unwrap();
+    store.close();
+
+    // Opening the store resets the test clock.
+    let store = Store::open_dir(dir.path());
+    store.clock.advance(GRACE * 2);
+    store.collect_all().await;
+    let totals = store.shards.status().await.unwrap().totals;
+    assert_eq!(totals.garbage_bytes, 0);
+    store.close();
+}
+
+#[tokio::test]
 async fn grace_gives_way_only_while_writes_are_about_to_fill_the_disk() {
     for (idle_seconds, stays_readable) in [(0, false), (6, true)] {
         let home = tempfile::tempdir().unwrap();
