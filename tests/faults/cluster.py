@@ -41,6 +41,8 @@ class Cluster:
         self.state: dict[str, Any] = {}
         # Processes that `names` leaves out, so that they get no further faults.
         self.spared: set[str] = set()
+        # Additional variables with which `start` runs each process.
+        self.variables: dict[str, dict[str, str]] = {}
         self.children: dict[str, subprocess.Popen[bytes]] = {}
 
     def create(self) -> None:
@@ -120,7 +122,8 @@ class Cluster:
                 process = self.processes[name]
                 with self.log(name).open("ab") as log:
                     command = [BINARY, process["role"], "--config", process["config"]]
-                    self.children[name] = subprocess.Popen(command, stdout=log, stderr=log, env=self.environment())
+                    environment = self.environment() | self.variables.get(name, {})
+                    self.children[name] = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
                 process["pid"] = self.children[name].pid
 
     def wait_until_ready(self, names: Iterable[str]) -> None:

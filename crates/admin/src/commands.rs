@@ -4,6 +4,7 @@ pub mod accounts;
 pub mod activity;
 pub mod backup;
 pub mod census;
+pub mod clock;
 pub mod convert;
 pub mod disks;
 pub mod drain;

@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 mod blob_counts;
+pub(crate) mod clock;
 pub(crate) mod feeds;
 mod inventory;
 mod keys;
@@ -277,6 +278,7 @@ impl Inspector {
         pending: Vec<Option<data::GroupStatus>>,
     ) -> (Vec<GroupStatus>, Vec<Finding>) {
         let (mut groups, mut findings) = (Vec::new(), Vec::new());
+        findings.extend(clock::ClockReport::of(pending.iter().flatten()).into_finding());
         let root = (GroupId::ROOT, is_root_led, None);
         let data = layout.topology().data_groups.iter().zip(pending);
         let data = data.map(|(group, pending)| (*group, pending.is_some(), pending));

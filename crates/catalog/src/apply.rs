@@ -6,6 +6,7 @@ mod bucket;
 mod bucket_settings;
 mod cluster_keys;
 mod complete;
+mod confirm_clock;
 mod context;
 mod data_keys;
 mod directory;
@@ -137,7 +138,7 @@ pub fn apply<T: Txn>(
     }
     let store = &*txn;
     let mut row: GroupRow = record::get(store, &key::group())?.unwrap_or_default();
-    row.clock = row.clock.max(command.proposed);
+    row.advance(group, command.proposed, command.uptime);
     let mut context = CommandContext::new(store, group, row, command);
     let result = execute(&mut context, command)?;
     let limits = if is_cleanup_only(command) {
@@ -260,7 +261,7 @@ fn mutate_root<S: Store>(
                 cluster: *cluster,
                 data_group_count: *data_group_count,
                 region: region.clone(),
-                created: context.clock(),
+                created: context.date(),
                 apply_version: context.apply_version(),
             };
             topology::genesis(context, info, members)
@@ -399,6 +400,9 @@ fn mutate_data<S: Store>(
         DataMutation::RaiseHorizon { horizon } => blob::raise_horizon(context, *horizon),
         DataMutation::ForgetBlobs { blobs } => blob::forget(context, blobs),
         DataMutation::RunCleanup => Ok(DataReply::Done),
+        DataMutation::ConfirmClock { today, was_behind } => {
+            confirm_clock::confirm(context, *today, *was_behind)
+        }
         DataMutation::MarkRepaired { blobs } => repair::mark_repaired(context, blobs),
         DataMutation::ReplaceBlob { old, new } => repair::replace(context, *old, new),
         DataMutation::ResealDataKeys(keys) => data_keys::reseal(context, keys),

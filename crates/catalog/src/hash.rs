@@ -20,8 +20,7 @@ pub fn state_hash<S: Store>(store: &S) -> Result<u128, StoreError> {
     Ok(row.map_or(0, |row| row.hash))
 }
 
-/// Returns the group's clock: the latest time at which any command was proposed, or 1970 before the first
-/// command.
+/// Returns the group's clock: the time of the last command, or 1970 before the first one.
 ///
 /// # Errors
 /// The row cannot be read.

@@ -8,6 +8,7 @@
 //! - `key` defines where each row is stored, and why.
 //! - `record` defines the content of each row and its encoding.
 //! - `apply` has one file per subject of mutations.
+//! - `clock` derives a group's time from the clocks in its commands.
 //! - `query` has one file per subject of queries.
 //! - `restore` edits the rows of a cluster that is rebuilt from a backup or from one replica.
 //! - `audit` checks that all rows are consistent. Only tests call it.
@@ -15,6 +16,7 @@
 mod apply;
 #[cfg(feature = "audit")]
 mod audit;
+mod clock;
 mod error;
 mod hash;
 mod key;
@@ -26,6 +28,7 @@ mod store;
 pub use apply::{APPLY_VERSION, Applied, ApplyError, adapt_to_version, apply, has_pending_cleanup};
 #[cfg(feature = "audit")]
 pub use audit::{Inconsistency, audit};
+pub use clock::{NextClock, next_clock};
 pub use hash::{controls, group_clock, state_hash};
 pub use key::FIRST_FREE_TAG;
 pub use query::feed::{feed_head, feed_stamp};

@@ -369,6 +369,14 @@ pub(crate) enum AdminCommand {
         #[arg(value_enum, default_value = "status")]
         action: operator::collector::CollectorAction,
     },
+    /// Show or confirm a step of the system clock.
+    ///
+    /// After a large step or a long stop, lifecycle rules delete nothing early and no lock ends early: both go by
+    /// the time that has certainly passed.
+    Clock {
+        #[command(subcommand)]
+        command: Option<operator::clock::ClockCommand>,
+    },
     /// Delete everything on a `cairn dev` test server.
     ///
     /// Deletes all buckets, objects and IAM entities, and restores the initial buckets and fault rules.

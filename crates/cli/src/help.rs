@@ -29,7 +29,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         "rebalance", "set-weight",
     ]),
     ("Checks and recovery", &[
-        "repair", "scrub", "census", "fsck", "what-if", "backup", "restore-metadata", "collector",
+        "repair", "scrub", "census", "fsck", "what-if", "backup", "restore-metadata", "collector", "clock",
     ]),
     ("Cluster maintenance", &[
         "prepare-stop", "upgrade-without", "ca", "groups", "placement-groups", "move-group", "transfer-leader",

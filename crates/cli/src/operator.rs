@@ -5,6 +5,7 @@ mod activity;
 pub(crate) mod backup;
 pub(crate) mod buckets;
 pub(crate) mod census;
+pub(crate) mod clock;
 pub(crate) mod collector;
 pub(crate) mod controls;
 pub(crate) mod convert;
@@ -174,6 +175,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Events(command) => events::run(&cli()?, command)?,
         AdminCommand::Replication(command) => return replication::run(&cli()?, command),
         AdminCommand::Provision { file } => provision::run(&cli()?, file)?,
+        AdminCommand::Clock { command } => clock::run(&cli()?, command.as_ref())?,
         AdminCommand::Collector { action } => collector::run(&cli()?, *action)?,
         AdminCommand::Reset => controls::reset(&cli()?)?,
         AdminCommand::Faults(arguments) => controls::faults(&cli()?, arguments, server)?,

@@ -78,6 +78,20 @@ impl Blobs {
             .map(drop)
     }
 
+    /// Sets the clock of a group to its leader's system clock; see `DataMutation::ConfirmClock`.
+    ///
+    /// # Errors
+    /// See `MutateError`. Repeating the call is harmless.
+    pub async fn confirm_clock(
+        &self,
+        group: GroupId,
+        today: Timestamp,
+        was_behind: bool,
+    ) -> Result<(), MutateError> {
+        let confirm = DataMutation::ConfirmClock { today, was_behind };
+        self.meta.mutate_data(group, confirm).await.map(drop)
+    }
+
     /// Returns at most `limit` freed blobs after `after`, in the order in which they were freed.
     ///
     /// # Errors

@@ -29,6 +29,7 @@ use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::{
     Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, View,
 };
+use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Response, Status};
@@ -95,6 +96,8 @@ struct SharedMetaClient {
     request_timeout: Duration,
     /// Node that last replied for each group.
     leaders: Mutex<HashMap<GroupId, NodeId>>,
+    /// Clock of a group minus this process's clock in milliseconds, for the groups that have refused a timestamp.
+    clock_offsets: Mutex<HashMap<GroupId, i64>>,
     /// Time of the first failed attempt since the last reply, on the monotonic clock.
     unanswered_since: Mutex<Option<Duration>>,
 }
@@ -168,6 +171,7 @@ impl MetaClient {
                 clock,
                 request_timeout,
                 leaders: Mutex::default(),
+                clock_offsets: Mutex::default(),
                 unanswered_since: Mutex::default(),
             }),
         }
@@ -312,7 +316,7 @@ impl MetaClient {
         Box::pin(async move {
             let mut request = MutationRequest {
                 request: RequestId::new(random::u128()),
-                id_created_at: self.shared.clock.now(),
+                id_created_at: self.shared.group_time(group),
                 guard: self.guard.filter(|_| group != GroupId::ROOT),
                 origin: self.origin.as_deref().cloned().map(Box::new),
                 mutation,
@@ -336,6 +340,7 @@ impl MetaClient {
                                 has_new_id = true;
                                 request.request = RequestId::new(random::u128());
                                 request.id_created_at = clock;
+                                self.shared.record_group_time(group, clock);
                             }
                             result => return result,
                         }
@@ -396,6 +401,20 @@ impl std::fmt::Debug for MetaClient {
 }
 
 impl SharedMetaClient {
+    /// Estimates the clock of a group, which may differ from the system clock for days after a step.
+    fn group_time(&self, group: GroupId) -> Timestamp {
+        let offset = self.clock_offsets.lock().get(&group).copied();
+        let now = self.clock.now().as_millis();
+        Timestamp::from_millis(now.saturating_add_signed(offset.unwrap_or(0)))
+    }
+
+    fn record_group_time(&self, group: GroupId, time: Timestamp) {
+        let offset = time
+            .as_millis()
+            .checked_signed_diff(self.clock.now().as_millis());
+        self.clock_offsets.lock().insert(group, offset.unwrap_or(0));
+    }
+
     fn leader(&self, group: GroupId) -> Option<NodeId> {
         self.leaders.lock().get(&group).copied()
     }

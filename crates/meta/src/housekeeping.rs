@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_catalog::StoreError;
 use cairn_runtime::{Tasks, error_chain};
-use cairn_types::id::RequestId;
-use cairn_types::namespace::{DataMutation, Mutation, MutationRequest};
+use cairn_types::namespace::{DataMutation, Mutation};
 use futures::future::join_all;
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::WatchReceiver;
@@ -116,24 +116,17 @@ async fn resign_if_clock_is_wrong(node: &Node) {
 }
 
 /// Proposes commands that remove a group's expired records, if other commands have not removed them already.
+/// They also keep the clock of an idle group current.
 pub(crate) async fn expire_records(node: &Node, group: &Group) -> Result<(), String> {
     for _ in 0..EXPIRY_COMMANDS_MAX {
-        let now = node.clock().now();
         if !group.is_leader() {
             return Ok(());
         }
-        let has_pending_cleanup = cairn_catalog::has_pending_cleanup(&group.tables().freeze(), now);
-        if !has_pending_cleanup.map_err(|error| error_chain(&error))? {
+        if !needs_command(node, group).map_err(|error| error_chain(&error))? {
             return Ok(());
         }
-        let request = MutationRequest {
-            request: RequestId::new(cairn_runtime::random::u128()),
-            id_created_at: now,
-            guard: None,
-            origin: None,
-            mutation: Mutation::Data(DataMutation::RunCleanup),
-        };
-        match node.propose(group, request).await {
+        let cleanup = Mutation::Data(DataMutation::RunCleanup);
+        match node.propose_own(group, cleanup).await {
             Ok(_) => {}
             // The new leader will remove the expired records.
             Err(ProposeError::NotLeader(_) | ProposeError::Discarded) => return Ok(()),
@@ -143,6 +136,15 @@ pub(crate) async fn expire_records(node: &Node, group: &Group) -> Result<(), Str
         }
     }
     Ok(())
+}
+
+fn needs_command(node: &Node, group: &Group) -> Result<bool, StoreError> {
+    let (rows, now) = (group.tables().freeze(), node.clock().now());
+    let Some(uptime) = node.uptime() else {
+        return cairn_catalog::has_pending_cleanup(&rows, now);
+    };
+    let next = cairn_catalog::next_clock(&rows, group.id(), now, uptime)?;
+    Ok(next.is_stale || cairn_catalog::has_pending_cleanup(&rows, next.time)?)
 }
 
 /// Purges the oldest log entries until all logs together fit into `budget` bytes. Only entries that a

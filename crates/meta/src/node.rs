@@ -3,11 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, MutexGuard, OnceLock};
+use std::time::Duration;
 
 use cairn_catalog::{APPLY_VERSION, adapt_to_version};
-use cairn_runtime::{CpuPool, Mutex, RwLock, SharedClock, error_chain};
-use cairn_types::id::{ClusterId, GroupId, NodeId};
-use cairn_types::namespace::{Command, DataMutation, Mutation, MutationRequest, Refusal, Reply};
+use cairn_runtime::{CpuPool, Mutex, RwLock, SharedClock, error_chain, millis};
+use cairn_types::id::{ClusterId, GroupId, NodeId, RequestId};
+use cairn_types::namespace::{
+    CLOCK_VERSION, Command, DataMutation, Mutation, MutationRequest, Refusal, Reply, Uptime,
+};
+use cairn_types::time::Timestamp;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::backup::Backup;
@@ -30,6 +34,8 @@ use crate::upgrade::Gate;
 /// reply that the group does not run on this node.
 pub(crate) struct Node {
     parts: NodeParts,
+    /// System time at which the node was opened, and `running_time` then.
+    started: (Timestamp, Duration),
     cluster: OnceLock<ClusterIdentity>,
     groups: RwLock<Vec<Arc<Group>>>,
     /// `None` once the node is closing.
@@ -41,6 +47,11 @@ pub(crate) struct Node {
     backup: OnceLock<Arc<Backup>>,
     /// `None` if the node does not scrub.
     scrub: Mutex<Option<ScrubStatus>>,
+}
+
+/// Returns a time that advances as real time does, whatever happens to the system clock.
+fn running_time(clock: &SharedClock) -> Duration {
+    clock.monotonic() + clock.suspended()
 }
 
 /// Components of a node.
@@ -71,6 +82,7 @@ impl Node {
     /// Creates a node without a cluster and without groups.
     pub(crate) fn new(parts: NodeParts, starter: GroupStarter) -> Self {
         Self {
+            started: (parts.clock.now(), running_time(&parts.clock)),
             parts,
             cluster: OnceLock::new(),
             groups: RwLock::default(),
@@ -352,9 +364,40 @@ impl Node {
             apply_version,
             request,
             proposed: self.clock().now(),
+            uptime: self.uptime().filter(|_| apply_version >= CLOCK_VERSION),
             random: cairn_runtime::random::u128(),
         };
         group.propose(&command).await
+    }
+
+    /// Proposes a mutation of this node itself. Errors are those of `propose`.
+    pub(crate) async fn propose_own(
+        &self,
+        group: &Group,
+        mutation: Mutation,
+    ) -> Result<Result<Reply, Refusal>, ProposeError> {
+        let request = |id_created_at| MutationRequest {
+            request: RequestId::new(cairn_runtime::random::u128()),
+            id_created_at,
+            guard: None,
+            origin: None,
+            mutation: mutation.clone(),
+        };
+        match self.propose(group, request(self.clock().now())).await?.1 {
+            Err(Refusal::RequestTooOld { clock } | Refusal::RequestTooNew { clock }) => {
+                Ok(self.propose(group, request(clock)).await?.1)
+            }
+            result => Ok(result),
+        }
+    }
+
+    /// Returns the uptime for commands; `None` while the active apply rules have none.
+    pub(crate) fn uptime(&self) -> Option<Uptime> {
+        let (started, running_then) = self.started;
+        (self.apply_version() >= CLOCK_VERSION).then(|| Uptime {
+            started,
+            elapsed_ms: millis(running_time(self.clock()).saturating_sub(running_then)),
+        })
     }
 
     /// Refuses the purge of a bucket, unless the node's configuration allows it.

@@ -263,7 +263,7 @@ fn edit_rows(
     let step = |stored: &StoredBucket, mutation| {
         let tables = groups.get(usize::from(stored.group.get()));
         let tables = tables.expect("the bucket was read from this group");
-        execute(tables, Mutation::Data(mutation), now)
+        execute(tables, Mutation::Data(mutation))
     };
     for stored @ &StoredBucket { bucket, epoch, .. } in &restored.reopened {
         step(stored, DataMutation::UnfenceBucket { bucket, epoch })?;
@@ -296,13 +296,17 @@ fn edit_rows(
     ];
     let deletions = OUTDATED_RECORDS.map(|name| record(name, String::new()));
     for change in deletions.into_iter().chain(changes) {
-        execute(root, Mutation::Root(RootMutation::Maintenance(change)), now)?;
+        execute(root, Mutation::Root(RootMutation::Maintenance(change)))?;
     }
     Ok(restored)
 }
 
 /// Applies a mutation without a log entry. Other nodes get its effects with their first snapshot.
-fn execute(tables: &Tables, mutation: Mutation, now: Timestamp) -> io::Result<Reply> {
+///
+/// The group's clock stays as it is, because the clock of this machine may be wrong.
+fn execute(tables: &Tables, mutation: Mutation) -> io::Result<Reply> {
+    let view = tables.latest();
+    let now = cairn_catalog::group_clock(&view).map_err(io::Error::other)?;
     let command = Command {
         apply_version: MAINTENANCE_VERSION,
         request: MutationRequest {
@@ -313,9 +317,9 @@ fn execute(tables: &Tables, mutation: Mutation, now: Timestamp) -> io::Result<Re
             mutation,
         },
         proposed: now,
+        uptime: None,
         random: random::u128(),
     };
-    let view = tables.latest();
     let mut overlay = Overlay::new(&view);
     let applied = cairn_catalog::apply(&mut overlay, GroupId::new(tables.group()), &command);
     let result = applied.map_err(io::Error::other)?.result;

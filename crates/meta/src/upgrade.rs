@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_types::cluster::Topology;
-use cairn_types::id::{Epoch, GroupId, NodeId, RequestId};
+use cairn_types::id::{Epoch, GroupId, NodeId};
 use cairn_types::namespace::{
-    APPLY_VERSION, Mutation, MutationRequest, Query, RootMutation, RootQuery, RootView, View,
+    APPLY_VERSION, Mutation, Query, RootMutation, RootQuery, RootView, View,
 };
 use futures::future::join_all;
 
@@ -181,14 +181,8 @@ async fn members(node: &Node) -> Vec<(NodeId, Option<u32>)> {
 
 /// Proposes the activation of a version, and returns whether it was applied.
 async fn propose(node: &Node, root: &Group, version: u32) -> bool {
-    let request = MutationRequest {
-        request: RequestId::new(cairn_runtime::random::u128()),
-        id_created_at: node.clock().now(),
-        guard: None,
-        origin: None,
-        mutation: Mutation::Root(RootMutation::ActivateApplyVersion { version }),
-    };
-    matches!(node.propose(root, request).await, Ok((_, Ok(_))))
+    let mutation = Mutation::Root(RootMutation::ActivateApplyVersion { version });
+    matches!(node.propose_own(root, mutation).await, Ok(Ok(_)))
 }
 
 fn topology(root: &Group) -> Option<Topology> {

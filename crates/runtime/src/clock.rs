@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use cairn_types::time::Timestamp;
+use rustix::time::{ClockId, clock_gettime};
 
 /// Source of time. For waiting, use `tokio::time`, which tests can pause.
 pub trait Clock: Send + Sync + 'static {
@@ -13,6 +14,11 @@ pub trait Clock: Send + Sync + 'static {
 
     /// Returns the time since a fixed moment of this process. Never goes back; use it to measure durations.
     fn monotonic(&self) -> Duration;
+
+    /// Returns the time for which the machine has been suspended since its start. `monotonic` leaves it out.
+    fn suspended(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// Clock that is shared by the parts of a process.
@@ -45,6 +51,12 @@ impl Clock for SystemClock {
 
     fn monotonic(&self) -> Duration {
         self.start.elapsed()
+    }
+
+    fn suspended(&self) -> Duration {
+        let read = |id| Duration::try_from(clock_gettime(id)).unwrap_or_default();
+        // In this order, a pause between the two readings does not count as a suspension.
+        read(ClockId::Boottime).saturating_sub(read(ClockId::Monotonic))
     }
 }
 

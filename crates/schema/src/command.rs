@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_types::id::RequestId;
-use cairn_types::namespace::{Command, MutationRequest};
+use cairn_types::namespace::{Command, MutationRequest, Uptime};
 use cairn_types::time::Timestamp;
 use prost::Message;
 
@@ -80,6 +80,7 @@ impl From<&Command> for proto::Command {
             apply_version: command.apply_version,
             request: Some((&command.request).into()),
             proposed_ms: command.proposed.as_millis(),
+            uptime: command.uptime.map(Into::into),
             random: bits_128(command.random),
         }
     }
@@ -94,7 +95,26 @@ impl TryFrom<proto::Command> for Command {
             apply_version: message.apply_version,
             request: at("request").decode(message.request)?,
             proposed: Timestamp::from_millis(message.proposed_ms),
+            uptime: message.uptime.map(Into::into),
             random: at("random").bits_128(&message.random)?,
         })
+    }
+}
+
+impl From<Uptime> for proto::Uptime {
+    fn from(uptime: Uptime) -> Self {
+        Self {
+            started_ms: uptime.started.as_millis(),
+            elapsed_ms: uptime.elapsed_ms,
+        }
+    }
+}
+
+impl From<proto::Uptime> for Uptime {
+    fn from(message: proto::Uptime) -> Self {
+        Self {
+            started: Timestamp::from_millis(message.started_ms),
+            elapsed_ms: message.elapsed_ms,
+        }
     }
 }

@@ -43,7 +43,7 @@ use cairn_types::namespace::data::{
 };
 use cairn_types::namespace::{
     AccountMutation, Command, DataMutation, FEED_VERSION, Mutation, MutationRequest, ResealedKey,
-    RootMutation,
+    RootMutation, Uptime,
 };
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
 use cairn_types::settings::{
@@ -64,6 +64,7 @@ const RECORDED: &str = concat!(
     include_str!("golden/commands-v6.txt"),
     include_str!("golden/commands-v7.txt"),
     include_str!("golden/commands-v8.txt"),
+    include_str!("golden/commands-v9.txt"),
 );
 
 const BUCKET: BucketId = BucketId::new(0x0102_0304_0506);
@@ -120,6 +121,11 @@ fn recorded(name: &str) -> Option<Bytes> {
 
 fn command(mutation: Mutation) -> Command {
     let has_origin = mutation.min_apply_version() >= FEED_VERSION;
+    let has_uptime = matches!(mutation, Mutation::Data(DataMutation::ConfirmClock { .. }));
+    let uptime = Uptime {
+        started: Timestamp::from_millis(1_600_000_000_000),
+        elapsed_ms: 77,
+    };
     Command {
         apply_version: 1,
         request: MutationRequest {
@@ -130,6 +136,7 @@ fn command(mutation: Mutation) -> Command {
             mutation,
         },
         proposed: Timestamp::from_millis(1_700_000_000_123),
+        uptime: has_uptime.then_some(uptime),
         random: 0xffee_ddcc_bbaa_9988_7766_5544_3322_1100,
     }
 }
@@ -643,6 +650,13 @@ fn blob_fixtures() -> Vec<(&'static str, DataMutation)> {
             DataMutation::CondemnBlobs { blobs: blobs() },
         ),
         ("raise_horizon", DataMutation::RaiseHorizon { horizon }),
+        (
+            "confirm_clock",
+            DataMutation::ConfirmClock {
+                today: horizon,
+                was_behind: true,
+            },
+        ),
         ("forget_blobs", DataMutation::ForgetBlobs { blobs: blobs() }),
         ("expire_requests", DataMutation::RunCleanup),
         (

@@ -22,7 +22,7 @@ mod settings;
 use cairn_types::id::{BlobId, BucketId, Epoch, GroupId, RequestId, UploadId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::{
-    Command, Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, View,
+    Command, Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, Uptime, View,
 };
 use cairn_types::time::Timestamp;
 use proptest::option;
@@ -59,11 +59,17 @@ pub use settings::{
 
 /// Generates commands with any apply version and any mutation.
 pub fn command() -> impl Strategy<Value = Command> {
-    (any::<u32>(), mutation_request(), timestamp(), any::<u128>()).prop_map(
-        |(apply_version, request, proposed, random)| Command {
+    let uptime = (timestamp(), any::<u64>()).prop_map(|(started, elapsed_ms)| Uptime {
+        started,
+        elapsed_ms,
+    });
+    let clocks = (timestamp(), proptest::option::of(uptime));
+    (any::<u32>(), mutation_request(), clocks, any::<u128>()).prop_map(
+        |(apply_version, request, (proposed, uptime), random)| Command {
             apply_version,
             request,
             proposed,
+            uptime,
             random,
         },
     )

@@ -77,6 +77,7 @@ impl CatalogNode {
             apply_version: APPLY_VERSION,
             request,
             proposed: self.clock.now(),
+            uptime: None,
             random: random::u128(),
         };
         let mut groups = self.groups.lock();

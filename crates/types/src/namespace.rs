@@ -19,8 +19,8 @@ use crate::time::Timestamp;
 
 pub use account::{AccountMutation, AccountRefusal, ResealedKey};
 pub use apply_version::{
-    APPLY_VERSION, ENCRYPTION_VERSION, FEED_VERSION, IDENTITY_VERSION, LIFECYCLE_VERSION,
-    MAINTENANCE_VERSION,
+    APPLY_VERSION, CLOCK_VERSION, ENCRYPTION_VERSION, FEED_VERSION, IDENTITY_VERSION,
+    LIFECYCLE_VERSION, MAINTENANCE_VERSION,
 };
 pub use data::{DataMutation, DataQuery, DataReply, DataView};
 pub use maintenance::{Control, MaintenanceMutation, WorkRecord};
@@ -106,6 +106,17 @@ pub struct Command {
     pub request: MutationRequest,
     /// Proposer's clock at the time of the proposal.
     pub proposed: Timestamp,
+    /// Proposer's uptime, which shows whether its clock has made a step; `None` before apply version 9.
+    pub uptime: Option<Uptime>,
     /// 128 random bits, from which the ids of new versions and uploads are made.
     pub random: u128,
+}
+
+/// Time for which a metadata node has run, measured without the system clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Uptime {
+    /// System time at the start of the node. It distinguishes the runs of nodes.
+    pub started: Timestamp,
+    /// Milliseconds since the start.
+    pub elapsed_ms: u64,
 }

@@ -161,7 +161,7 @@ async fn check_switch(workers: &Workers) -> Result<(), CollectError> {
     Ok(())
 }
 
-/// Returns the time that lies `age` before the clock of a group.
+/// Returns a time before which the dates of a group are certainly older than `age`.
 pub(crate) async fn time_before(
     blobs: &Blobs,
     group: GroupId,
@@ -172,7 +172,6 @@ pub(crate) async fn time_before(
     if let Err(error) = blobs.raise_horizon(group, Timestamp::from_millis(0)).await {
         tracing::debug!(%error, %group, "failed to advance the clock of a group");
     }
-    let now = blobs.status(group).await?.clock.as_millis();
-    let age_ms = cairn_runtime::millis(age);
-    Ok(Timestamp::from_millis(now.saturating_sub(age_ms)))
+    let status = blobs.status(group).await?;
+    Ok(status.time_before(cairn_runtime::millis(age)))
 }

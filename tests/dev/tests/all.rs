@@ -21,6 +21,7 @@ mod bad_start;
 mod census;
 mod changes;
 mod client_tools;
+mod clock_steps;
 mod collect;
 mod convert;
 mod crash;

@@ -16,9 +16,9 @@ use crate::commands::census::{self, outlook, strays};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
-    Admin, accounts, activity, backup, convert, disks, drain, events, explain, iam, move_group,
-    orphan_collector, placement, provision, quotas, rebalance, removal, repair, replication, scrub,
-    storage_classes, usage,
+    Admin, accounts, activity, backup, clock, convert, disks, drain, events, explain, iam,
+    move_group, orphan_collector, placement, provision, quotas, rebalance, removal, repair,
+    replication, scrub, storage_classes, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -164,6 +164,7 @@ endpoints! {
         Backup = backup::STATUS_PATH => backup::show(admin),
         Barrier = provision::BARRIER_PATH => provision::barrier(admin),
         Capacity = usage::CAPACITY_PATH => usage::capacity(admin),
+        Clock = clock::PATH => clock::show(admin),
         ClusterKeys = keys::LIST_PATH => keys::list(admin),
         Collector = orphan_collector::PATH => orphan_collector::show(admin),
         Conversions = convert::LIST_PATH => convert::list(admin),
@@ -192,6 +193,7 @@ endpoints! {
     POST, UPKEEP_BODY_LIMIT {
         RequestBackup = backup::REQUEST_PATH => backup::request(admin, read(body)?),
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),
+        ConfirmClock = clock::CONFIRM_PATH => clock::confirm(admin, read(body)?),
         CensusStep = census::STEP_PATH => census::step(admin, read(body)?),
         FsckStep = strays::STEP_PATH => strays::step(admin, read(body)?),
         WhatIf = outlook::PATH => outlook::outlook(admin, read(body)?),

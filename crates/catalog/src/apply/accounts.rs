@@ -59,7 +59,7 @@ fn put<S: Store>(
             return Err(refused(AccountRefusal::Limit));
         }
         row.account_count += 1;
-        account.created = context.clock();
+        account.created = context.date();
         update_email(context, None, &account)?;
         let entry = AccountEntry {
             account,
@@ -163,7 +163,7 @@ fn put_key<S: Store>(
         }
         None if key_count >= MAX_KEYS => return Err(refused(AccountRefusal::Limit)),
         None => {
-            issued.created = context.clock();
+            issued.created = context.date();
             let account = account.clone();
             context.put(key::root::access_key(&issued.id), &AccountIdRow { account });
             entry.keys.push(issued);

@@ -63,13 +63,13 @@ pub(super) fn complete<S: Store>(
     let mut object = ObjectRow {
         random: key_versions::version_random(context, 0),
         is_null: versions.creates_null_version(),
-        last_modified: context.clock(),
+        last_modified: context.date(),
         len,
         etag: multipart_etag(completion.parts),
         checksum,
         headers: info.headers.clone(),
         settings: ObjectSettings {
-            lock: object_settings::initial_lock(bucket.lock, info.settings.lock, context.clock()),
+            lock: object_settings::initial_lock(bucket.lock, info.settings.lock, context.date()),
             ..info.settings.clone()
         },
         content: Content::Parts {

@@ -11,6 +11,7 @@ use cairn_types::namespace::quota::Usage;
 use cairn_types::namespace::{Command, FEED_VERSION, Refusal};
 use cairn_types::time::Timestamp;
 
+use crate::clock;
 use crate::error::Error;
 use crate::key::{self, IndexRow, RowKey};
 use crate::record::blob::CollectionRow;
@@ -32,6 +33,8 @@ pub(super) struct CommandContext<'a, S> {
     group: GroupId,
     random: u128,
     apply_version: u32,
+    /// Proposer's system clock; the group's clock if the command has no uptime.
+    system_time: Timestamp,
     origin: Option<&'a Origin>,
     /// Values to restore when the command is refused.
     initial: CachedRows,
@@ -54,6 +57,7 @@ impl<'a, S: Store> CommandContext<'a, S> {
     /// Creates a context with no pending writes. The caller must already have advanced `row.clock` to the
     /// time of the command.
     pub(super) fn new(store: &'a S, group: GroupId, row: GroupRow, command: &'a Command) -> Self {
+        let system_time = command.uptime.map_or(row.clock, |_| command.proposed);
         let cached = CachedRows {
             group: row,
             collection: None,
@@ -66,6 +70,7 @@ impl<'a, S: Store> CommandContext<'a, S> {
             group,
             random: command.random,
             apply_version: command.apply_version,
+            system_time,
             // Replicas of an older release do not see the field.
             origin: (command.request.origin.as_deref())
                 .filter(|_| command.apply_version >= FEED_VERSION),
@@ -81,6 +86,29 @@ impl<'a, S: Store> CommandContext<'a, S> {
     /// Returns the group's clock, which is the time at which the command takes effect.
     pub(super) fn clock(&self) -> Timestamp {
         self.cached.group.clock
+    }
+
+    /// Returns the date of what the command creates. If it is wrong, it is too late, so nothing expires early.
+    pub(super) fn date(&self) -> Timestamp {
+        self.clock().max(self.system_time)
+    }
+
+    /// Returns the time by which locks end. If it is wrong, it is too early.
+    pub(super) fn earliest(&self) -> Timestamp {
+        self.clock().min(self.system_time)
+    }
+
+    /// Whether the lock of a version prevents its removal.
+    pub(super) fn is_locked(
+        &self,
+        version: &VersionRow,
+        bypass_governance: bool,
+    ) -> Result<bool, StoreError> {
+        let Some(object) = version.object() else {
+            return Ok(false);
+        };
+        let lock = clock::true_lock(&self.rows, object.last_modified, object.settings.lock)?;
+        Ok(lock.prevents_removal(self.earliest(), bypass_governance))
     }
 
     /// Returns the random bits that the proposer generated for this command.

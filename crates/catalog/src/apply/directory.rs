@@ -44,7 +44,7 @@ pub(super) fn reserve<S: Store>(
     let row = DirectoryRow {
         bucket,
         owner: owner.to_owned(),
-        created: context.clock(),
+        created: context.date(),
         state: BucketState::Creating,
         epoch: Epoch::new(1),
         initial: InitialSettings {

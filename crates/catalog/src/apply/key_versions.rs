@@ -126,11 +126,8 @@ impl<'a> KeyVersions<'a> {
             let refusal = DeleteRefusal::PreconditionFailed;
             return Ok(Some(Deleted::Refused(refusal)));
         }
-        let is_locked = target.version.is_some()
-            && version.object().is_some_and(|object| {
-                let lock = &object.settings.lock;
-                lock.prevents_removal(context.clock(), target.bypass_governance)
-            });
+        let is_locked =
+            target.version.is_some() && context.is_locked(&version, target.bypass_governance)?;
         Ok(is_locked.then_some(Deleted::Refused(DeleteRefusal::Locked)))
     }
 
@@ -178,7 +175,7 @@ impl<'a> KeyVersions<'a> {
         let marker = DeleteMarkerRow {
             random: version_random(context, index),
             is_null: self.creates_null_version(),
-            last_modified: context.clock(),
+            last_modified: context.date(),
             owner,
             replication: None,
         };

@@ -38,13 +38,13 @@ pub(super) fn put<S: Store>(
     let mut object_row = ObjectRow {
         random: key_versions::version_random(context, 0),
         is_null: versions.creates_null_version(),
-        last_modified: context.clock(),
+        last_modified: context.date(),
         len: object.len,
         etag: object.etag.clone(),
         checksum: object.checksum.clone(),
         headers: object.headers.clone(),
         settings: ObjectSettings {
-            lock: object_settings::initial_lock(row.lock, object.settings.lock, context.clock()),
+            lock: object_settings::initial_lock(row.lock, object.settings.lock, context.date()),
             ..object.settings.clone()
         },
         content: object.content.clone(),

@@ -75,7 +75,7 @@ fn set_retention<S: Store>(
     retention: Option<Retention>,
     bypass_governance: bool,
 ) -> Result<DataReply, Error> {
-    let now = context.clock();
+    let now = context.earliest();
     require_object_lock(context, target)?;
     edit(context, target, ChangeKind::PutRetention, |object| {
         replace_retention(&mut object.settings.lock, retention, now, bypass_governance)
@@ -183,7 +183,7 @@ fn edit<S: Store>(
     if kind != ChangeKind::PutAcl && row.replication().is_some() {
         // The change must also win against a replicated one from a clock that is ahead.
         let changed = &mut row.replication_mut().settings_changed;
-        *changed = context.clock().max(changed.plus_millis(1));
+        *changed = context.date().max(changed.plus_millis(1));
     }
     let row_key = key::data::version(target.bucket, &target.key, order);
     context.put(row_key, &row);

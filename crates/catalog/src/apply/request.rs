@@ -101,11 +101,15 @@ pub(super) fn expire<S: Store>(
     if let Some((until, _)) = found.expired.last() {
         row.requests_expired_before = *until;
     }
+    // A new request cannot expire sooner than this.
+    let first_new = clock.plus_millis(MAX_REQUEST_AGE_MS);
     row.next_request_expiry = match found.next {
         Some(until) if until < clock => row.next_request_expiry,
-        Some(until) => until.plus_millis(EXPIRY_INTERVAL_MS),
-        // No stored request is left, and a new one cannot expire sooner than `MAX_REQUEST_AGE_MS` from now.
-        None => clock.plus_millis(MAX_REQUEST_AGE_MS + EXPIRY_INTERVAL_MS),
+        // A clock that was set back leaves requests that expire long after the new ones.
+        Some(until) if row.watch.is_none() || until < first_new => {
+            until.plus_millis(EXPIRY_INTERVAL_MS)
+        }
+        Some(_) | None => first_new.plus_millis(EXPIRY_INTERVAL_MS),
     };
     Ok(())
 }

@@ -33,12 +33,12 @@ pub(super) fn create<S: Store>(
     limits::check_upload(upload)?;
     object_settings::check_initial_lock(&row, &upload.settings.lock)?;
     if let Some(state) = &upload.settings.replication {
-        replica::check(&row, state, context.clock())?;
+        replica::check(&row, state, context.date())?;
     }
     let recorder = Recorder::new(bucket, &row, replica::cause_of(&upload.settings));
     let versions = KeyVersions::read(context, recorder, row.versioning, key)?;
     versions.check_condition(&upload.condition)?;
-    let initiated = context.clock();
+    let initiated = context.date();
     let target = UploadKey {
         bucket,
         key: key.clone(),
@@ -107,7 +107,7 @@ pub(super) fn put_part<S: Store>(
         len: part.len,
         etag: part.etag.clone(),
         checksum: part.checksum.clone(),
-        last_modified: context.clock(),
+        last_modified: context.date(),
         content: part.content.clone(),
         default_checksum: part.default_checksum.clone(),
     };
@@ -120,7 +120,7 @@ pub(super) fn put_part<S: Store>(
     context.put_range(upload.bucket, &range);
     quota.finish(context)?;
     Ok(DataReply::PartCommitted {
-        last_modified: context.clock(),
+        last_modified: context.date(),
     })
 }
 

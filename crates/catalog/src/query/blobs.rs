@@ -90,8 +90,12 @@ pub(super) fn count<S: Store>(store: &S, from: BlobId) -> Result<DataView, Error
 /// Returns the clock, the collection horizon, the blob counts and the state hash of the group.
 pub(super) fn status<S: Store>(store: &S) -> Result<DataView, Error> {
     let collection = record::get(store, &key::data::collection())?.unwrap_or_default();
+    let row = record::get(store, &key::group())?.unwrap_or_default();
+    let corrected = row.corrections().last().map(|last| last.to);
     Ok(DataView::Status(GroupStatus {
-        clock: hash::group_clock(store)?,
+        clock: row.clock,
+        step: row.step(),
+        corrected: corrected.unwrap_or_default(),
         horizon: collection.horizon,
         freed_blobs: collection.freed,
         condemned_blobs: collection.condemned,

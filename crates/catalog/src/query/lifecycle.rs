@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_types::id::{BucketId, Order, UploadId, VersionId};
+use cairn_types::lock::ObjectLock;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{
@@ -15,7 +16,7 @@ use crate::error::Error;
 use crate::record::lifecycle::{CopyRow, ScanRow};
 use crate::record::object::VersionRow;
 use crate::store::{Cursor, Store, StoreError};
-use crate::{key, record};
+use crate::{clock, key, record};
 
 /// Maximum number of scans, copies or versions of one key in a page.
 const MAX_ITEMS: usize = 1_000;
@@ -136,6 +137,8 @@ struct HistoryReader {
     bucket: BucketId,
     is_versioned: bool,
     has_uploads: bool,
+    /// Whether the group's clock has corrections.
+    is_corrected: bool,
 }
 
 impl HistoryReader {
@@ -147,10 +150,36 @@ impl HistoryReader {
             bucket,
             is_versioned: row.versioning.is_some(),
             has_uploads: range.counters.uploads > 0,
+            is_corrected: !clock::corrections(store)?.is_empty(),
         })
     }
 
+    /// Returns a page with true times, which differ from the stored ones if the clock was behind.
     fn page<S: Store>(
+        self,
+        store: &S,
+        key: &ObjectKey,
+        after: Option<VersionId>,
+    ) -> Result<HistoryPage, StoreError> {
+        let mut page = self.stored_page(store, key, after)?;
+        if !self.is_corrected {
+            return Ok(page);
+        }
+        let corrections = clock::corrections(store)?;
+        let corrected = |date, lock| clock::corrected(&corrections, date, lock);
+        for version in &mut page.history.versions {
+            if let Some(object) = &mut version.object {
+                object.lock = corrected(version.last_modified, object.lock).1;
+            }
+            version.last_modified = corrected(version.last_modified, ObjectLock::default()).0;
+        }
+        for (_, initiated) in &mut page.history.uploads {
+            *initiated = corrected(*initiated, ObjectLock::default()).0;
+        }
+        Ok(page)
+    }
+
+    fn stored_page<S: Store>(
         self,
         store: &S,
         key: &ObjectKey,

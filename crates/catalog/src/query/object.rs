@@ -61,7 +61,11 @@ pub(crate) fn find<S: Store>(
         }
     };
     match row {
-        VersionRow::Object(object) => Ok((order, object)),
+        VersionRow::Object(mut object) => {
+            let lock = &mut object.settings.lock;
+            *lock = crate::clock::true_lock(store, object.last_modified, *lock)?;
+            Ok((order, object))
+        }
         VersionRow::DeleteMarker(marker) => Err(Refusal::DeleteMarker {
             version: VersionId::new(order, marker.random),
             is_null: marker.is_null,

@@ -3,8 +3,8 @@
 use cairn_schema::DecodeError;
 use cairn_schema::field::{Field, bits_128};
 use cairn_schema::proto;
-use cairn_schema::proto::request_record;
-use cairn_types::namespace::{Refusal, Reply};
+use cairn_schema::proto::{clock_watch, request_record};
+use cairn_types::namespace::{Refusal, Reply, Uptime};
 use cairn_types::time::Timestamp;
 
 use super::Record;
@@ -12,8 +12,10 @@ use super::Record;
 /// Clock and cleanup state, which every command reads and writes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct GroupRow {
-    /// Latest time at which any command so far was proposed.
+    /// Time of the last command, as `crate::clock` defines it.
     pub(crate) clock: Timestamp,
+    /// `None` before the first command with an uptime.
+    pub(crate) watch: Option<ClockWatch>,
     /// Requests whose `remembered_until` is before this time are already deleted. The next search for expired
     /// requests starts here.
     pub(crate) requests_expired_before: Timestamp,
@@ -32,6 +34,60 @@ pub(crate) struct GroupRow {
     pub(crate) first_due_feed: Option<Timestamp>,
 }
 
+/// State with which a group notices steps of the system clock.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ClockWatch {
+    /// System clock at the last command.
+    pub(crate) system_time: Timestamp,
+    /// Uptime of the last proposer.
+    pub(crate) uptime: Uptime,
+    /// Part of a step forward during which the group may have been down.
+    pub(crate) downtime_ms: u64,
+    /// Uptime for which a step has waited to be accepted.
+    pub(crate) waited_ms: u64,
+    /// Oldest first.
+    pub(crate) corrections: Vec<Correction>,
+}
+
+/// Step forward that took no time, because the clock was behind before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Correction {
+    pub(crate) from: Timestamp,
+    pub(crate) to: Timestamp,
+}
+
+impl From<&ClockWatch> for proto::ClockWatch {
+    fn from(watch: &ClockWatch) -> Self {
+        let correction = |one: &Correction| clock_watch::Correction {
+            from_ms: one.from.as_millis(),
+            to_ms: one.to.as_millis(),
+        };
+        Self {
+            system_time_ms: watch.system_time.as_millis(),
+            uptime: Some(watch.uptime.into()),
+            downtime_ms: watch.downtime_ms,
+            waited_ms: watch.waited_ms,
+            corrections: watch.corrections.iter().map(correction).collect(),
+        }
+    }
+}
+
+impl From<proto::ClockWatch> for ClockWatch {
+    fn from(message: proto::ClockWatch) -> Self {
+        let correction = |one: &clock_watch::Correction| Correction {
+            from: Timestamp::from_millis(one.from_ms),
+            to: Timestamp::from_millis(one.to_ms),
+        };
+        Self {
+            system_time: Timestamp::from_millis(message.system_time_ms),
+            uptime: message.uptime.unwrap_or_default().into(),
+            downtime_ms: message.downtime_ms,
+            waited_ms: message.waited_ms,
+            corrections: message.corrections.iter().map(correction).collect(),
+        }
+    }
+}
+
 impl Record for GroupRow {
     const KIND: &'static str = "GroupRecord";
     type Message = proto::GroupRecord;
@@ -39,6 +95,7 @@ impl Record for GroupRow {
     fn to_message(&self) -> proto::GroupRecord {
         proto::GroupRecord {
             clock_ms: self.clock.as_millis(),
+            watch: self.watch.as_ref().map(Into::into),
             expired_to_ms: self.requests_expired_before.as_millis(),
             expire_next_ms: self.next_request_expiry.as_millis(),
             doomed_uploads: self.pending_upload_cleanups,
@@ -52,6 +109,7 @@ impl Record for GroupRow {
     fn from_message(message: proto::GroupRecord) -> Result<Self, DecodeError> {
         Ok(Self {
             clock: Timestamp::from_millis(message.clock_ms),
+            watch: message.watch.map(Into::into),
             requests_expired_before: Timestamp::from_millis(message.expired_to_ms),
             next_request_expiry: Timestamp::from_millis(message.expire_next_ms),
             pending_upload_cleanups: message.doomed_uploads,

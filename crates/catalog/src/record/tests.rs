@@ -29,6 +29,7 @@ use cairn_types::id::{
 };
 use cairn_types::lock::{BucketLock, LegalHold, ObjectLock, Retention, RetentionMode};
 use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::namespace::Uptime;
 use cairn_types::namespace::data::{Counters, Deleted, UploadInfo, UploadKey, WriteCondition};
 use cairn_types::namespace::root::{BucketState, ClusterInfo};
 use cairn_types::namespace::{DataReply, Refusal, Reply};
@@ -48,7 +49,7 @@ use super::blob::{BlobReferrer, BlobRow, CollectionRow, DegradedRow};
 use super::bucket::{BucketHorizonRow, BucketRow, RangeRow, Scheduling};
 use super::cluster::{ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow};
 use super::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
-use super::group::{GroupRow, RequestRow, StateHashRow};
+use super::group::{ClockWatch, Correction, GroupRow, RequestRow, StateHashRow};
 use super::maintenance::WorkRow;
 use super::object::{CurrentObjectRow, DeleteMarkerRow, ObjectKeyRow, ObjectRow, VersionRow};
 use super::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
@@ -64,6 +65,7 @@ const GOLDEN_FILE: &str = concat!(
     include_str!("../../tests/golden/rows-v6.txt"),
     include_str!("../../tests/golden/rows-v7.txt"),
     include_str!("../../tests/golden/rows-v8.txt"),
+    include_str!("../../tests/golden/rows-v9.txt"),
 );
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);
@@ -143,6 +145,7 @@ fn golden_rows_are_encoded_and_decoded_unchanged() {
 fn group_rows(golden: &mut Golden) {
     let group = GroupRow {
         clock: TIME,
+        watch: None,
         requests_expired_before: Timestamp::from_millis(5),
         next_request_expiry: Timestamp::from_millis(6),
         pending_upload_cleanups: 7,
@@ -152,6 +155,19 @@ fn group_rows(golden: &mut Golden) {
         first_due_feed: None,
     };
     golden.row("group", &key::group(), &group);
+    let (from, to) = (Timestamp::from_millis(4), TIME);
+    let watch = Some(ClockWatch {
+        system_time: TIME,
+        uptime: Uptime {
+            started: from,
+            elapsed_ms: 1,
+        },
+        downtime_ms: 2,
+        waited_ms: 3,
+        corrections: vec![Correction { from, to }],
+    });
+    let watched = GroupRow { watch, ..group };
+    golden.row("group-with-clock-watch", &key::group(), &watched);
     let hash = StateHashRow {
         hash: 0x0123 << 112,
     };

@@ -10,7 +10,7 @@ use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{Counters, Deleted, GroupStatus, WriteCondition};
 use cairn_types::namespace::{
     Command, DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query,
-    Refusal, Reply, RootMutation, RootQuery, RootReply, RootView, View,
+    Refusal, Reply, RootMutation, RootQuery, RootReply, RootView, Uptime, View,
 };
 use cairn_types::object::{Content, Extent, NewObject, ObjectHeaders};
 use cairn_types::settings::{InitialSettings, ObjectSettings};
@@ -81,6 +81,8 @@ impl Dice {
 pub(crate) struct Group {
     pub(crate) store: BTreeStore,
     pub(crate) now: Timestamp,
+    /// Uptime of the next commands.
+    pub(crate) uptime: Option<Uptime>,
     /// Apply version of the next commands.
     pub(crate) apply_version: u32,
     /// Source of request ids, blob ids and random bits.
@@ -93,6 +95,7 @@ impl Group {
         Self {
             store: BTreeStore::new(),
             now: Timestamp::from_millis(1_700_000_000_000),
+            uptime: None,
             apply_version: 1,
             serial: 0,
         }
@@ -115,16 +118,22 @@ impl Group {
     /// Returns a command with a new request id.
     pub(crate) fn command(&mut self, mutation: Mutation) -> Command {
         self.serial += 1;
+        // Like a client, after the group has refused its first attempt.
+        let held = self.uptime.and_then(|uptime| {
+            let next = cairn_catalog::next_clock(&self.store, GROUP, self.now, uptime);
+            next.ok().map(|next| next.time)
+        });
         Command {
             apply_version: self.apply_version,
             request: MutationRequest {
                 request: RequestId::new(self.serial),
-                id_created_at: self.now,
+                id_created_at: held.unwrap_or(self.now),
                 guard: None,
                 origin: None,
                 mutation,
             },
             proposed: self.now,
+            uptime: self.uptime,
             random: self.serial << 64 | self.serial,
         }
     }

@@ -14,8 +14,8 @@ use cairn_types::version::{NamedVersion, Versioning};
 
 use crate::group::{BUCKET, Group, MutationResult, inline, object_key};
 
-const LOCKED: Deleted = Deleted::Refused(DeleteRefusal::Locked);
-const REMOVED: Deleted = Deleted::Removed { is_marker: false };
+pub(crate) const LOCKED: Deleted = Deleted::Refused(DeleteRefusal::Locked);
+pub(crate) const REMOVED: Deleted = Deleted::Removed { is_marker: false };
 
 fn change_setting(group: &mut Group, change: SettingChange) -> MutationResult {
     group.mutate(DataMutation::ChangeSettings {
@@ -25,7 +25,7 @@ fn change_setting(group: &mut Group, change: SettingChange) -> MutationResult {
     })
 }
 
-fn with_lock(default: Option<DefaultRetention>) -> Group {
+pub(crate) fn with_lock(default: Option<DefaultRetention>) -> Group {
     let mut group = Group::with_bucket();
     for change in [
         SettingChange::Versioning(Versioning::Enabled),
@@ -36,7 +36,7 @@ fn with_lock(default: Option<DefaultRetention>) -> Group {
     group
 }
 
-fn put(group: &mut Group, lock: ObjectLock) -> VersionId {
+pub(crate) fn put(group: &mut Group, lock: ObjectLock) -> VersionId {
     let mut new = inline(b"abc");
     new.settings.lock = lock;
     match group.put("a", new) {
@@ -55,7 +55,7 @@ fn retained(group: &Group, mode: RetentionMode) -> ObjectLock {
     }
 }
 
-fn delete(group: &mut Group, version: VersionId, bypass_governance: bool) -> Deleted {
+pub(crate) fn delete(group: &mut Group, version: VersionId, bypass_governance: bool) -> Deleted {
     let target = DeleteTarget {
         bypass_governance,
         ..DeleteTarget::version(object_key("a"), NamedVersion::Id(version))
@@ -70,7 +70,7 @@ fn delete(group: &mut Group, version: VersionId, bypass_governance: bool) -> Del
     }
 }
 
-fn set_retention(
+pub(crate) fn set_retention(
     group: &mut Group,
     retention: Option<Retention>,
     bypass_governance: bool,

@@ -12,6 +12,7 @@ mod archive;
 mod audit;
 mod bodies;
 mod bucket_lifecycle;
+mod clock;
 mod cluster_keys;
 mod collection;
 mod consumers;

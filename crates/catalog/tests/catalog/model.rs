@@ -272,6 +272,7 @@ fn compare_blobs(store: &BTreeStore, model: &Model, script: &Script) {
                 origin: None,
             },
             proposed: model.clock,
+            uptime: None,
             random: 0,
         };
         let outcome = apply_data(&mut Overlay::new(store), &probe);

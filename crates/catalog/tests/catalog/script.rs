@@ -230,6 +230,7 @@ impl Script {
             let before = pick(*index, &self.commands)?.clone();
             Command {
                 proposed,
+                uptime: None,
                 random,
                 ..before
             }
@@ -250,6 +251,7 @@ impl Script {
                     origin: None,
                 },
                 proposed,
+                uptime: None,
                 random,
             }
         };

@@ -138,6 +138,7 @@ impl Groups {
             random: request.request.get(),
             request,
             proposed: NOW,
+            uptime: None,
         };
         let store = &mut self.stores[usize::from(group.get())];
         let result = apply(store, group, &command).unwrap().result;

@@ -89,6 +89,7 @@ guides! {
     ReplicaStopped => replica_stopped, Cause, fewer_copies, Operator, "activity";
     MetadataDamaged => metadata_damaged, Cause, fewer_copies, Operator, "scrub";
     BackupStale => backup_stale, Cause, old_backup, Resumes, "backup";
+    ClockStepped => clock_stepped, Cause, expiry_held, Operator, "clock status";
     StorageNodeUnreachable => storage_node_unreachable, Cause, fewer_shards, Repair, "census";
     DiskMissing => disk_missing, Cause, fewer_shards, Repair, "census";
     DiskOutOfService => disk_out_of_service, Cause, fewer_shards, Repair, "disks";
@@ -105,6 +106,7 @@ guides! {
     RepairStuck => repair_stuck, Warning, no_repair, Resumes, "repair";
     RepairPaused => repair_paused, Warning, no_repair, Operator, "repair resume";
     CollectorOff => collector_off, Warning, orphans_stay, Operator, "fsck";
+    ClockCatchingUp => clock_catching_up, Warning, expiry_held, Automatic, "clock status";
     CensusMissing => census_missing, Warning, unknown_losses, Operator, "census";
     BackupFailing => backup_failing, Warning, old_backup, Resumes, "backup";
     RootKeysDiffer => root_keys_differ, Warning, root_refused, Operator, "nodes";

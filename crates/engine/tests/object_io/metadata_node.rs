@@ -88,6 +88,7 @@ impl MetadataNode for InMemoryMetadata {
             apply_version: APPLY_VERSION,
             request,
             proposed: self.shared.clock.now(),
+            uptime: None,
             random: random::u128(),
         };
         let mut groups = self.shared.groups.lock().unwrap();

@@ -296,6 +296,7 @@ impl MetadataNode for RootGroup {
             apply_version: self.format,
             request,
             proposed: self.clock.now(),
+            uptime: None,
             random: 1,
         };
         let applied = cairn_catalog::apply(&mut *self.store.lock().unwrap(), group, &command);

@@ -145,7 +145,7 @@ impl Snapshotter {
         self.publish(&snapshot);
         let now_ms = self.node.clock().now().as_millis();
         let is_recent =
-            now_ms.saturating_sub(snapshot.taken_ms) < millis(self.backup.config.snapshot_interval);
+            now_ms.abs_diff(snapshot.taken_ms) < millis(self.backup.config.snapshot_interval);
         let is_usable = is_recent && self.backup.progress().has_base();
         Ok(is_usable.then_some((name, snapshot)))
     }

@@ -125,6 +125,7 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::MarkRepaired { .. }
         | DataMutation::SetAllowance(_)
         | DataMutation::Feed(_)
+        | DataMutation::ConfirmClock { .. }
         | DataMutation::RunCleanup => Growth::Essential,
         DataMutation::Lifecycle(mutation) => lifecycle_growth(mutation),
     }

@@ -55,6 +55,7 @@ fn command(index: u64) -> Command {
             mutation: Mutation::Data(mutation),
         },
         proposed: Timestamp::from_millis(1_000_000 + index),
+        uptime: None,
         random: u128::from(index),
     }
 }

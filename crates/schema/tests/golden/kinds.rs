@@ -2,7 +2,7 @@
 
 use cairn_types::namespace::{AccountMutation, DataMutation, Mutation, RootMutation};
 
-pub(super) const KINDS: [&str; 53] = [
+pub(super) const KINDS: [&str; 54] = [
     "genesis",
     "register_storage",
     "retire_storage",
@@ -42,6 +42,7 @@ pub(super) const KINDS: [&str; 53] = [
     "abort_upload",
     "condemn_blobs",
     "raise_horizon",
+    "confirm_clock",
     "forget_blobs",
     "expire_requests",
     "maintenance",
@@ -111,6 +112,7 @@ pub(super) fn kind(mutation: &Mutation) -> &'static str {
             DataMutation::AbortUpload { .. } => "abort_upload",
             DataMutation::CondemnBlobs { .. } => "condemn_blobs",
             DataMutation::RaiseHorizon { .. } => "raise_horizon",
+            DataMutation::ConfirmClock { .. } => "confirm_clock",
             DataMutation::ForgetBlobs { .. } => "forget_blobs",
             DataMutation::RunCleanup => "expire_requests",
             DataMutation::MarkRepaired { .. } => "mark_repaired",

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use cairn_types::id::Order;
 use cairn_types::namespace::data::{
-    Committed, CompletedPart, Counters, DeleteCondition, DeleteRefusal, DeleteTarget, Deleted,
-    ETagCondition, FreedBlob, GroupStatus, ListObjects, ListUploads, ListVersions, ListedContent,
-    ListedObject, ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo, UploadKey,
-    VersionTarget, WriteCondition,
+    ClockStep, Committed, CompletedPart, Counters, DeleteCondition, DeleteRefusal, DeleteTarget,
+    Deleted, ETagCondition, FreedBlob, GroupStatus, ListObjects, ListUploads, ListVersions,
+    ListedContent, ListedObject, ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo,
+    UploadKey, VersionTarget, WriteCondition,
 };
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView};
 use proptest::collection::vec;
@@ -192,6 +192,8 @@ fn blob_mutation() -> BoxedStrategy<DataMutation> {
     prop_oneof![
         blobs().prop_map(|blobs| DataMutation::CondemnBlobs { blobs }),
         timestamp().prop_map(|horizon| DataMutation::RaiseHorizon { horizon }),
+        (timestamp(), any::<bool>())
+            .prop_map(|(today, was_behind)| DataMutation::ConfirmClock { today, was_behind }),
         blobs().prop_map(|blobs| DataMutation::ForgetBlobs { blobs }),
         Just(DataMutation::RunCleanup),
         blobs().prop_map(|blobs| DataMutation::MarkRepaired { blobs }),
@@ -592,11 +594,27 @@ fn counters() -> impl Strategy<Value = Counters> {
 }
 
 fn group_status() -> impl Strategy<Value = GroupStatus> {
-    let clocks = (timestamp(), timestamp());
+    let step =
+        (timestamp(), any::<Option<u64>>()).prop_map(|(system_time, accepted_in_ms)| ClockStep {
+            system_time,
+            accepted_in_ms,
+        });
+    let clocks = (
+        timestamp(),
+        proptest::option::of(step),
+        timestamp(),
+        timestamp(),
+    );
     (clocks, any::<[u64; 3]>(), any::<u128>()).prop_map(
-        |((clock, horizon), [freed_blobs, condemned_blobs, degraded_blobs], state_hash)| {
+        |(
+            (clock, step, corrected, horizon),
+            [freed_blobs, condemned_blobs, degraded_blobs],
+            state_hash,
+        )| {
             GroupStatus {
                 clock,
+                step,
+                corrected,
                 horizon,
                 freed_blobs,
                 condemned_blobs,

@@ -32,6 +32,7 @@ use crate::storage_class::StorageClass;
 /// Version 8 adds feeds with their consumers, replicas, and version ids that are ordered by time.
 ///
 /// Version 9 adds:
+/// - a clock that does not follow steps of the system clock, and the confirmation of a step
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -52,6 +53,9 @@ pub const IDENTITY_VERSION: u32 = 7;
 
 /// Apply version that introduced feeds and replication.
 pub const FEED_VERSION: u32 = 8;
+
+/// Apply version from which commands have an uptime, and the clocks of groups resist steps.
+pub const CLOCK_VERSION: u32 = 9;
 
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
@@ -89,6 +93,7 @@ impl Mutation {
                 return MAINTENANCE_VERSION;
             }
             Self::Root(_) => false,
+            Self::Data(DataMutation::ConfirmClock { .. }) => return CLOCK_VERSION,
             Self::Data(
                 DataMutation::PurgeBucket { .. }
                 | DataMutation::ChangeSettings {

@@ -19,8 +19,8 @@ pub use mutation::{
 };
 pub use query::{DataQuery, ListObjects, ListUploads, ListVersions};
 pub use view::{
-    BlobEntry, BlobHolder, Counters, DataView, FreedBlob, GroupStatus, ListedContent, ListedObject,
-    ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo,
+    BlobEntry, BlobHolder, ClockStep, Counters, DataView, FreedBlob, GroupStatus, ListedContent,
+    ListedObject, ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo,
 };
 
 /// Returns the extents of `content`; empty for inline bytes, parts and archived bodies.

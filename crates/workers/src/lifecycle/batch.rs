@@ -11,7 +11,7 @@ use cairn_types::namespace::data::{KeyDecision, KeyHistory};
 
 use super::BATCH_LEN;
 use super::backlog::{Backlog, DueRange, Position};
-use super::group::{GroupWorker, StepError};
+use super::group::{GroupWorker, Moment, StepError};
 use super::lanes::{BucketKey, Lane};
 
 /// Work that remains after the first page of a range.
@@ -39,6 +39,7 @@ pub(super) async fn process_page(
     reader: Option<Lane>,
 ) -> PageOutcome {
     let mut outcome = PageOutcome::default();
+    let moment = worker.moment();
     let page = match Box::pin(read_page(worker, &range)).await {
         Ok(Some(page)) => page,
         Ok(None) => return outcome,
@@ -51,7 +52,7 @@ pub(super) async fn process_page(
     outcome.rest.push_rest(range, page.range.last.clone());
     let (mut left, mut failure) = (Vec::new(), None);
     for (bucket, keys) in page.keys {
-        match Box::pin(decide_bucket(worker, &page.layout, bucket, keys)).await {
+        match Box::pin(decide_bucket(worker, &page.layout, moment, bucket, keys)).await {
             Ok(keys) => left.extend(keys),
             Err(error) if error.is_bucket_gone() => {}
             Err(error) => failure = Some(error),
@@ -108,6 +109,7 @@ async fn read_page(
 async fn decide_bucket(
     worker: &GroupWorker<'_>,
     layout: &Layout,
+    moment: Moment,
     bucket: BucketId,
     keys: Vec<(ObjectKey, KeyHistory)>,
 ) -> Result<Vec<(Lane, BucketKey)>, StepError> {
@@ -116,13 +118,13 @@ async fn decide_bucket(
     let (mut left, mut decisions, mut action_count) = (Vec::new(), Vec::new(), 0);
     for (key, mut history) in keys {
         let stamp = history.stamp;
-        let mut evaluation = worker.evaluate(&rules, &destinations, layout, &key);
+        let mut evaluation = worker.evaluate(&rules, &destinations, layout, &key, moment);
         let mut work = evaluation.page(&history);
         if !destinations.is_empty() && !work.actions.is_empty() {
             // The page is older than the cursors, so it may lack the failure of a copy.
             let request = worker.schedule.history(worker.group, bucket, &key, None);
             history = Box::pin(request).await?;
-            evaluation = worker.evaluate(&rules, &destinations, layout, &key);
+            evaluation = worker.evaluate(&rules, &destinations, layout, &key, moment);
             work = evaluation.page(&history);
         }
         let is_long = history.has_more_versions || work.actions.len() > BATCH_LEN as usize;

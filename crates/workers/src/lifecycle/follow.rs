@@ -129,11 +129,11 @@ impl<'a> Follower<'a> {
         let worker = self.worker;
         let blobs = Blobs::new(worker.process.meta.clone());
         let status = blobs.status(worker.group).await?;
-        worker.observe_clock(status.clock);
+        worker.observe_clock(status);
         let now = worker.expected_clock();
         let first = match &self.status {
             Some(previous) if *previous == status => return self.look_ahead(now).await,
-            Some(previous) => previous.clock,
+            Some(previous) => previous.clock.min(status.clock),
             None => {
                 let recent = Timestamp::from_millis(now.as_millis().saturating_sub(RECENT_MS));
                 let older = DueRange::between(Timestamp::default(), recent);

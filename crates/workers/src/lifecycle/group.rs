@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use cairn_client::topology::Layout;
 use cairn_client::{Feeds, MutateError, QueryError, Schedule};
@@ -10,7 +9,7 @@ use cairn_lifecycle::{Conditions, Configuration, Destination, Evaluation};
 use cairn_runtime::{Mutex, millis};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{KeyAction, KeyDecision};
+use cairn_types::namespace::data::{GroupStatus, KeyAction, KeyDecision};
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{Refusal, SettingsGuard};
 use cairn_types::settings::DocumentKind;
@@ -36,10 +35,18 @@ pub(super) struct GroupWorker<'a> {
     pub(super) lanes: Lanes,
     /// Ranges with keys whose decisions failed. The next poll adds them to the backlog again.
     pub(super) failed: Mutex<Backlog>,
-    /// Latest known value of the group's clock.
-    clock_ms: AtomicU64,
+    /// Latest known status of the group, which has its clock.
+    status: Mutex<GroupStatus>,
     /// Possibly outdated rules. Their guards keep decisions by old rules from being applied.
     rules: Mutex<HashMap<BucketId, Arc<BucketRules>>>,
+}
+
+/// Time of an evaluation.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Moment {
+    now: Timestamp,
+    /// Whether the system clock shows an earlier time, which may be the right one.
+    may_be_ahead: bool,
 }
 
 /// Settings of a bucket that evaluations depend on.
@@ -70,14 +77,28 @@ impl<'a> GroupWorker<'a> {
             schedule: Schedule::new(process.meta.clone()),
             lanes: Lanes::new(),
             failed: Mutex::default(),
-            clock_ms: AtomicU64::new(0),
+            status: Mutex::default(),
             rules: Mutex::default(),
         }
     }
 
     /// Returns the time that the group's clock would have after a command of this process.
     pub(super) fn expected_clock(&self) -> Timestamp {
-        self.group_clock().max(self.process.meta.clock().now())
+        self.expected_after(&self.status.lock())
+    }
+
+    /// Returns the date that the group would give to a new object.
+    pub(super) fn expected_date(&self) -> Timestamp {
+        let step = self.status.lock().step;
+        self.now()
+            .max(step.map(|step| step.system_time).unwrap_or_default())
+    }
+
+    fn expected_after(&self, status: &GroupStatus) -> Timestamp {
+        match status.step {
+            Some(_) => status.clock,
+            None => status.clock.max(self.process.meta.clock().now()),
+        }
     }
 
     /// Returns the time for decisions. It stays close to the group's clock, which only advances with the consent
@@ -86,16 +107,22 @@ impl<'a> GroupWorker<'a> {
     /// In an idle group, the first decision about a due key therefore has no actions. It advances the group's
     /// clock and leaves the key due.
     pub(super) fn now(&self) -> Timestamp {
-        let limit = self.group_clock().plus_millis(CLOCK_LEAD_MAX_MS);
-        self.expected_clock().min(limit)
+        self.moment().now
     }
 
-    fn group_clock(&self) -> Timestamp {
-        Timestamp::from_millis(self.clock_ms.load(Ordering::Relaxed))
+    /// Returns the time for an evaluation. Call this before reading the history of the key: the correction of a
+    /// clock makes both later at once.
+    pub(super) fn moment(&self) -> Moment {
+        let status = *self.status.lock();
+        let limit = status.clock.plus_millis(CLOCK_LEAD_MAX_MS);
+        Moment {
+            now: self.expected_after(&status).min(limit),
+            may_be_ahead: (status.step).is_some_and(|step| step.system_time < status.clock),
+        }
     }
 
-    pub(super) fn observe_clock(&self, clock: Timestamp) {
-        self.clock_ms.store(clock.as_millis(), Ordering::Relaxed);
+    pub(super) fn observe_clock(&self, status: GroupStatus) {
+        *self.status.lock() = status;
     }
 
     /// Returns the cached rules of a bucket, or reads them.
@@ -164,12 +191,12 @@ impl<'a> GroupWorker<'a> {
         destinations: &'r [Destination],
         layout: &'r Layout,
         key: &ObjectKey,
+        Moment { now, may_be_ahead }: Moment,
     ) -> Evaluation<'r> {
-        let now = self.now();
         let review_at = now.plus_millis(millis(self.process.review_interval()));
         // The collector is off after a restore of the metadata. Such metadata may lack a later lock, a later
         // change of the rules, or the completion of an upload.
-        let keeps_data = layout.controls().is_collector_off;
+        let keeps_data = layout.controls().is_collector_off || may_be_ahead;
         let conditions = Conditions {
             configuration: &rules.configuration,
             versioning: rules.versioning,

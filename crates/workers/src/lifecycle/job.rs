@@ -95,12 +95,13 @@ impl Job<'_> {
     /// Evaluates the whole history and does the due work. Returns the time of the next evaluation.
     async fn work(&mut self, rules: &BucketRules) -> Result<Option<Timestamp>, Interruption> {
         let destinations = self.worker.destinations(rules).await?;
+        let moment = self.worker.moment();
         let mut page = self.history(rules, None).await?;
         self.stamp = page.stamp;
         let layout = self.worker.process.topology.refresh().await?;
-        let mut evaluation = self
-            .worker
-            .evaluate(rules, &destinations, &layout, &self.key.1);
+        let mut evaluation =
+            self.worker
+                .evaluate(rules, &destinations, &layout, &self.key.1, moment);
         loop {
             let Work {
                 actions,
@@ -151,7 +152,7 @@ impl Job<'_> {
             &MovedBytes::Restore { attempt, days } => KeyAction::FinishRestore {
                 version: transfer.version,
                 attempt,
-                until: self.worker.process.day.after(self.worker.now(), days),
+                until: (self.worker.process.day).after(self.worker.expected_date(), days),
             },
         };
         self.finished = Some((transfer, moved));

@@ -104,6 +104,10 @@ kinds! {
     UnreadableVersions = "unreadable-versions", PROBLEM;
     /// No census shows the state after the loss of a disk.
     CensusOutdated = "census-outdated", PROBLEM;
+    /// The system clock has made a step that an operator has to correct or confirm.
+    ClockStepped = "clock-stepped", PROBLEM;
+    /// The system clock has made a step that a downtime explains, and that is not accepted yet.
+    ClockCatchingUp = "clock-catching-up", WARNING;
     /// A disk is much slower than its peers.
     DiskSlow = "disk-slow", WARNING;
     /// Repair or a move needs an operator.

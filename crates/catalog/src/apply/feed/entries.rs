@@ -73,14 +73,14 @@ impl Feed {
     ) -> Result<u64, StoreError> {
         let row = &mut self.row;
         if row.head == row.tail {
-            row.oldest = context.clock();
+            row.oldest = context.date();
         }
         let sequence = row.head.sequence + 1;
         let bytes = row.head.bytes.wrapping_add(created_len(&payload));
         row.head = Position { sequence, bytes };
         let entry = Entry {
             position: Position { sequence: 0, bytes },
-            time: context.clock(),
+            time: context.date(),
             payload,
         };
         let row_key = key::feed::entry(self.id, row.index_of(sequence));

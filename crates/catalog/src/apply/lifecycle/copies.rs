@@ -94,7 +94,7 @@ fn put_unreferenced<S: Store>(
     let row = CopyRow(UnreferencedCopy {
         copy,
         is_freed,
-        since: context.clock(),
+        since: context.date(),
     });
     context.put(row_key, &row);
 }

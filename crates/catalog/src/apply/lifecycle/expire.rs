@@ -51,9 +51,7 @@ impl ExpiringKey<'_> {
         let Some(row) = context.version(self.recorder.bucket, self.key, id)? else {
             return Ok(false);
         };
-        let lock = row.object().map(|object| object.settings.lock);
-        let is_locked = lock.is_some_and(|lock| lock.prevents_removal(context.clock(), false));
-        if is_locked || versions.newest_order() == id.order() {
+        if context.is_locked(&row, false)? || versions.newest_order() == id.order() {
             return Ok(false);
         }
         versions.remove_version(context, NamedVersion::Id(id))?;

@@ -105,6 +105,17 @@ pub(super) fn advance_start<S: Store>(
     Ok(())
 }
 
+/// Moves the start of the schedule back to the clock, after the clock was set back.
+pub(in crate::apply) fn rewind_start<S: Store>(
+    context: &mut CommandContext<'_, S>,
+) -> Result<(), StoreError> {
+    let now = key::lifecycle::due_at(context.clock());
+    if schedule_start(context.rows())? > now {
+        context.put(key::lifecycle::schedule_start(), &ScheduleStartRow(now));
+    }
+    Ok(())
+}
+
 /// Place of one key in the schedule. Methods that write take `self` by value, because it is then outdated.
 pub(super) struct ScheduleEntry<'a> {
     bucket: BucketId,

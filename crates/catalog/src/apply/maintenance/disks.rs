@@ -20,7 +20,7 @@ pub(super) fn set_health<S: Store>(
     health: DiskHealth,
     reason: &str,
 ) -> Result<bool, Error> {
-    let now = context.clock();
+    let now = context.date();
     let fitting = reason
         .char_indices()
         .take_while(|(at, next)| at + next.len_utf8() <= DiskCondition::MAX_REASON_LEN);
@@ -39,7 +39,7 @@ pub(super) fn set_draining<S: Store>(
     disks: &[DiskId],
     is_draining: bool,
 ) -> Result<bool, Error> {
-    let now = context.clock();
+    let now = context.date();
     edit(context, disks, |condition| {
         let since = condition.draining_since.unwrap_or(now);
         condition.draining_since = is_draining.then_some(since);

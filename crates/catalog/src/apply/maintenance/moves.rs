@@ -50,7 +50,7 @@ pub(super) fn open<S: Store>(
         group: id,
         shard,
         sources,
-        since: context.clock(),
+        since: context.date(),
     };
     context.put(key::root::member_move(id, shard), &open);
     if let Some(member) = group.members.get_mut(usize::from(shard)) {

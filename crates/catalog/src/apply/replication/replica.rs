@@ -79,7 +79,7 @@ pub(in crate::apply) fn adopt_identity<S: Store>(
     let Some(state) = &object.settings.replication else {
         return Ok(None);
     };
-    let replica = check(row, state, context.clock())?;
+    let replica = check(row, state, context.date())?;
     object.random = replica.version.random();
     object.last_modified = replica.last_modified;
     if let Some(etag) = &replica.etag {
@@ -109,7 +109,7 @@ pub(super) fn insert_marker<S: Store>(
     let row = context.writable_bucket(bucket)?;
     let (id, last_modified) = (replica.version, replica.last_modified);
     let state = ReplicationState::of_replica(replica, Timestamp::default());
-    check(&row, &state, context.clock())?;
+    check(&row, &state, context.date())?;
     match context.get(&key::data::version(bucket, key, id.order()))? {
         None => {}
         Some(VersionRow::DeleteMarker(stored)) if stored.random == id.random() => return Ok(()),

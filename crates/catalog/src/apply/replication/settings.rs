@@ -40,9 +40,9 @@ impl ReplicatedSettings<'_> {
         key: &ObjectKey,
         id: VersionId,
     ) -> Result<(), Error> {
-        let (row, now) = (context.writable_bucket(bucket)?, context.clock());
+        let (row, now) = (context.writable_bucket(bucket)?, context.earliest());
         limits::check_tags(self.tags)?;
-        replica::check_time(self.changed, now)?;
+        replica::check_time(self.changed, context.date())?;
         object_settings::check_initial_lock(&row, &self.lock.unwrap_or_default())?;
         let named = Some(NamedVersion::Id(id));
         let (order, mut object) = query::object::find(context.rows(), bucket, key, named)?;

@@ -19,8 +19,9 @@ use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::object::{named_version, named_version_bytes};
 use crate::proto;
 use crate::proto::data_mutation::{
-    self, ChangeSettings, CompleteUpload, CreateUpload, DeleteObjects, DeleteVersions, DrainBucket,
-    Kind, OpenBucket, PutObject, PutPart, RaiseHorizon, ReplaceBlob, ResealDataKeys,
+    self, ChangeSettings, CompleteUpload, ConfirmClock, CreateUpload, DeleteObjects,
+    DeleteVersions, DrainBucket, Kind, OpenBucket, PutObject, PutPart, RaiseHorizon, ReplaceBlob,
+    ResealDataKeys,
 };
 use crate::proto::{BucketStep, Empty};
 use crate::settings::{
@@ -102,6 +103,10 @@ impl From<&DataMutation> for proto::DataMutation {
                 horizon_ms: horizon.as_millis(),
             }),
             DataMutation::ForgetBlobs { blobs } => Kind::ForgetBlobs(blobs.as_slice().into()),
+            DataMutation::ConfirmClock { today, was_behind } => Kind::ConfirmClock(ConfirmClock {
+                today_ms: today.as_millis(),
+                was_behind: *was_behind,
+            }),
             DataMutation::RunCleanup => Kind::ExpireRequests(Empty {}),
             DataMutation::MarkRepaired { blobs } => Kind::MarkRepaired(blobs.as_slice().into()),
             DataMutation::ReplaceBlob { old, new } => Kind::ReplaceBlob(ReplaceBlob {
@@ -309,6 +314,10 @@ impl TryFrom<proto::DataMutation> for DataMutation {
             }),
             Kind::ForgetBlobs(blobs) => Ok(Self::ForgetBlobs {
                 blobs: blobs.try_into()?,
+            }),
+            Kind::ConfirmClock(confirm) => Ok(Self::ConfirmClock {
+                today: Timestamp::from_millis(confirm.today_ms),
+                was_behind: confirm.was_behind,
             }),
             Kind::ExpireRequests(Empty {}) => Ok(Self::RunCleanup),
             Kind::MarkRepaired(blobs) => Ok(Self::MarkRepaired {

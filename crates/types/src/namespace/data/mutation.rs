@@ -315,7 +315,8 @@ pub enum DataMutation {
         blobs: Vec<BlobId>,
     },
     /// Raises the collection horizon, so that blobs created before that time can no longer be committed. The
-    /// horizon never moves back. Condemned blobs older than the horizon no longer need their rows, which this
+    /// horizon moves back only with `ConfirmClock`.
+    /// Condemned blobs older than the horizon no longer need their rows, which this
     /// command and later ones delete a few at a time.
     RaiseHorizon {
         /// New horizon, compared with the creation times in blob ids. Must not be later than the group's
@@ -333,6 +334,15 @@ pub enum DataMutation {
     /// collection horizon, and parts of removed uploads. Every other command also does a little of this
     /// cleanup. The leader proposes `RunCleanup` when that is not enough, for example in an idle group.
     RunCleanup,
+    /// Sets the group's clock to the system clock after a step. Does nothing without a step.
+    ConfirmClock {
+        /// Start of the operator's date in UTC. The mutation is refused if the system clock shows another date
+        /// in every time zone.
+        today: Timestamp,
+        /// Whether the group's clock was behind, so that the time of a step forward has not passed. The dates
+        /// from before the step then count as that much later.
+        was_behind: bool,
+    },
     /// Removes blobs from the list of degraded blobs, after the shards that their commit left out have been
     /// rebuilt. Blobs that are not on the list are skipped.
     MarkRepaired {

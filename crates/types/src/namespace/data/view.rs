@@ -148,8 +148,12 @@ impl Counters {
 /// Clock, collection horizon and pending work of a data group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GroupStatus {
-    /// Group's clock: the largest timestamp of any applied command.
+    /// Group's clock at the last command.
     pub clock: Timestamp,
+    /// Step of the system clock that the group's clock has not followed.
+    pub step: Option<ClockStep>,
+    /// Time at which a clock that was behind was last corrected; 1970 if never. Earlier dates are too early.
+    pub corrected: Timestamp,
     /// Collection horizon: blobs created before this time can no longer be committed.
     pub horizon: Timestamp,
     /// Number of freed blobs whose shards are not removed yet.
@@ -161,6 +165,29 @@ pub struct GroupStatus {
     pub degraded_blobs: u64,
     /// Running hash over all applied changes. Replicas with the same applied index have the same hash.
     pub state_hash: u128,
+}
+
+impl GroupStatus {
+    /// Returns a time before which all dates are certainly older than `age_ms`.
+    pub fn time_before(&self, age_ms: u64) -> Timestamp {
+        let now = self
+            .step
+            .map_or(self.clock, |step| step.system_time.min(self.clock));
+        let time = Timestamp::from_millis(now.as_millis().saturating_sub(age_ms));
+        if time < self.corrected {
+            return Timestamp::default();
+        }
+        time
+    }
+}
+
+/// Difference between a group's clock and its leader's system clock. Either may be right.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClockStep {
+    /// System clock at the last command.
+    pub system_time: Timestamp,
+    /// Uptime after which the group's clock follows the step; `None` if an operator has to confirm it.
+    pub accepted_in_ms: Option<u64>,
 }
 
 /// Blob that no record refers to any more.

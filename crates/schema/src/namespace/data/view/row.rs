@@ -2,8 +2,8 @@
 
 use cairn_types::id::{BlobId, Order, UploadId};
 use cairn_types::namespace::data::{
-    Counters, FreedBlob, GroupStatus, ListedContent, ListedObject, ListedPart, ListedUpload,
-    ListedVersion, PartContent, UploadInfo,
+    ClockStep, Counters, FreedBlob, GroupStatus, ListedContent, ListedObject, ListedPart,
+    ListedUpload, ListedVersion, PartContent, UploadInfo,
 };
 use cairn_types::time::Timestamp;
 
@@ -223,6 +223,11 @@ impl From<&GroupStatus> for proto::GroupStatus {
     fn from(status: &GroupStatus) -> Self {
         Self {
             clock_ms: status.clock.as_millis(),
+            step: status.step.map(|step| proto::ClockStep {
+                system_time_ms: step.system_time.as_millis(),
+                accepted_in_ms: step.accepted_in_ms,
+            }),
+            corrected_ms: status.corrected.as_millis(),
             horizon_ms: status.horizon.as_millis(),
             freed_blobs: status.freed_blobs,
             condemned_blobs: status.condemned_blobs,
@@ -239,6 +244,11 @@ impl TryFrom<proto::GroupStatus> for GroupStatus {
         let state_hash = Field::new("GroupStatus", "state_hash");
         Ok(Self {
             clock: Timestamp::from_millis(message.clock_ms),
+            step: message.step.map(|step| ClockStep {
+                system_time: Timestamp::from_millis(step.system_time_ms),
+                accepted_in_ms: step.accepted_in_ms,
+            }),
+            corrected: Timestamp::from_millis(message.corrected_ms),
             horizon: Timestamp::from_millis(message.horizon_ms),
             freed_blobs: message.freed_blobs,
             condemned_blobs: message.condemned_blobs,
