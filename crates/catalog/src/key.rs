@@ -21,7 +21,7 @@
 //! | 13 | object keys | bucket u64, key text | `ObjectKeyRow` | finds the newest version and the null version |
 //! | 14 | versions | bucket u64, key text, ~order u64 | `VersionRow` | complete versions with inline bytes, and delete markers |
 //! | 15 | uploads | bucket u64, key text, upload u128 | `UploadRow` | open and completed uploads, found by key and upload id |
-//! | 16 | upload entries | bucket u64, key text, initiated u64, upload u128 | `UploadEntryRow` | open uploads in S3's listing order |
+//! | 16 | upload entries | bucket u64, key text, (ff, sequence u64), initiated u64, upload u128 | `UploadEntryRow` | open uploads in the order of their creation; those from before apply version 9 have no sequence number |
 //! | 17 | parts | bucket u64, key text, upload u128, number u16 | `PartRow` | parts of one upload are contiguous; completion does not move them |
 //! | 18 | upload cleanups | bucket u64, key text, upload u128 | – | uploads with parts left to remove: aborted, or their version was removed |
 //! | 19 | bucket horizon | – | `BucketHorizonRow` | buckets with lower ids can no longer be opened |

@@ -135,15 +135,20 @@ impl<'a> Evaluation<'a> {
         let Some(days) = days.min().filter(|_| !uploads.is_empty()) else {
             return;
         };
+        // The times do not ascend if the clock was set back between two uploads.
+        let mut are_all_due = true;
         for (upload, initiated) in uploads {
             let due = self.conditions.day.after(*initiated, days);
-            if !self.is_due_or_schedule(due.max(self.conditions.deletes_from)) {
-                return;
+            if self.is_due_or_schedule(due.max(self.conditions.deletes_from)) {
+                self.work.actions.push(KeyAction::AbortUpload(*upload));
+            } else {
+                are_all_due = false;
             }
-            self.work.actions.push(KeyAction::AbortUpload(*upload));
         }
         // A history has only the oldest uploads, so more may be due.
-        self.evaluate_again(self.conditions.now);
+        if are_all_due {
+            self.evaluate_again(self.conditions.now);
+        }
     }
 
     fn current(&mut self, version: &VersionSummary, object: &ObjectSummary) {

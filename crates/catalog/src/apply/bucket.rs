@@ -67,6 +67,7 @@ pub(super) fn open<S: Store>(
     let range = RangeRow {
         order: Order::new(0),
         order_tag: None,
+        upload_sequence: 0,
         counters: Counters::default(),
         quota_owner: initial.quota_owner.clone(),
     };

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cairn_types::id::{BucketId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{Counters, UploadInfo, UploadKey, extents};
-use cairn_types::namespace::{DataReply, ENCRYPTION_VERSION, Refusal};
+use cairn_types::namespace::{DataReply, ENCRYPTION_VERSION, Refusal, UPLOAD_SEQUENCE_VERSION};
 use cairn_types::object::{Content, NewPart, NewUpload};
 
 use super::context::{CommandContext, subtract};
@@ -48,6 +48,11 @@ pub(super) fn create<S: Store>(
     if context.get(&row_key)?.is_some() {
         return Err(limits::malformed("an upload with this id exists already").into());
     }
+    let mut range = context.range(bucket)?;
+    let sequence = (context.apply_version() >= UPLOAD_SEQUENCE_VERSION).then(|| {
+        range.upload_sequence += 1;
+        range.upload_sequence
+    });
     let info = UploadInfo {
         initiated,
         headers: upload.headers.clone(),
@@ -56,6 +61,7 @@ pub(super) fn create<S: Store>(
         initiator: upload.initiator.clone(),
         condition: upload.condition.clone(),
         newest_at_creation: (context.apply_version() >= 2).then(|| versions.newest_order()),
+        sequence,
     };
     let entry = UploadEntryRow {
         checksum: upload.checksum,
@@ -64,8 +70,10 @@ pub(super) fn create<S: Store>(
         storage_class: upload.headers.storage_class,
     };
     context.put(row_key, &UploadRow::Open(info));
-    context.put(key::data::upload_entry(&target, initiated), &entry);
-    let mut range = context.range(bucket)?;
+    context.put(
+        key::data::upload_entry(&target, sequence, initiated),
+        &entry,
+    );
     range.counters.uploads += 1;
     context.put_range(bucket, &range);
     schedule::record_change(context, bucket, &row, key, KeyChange::Compatible)?;
@@ -198,7 +206,11 @@ pub(super) fn remove_open_upload<S: Store>(
     )?;
     context.put_range(upload.bucket, &range);
     context.delete(key::data::upload(upload));
-    context.delete(key::data::upload_entry(upload, info.initiated));
+    context.delete(key::data::upload_entry(
+        upload,
+        info.sequence,
+        info.initiated,
+    ));
     Ok(())
 }
 

@@ -90,7 +90,8 @@ pub(super) fn check<S: Store>(
             let entry: UploadEntryRow = row.decode()?;
             let stored = row.get(&key::data::upload(upload))?;
             let is_open = matches!(stored, Some(UploadRow::Open(info))
-                if info.initiated == *initiated && info.settings.owner == entry.owner
+                if key::data::upload_entry(upload, info.sequence, *initiated).as_bytes() == row.key
+                    && info.initiated == *initiated && info.settings.owner == entry.owner
                     && info.initiator == entry.initiator
                     && info.headers.storage_class == entry.storage_class);
             row.require(
@@ -360,7 +361,7 @@ fn check_upload<S: Store>(
     match row.decode()? {
         UploadRow::Open(info) => {
             tally.of(upload.bucket).uploads += 1;
-            let entry = key::data::upload_entry(upload, info.initiated);
+            let entry = key::data::upload_entry(upload, info.sequence, info.initiated);
             row.require_row(&entry, "an open upload has no listing entry")
         }
         UploadRow::Completed { order } => {

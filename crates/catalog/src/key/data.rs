@@ -34,6 +34,10 @@ const FREED: u8 = 0x22;
 const CONDEMNED: u8 = 0x23;
 const DEGRADED: u8 = 0x24;
 
+/// Byte before the sequence number in the key of an upload entry. No time starts with this byte, so the uploads
+/// of a key that have a sequence number follow those that have none.
+const HAS_SEQUENCE: u8 = 0xff;
+
 pub(super) fn bucket_prefix(table: u8, bucket: BucketId) -> Vec<u8> {
     // Most keys are shorter than this, so the buffer rarely has to grow.
     let mut bytes = Vec::with_capacity(96);
@@ -188,8 +192,16 @@ pub(crate) fn upload(upload: &UploadKey) -> RowKey<UploadRow> {
     RowKey::new(upload_prefix(UPLOADS, upload))
 }
 
-pub(crate) fn upload_entry(upload: &UploadKey, initiated: Timestamp) -> RowKey<UploadEntryRow> {
+pub(crate) fn upload_entry(
+    upload: &UploadKey,
+    sequence: Option<u64>,
+    initiated: Timestamp,
+) -> RowKey<UploadEntryRow> {
     let mut bytes = object_prefix(UPLOAD_ENTRIES, upload.bucket, upload.key.as_str());
+    if let Some(sequence) = sequence {
+        bytes.push(HAS_SEQUENCE);
+        bytes.extend(sequence.to_be_bytes());
+    }
     bytes.extend(initiated.as_millis().to_be_bytes());
     bytes.extend(upload.upload.get().to_be_bytes());
     RowKey::new(bytes)
@@ -214,6 +226,10 @@ pub(crate) fn parse_upload_entry(key: &[u8]) -> Result<(UploadKey, Timestamp), S
     })?;
     let bucket = read_bucket(&mut reader)?;
     let key = read_object_key(&mut reader)?;
+    if let Some(rest) = reader.rest.strip_prefix(&[HAS_SEQUENCE]) {
+        reader.rest = rest;
+        reader.read::<8>()?;
+    }
     let initiated = read_time(&mut reader)?;
     let upload = UploadId::new(u128::from_be_bytes(reader.read()?));
     reader.finish()?;
@@ -464,7 +480,7 @@ pub(super) fn read_object_key(reader: &mut KeyReader<'_>) -> Result<ObjectKey, S
 mod tests {
     use std::cmp::Reverse;
 
-    use proptest::proptest;
+    use proptest::{option, proptest};
 
     use super::*;
 
@@ -485,18 +501,18 @@ mod tests {
         }
 
         #[test]
-        fn upload_entries_round_trip_and_sort_by_key_and_time(
-            left in ("[\\x00\\x01a\u{10ffff}]{1,4}", 0_u64..3, 0_u128..3),
-            right in ("[\\x00\\x01a\u{10ffff}]{1,4}", 0_u64..3, 0_u128..3),
+        fn upload_entries_round_trip_and_sort_by_key_sequence_and_time(
+            left in ("[\\x00\\x01a\u{10ffff}]{1,4}", option::of(0_u64..3), 0_u64..3, 0_u128..3),
+            right in ("[\\x00\\x01a\u{10ffff}]{1,4}", option::of(0_u64..3), 0_u64..3, 0_u128..3),
         ) {
-            let encode = |(key, initiated, id): &(String, u64, u128)| {
+            let encode = |(key, sequence, initiated, id): &(String, Option<u64>, u64, u128)| {
                 let key = UploadKey {
                     bucket: BucketId::new(1),
                     key: ObjectKey::parse(key).unwrap(),
                     upload: UploadId::new(*id),
                 };
                 let initiated = Timestamp::from_millis(*initiated);
-                let bytes = upload_entry(&key, initiated).into_bytes();
+                let bytes = upload_entry(&key, *sequence, initiated).into_bytes();
                 assert_eq!(parse_upload_entry(&bytes).unwrap(), (key, initiated));
                 bytes
             };

@@ -84,7 +84,7 @@ pub(super) fn objects<S: Store>(store: &S, query: &ListObjects) -> Result<DataVi
     })
 }
 
-/// Returns a page of open uploads, by key and then by creation time.
+/// Returns a page of open uploads, by key and then in the order of their creation.
 pub(super) fn uploads<S: Store>(store: &S, query: &ListUploads) -> Result<DataView, Error> {
     bucket::check_exists(store, query.bucket)?;
     let limit = check_limit(query.limit, 0, MAX_PAGE_LEN)?;
@@ -192,9 +192,9 @@ fn listed_object(key: &str, value: &[u8]) -> Result<ListedObject, StoreError> {
 
 /// Returns the position of the first upload after `after_key` and `after_upload`.
 ///
-/// Uploads of a key are ordered by creation time, which the upload id does not contain. If the upload no
-/// longer exists, the listing repeats all uploads of the key: listing an upload twice is better than omitting
-/// one.
+/// Uploads of a key are in the order of their creation, which the upload id does not contain. If the upload
+/// no longer exists, the listing repeats all uploads of the key: listing an upload twice is better than
+/// omitting one.
 fn start_after_upload<S: Store>(store: &S, query: &ListUploads) -> Result<Vec<u8>, StoreError> {
     let of_key = key::data::upload_entries_of(query.bucket, &query.after_key);
     match query.after_upload {
@@ -221,7 +221,7 @@ fn entry_key<S: Store>(
     };
     match record::get(store, &key::data::upload(&upload))? {
         Some(UploadRow::Open(info)) => {
-            let entry = key::data::upload_entry(&upload, info.initiated);
+            let entry = key::data::upload_entry(&upload, info.sequence, info.initiated);
             Ok(Some(entry.into_bytes()))
         }
         Some(UploadRow::Completed { .. }) | None => Ok(None),

@@ -134,6 +134,8 @@ pub(crate) struct RangeRow {
     pub(crate) order: Order,
     /// Lowest bits of the orders of new versions; `None` while the orders count commits.
     pub(crate) order_tag: Option<u16>,
+    /// Highest sequence number of any upload so far; 0 before the first.
+    pub(crate) upload_sequence: u64,
     /// Exact counts of the range's objects, versions, uploads and parts.
     pub(crate) counters: Counters,
     /// Owner whose share includes the counters; `None` until that owner has a quota.
@@ -148,6 +150,7 @@ impl Record for RangeRow {
         proto::RangeRecord {
             order: self.order.get(),
             order_tag: self.order_tag.map(Into::into),
+            upload_sequence: self.upload_sequence,
             counters: Some((&self.counters).into()),
             quota_owner: cairn_schema::canonical_id_text(self.quota_owner.as_ref()),
         }
@@ -159,6 +162,7 @@ impl Record for RangeRow {
         Ok(Self {
             order: Order::new(message.order),
             order_tag: message.order_tag.map(narrow).transpose()?,
+            upload_sequence: message.upload_sequence,
             counters: at.required(message.counters)?.into(),
             quota_owner: cairn_schema::optional_canonical_id(
                 Field::new(Self::KIND, "quota_owner"),

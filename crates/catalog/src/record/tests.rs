@@ -66,6 +66,7 @@ const GOLDEN_FILE: &str = concat!(
     include_str!("../../tests/golden/rows-v7.txt"),
     include_str!("../../tests/golden/rows-v8.txt"),
     include_str!("../../tests/golden/rows-v9.txt"),
+    include_str!("../../tests/golden/rows-v9-uploads.txt"),
 );
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);
@@ -272,8 +273,18 @@ fn range_row(golden: &mut Golden) {
         },
         quota_owner: None,
         order_tag: None,
+        upload_sequence: 0,
     };
     golden.row("range", &key::data::range(BUCKET, "m\0n"), &range);
+    let range = RangeRow {
+        upload_sequence: 0x0809,
+        ..range
+    };
+    golden.row(
+        "range-with-upload-sequence",
+        &key::data::range(BUCKET, ""),
+        &range,
+    );
 }
 
 fn object_rows(golden: &mut Golden) {
@@ -342,7 +353,7 @@ fn object_rows(golden: &mut Golden) {
 
 fn upload_rows(golden: &mut Golden) {
     let upload = upload_key();
-    let open = UploadRow::Open(UploadInfo {
+    let info = UploadInfo {
         initiated: TIME,
         headers: headers(),
         checksum: Some((ChecksumAlgorithm::Sha256, ChecksumKind::Composite)),
@@ -350,8 +361,13 @@ fn upload_rows(golden: &mut Golden) {
         initiator: Some(account()),
         condition: WriteCondition::Always,
         newest_at_creation: None,
-    });
+        sequence: None,
+    };
+    let open = UploadRow::Open(info.clone());
     golden.row("upload-open", &key::data::upload(&upload), &open);
+    let sequence = Some(0x0809);
+    let open = UploadRow::Open(UploadInfo { sequence, ..info });
+    golden.row("upload-with-sequence", &key::data::upload(&upload), &open);
     let completed = UploadRow::Completed { order: ORDER };
     golden.row("upload-completed", &key::data::upload(&upload), &completed);
     let entry = UploadEntryRow {
@@ -362,9 +378,11 @@ fn upload_rows(golden: &mut Golden) {
     };
     golden.row(
         "upload-entry",
-        &key::data::upload_entry(&upload, TIME),
+        &key::data::upload_entry(&upload, None, TIME),
         &entry,
     );
+    let at = key::data::upload_entry(&upload, sequence, TIME);
+    golden.row("upload-entry-with-sequence", &at, &entry);
     let part = PartRow {
         len: 5,
         etag: ETag::from_md5([0x0e; 16]),

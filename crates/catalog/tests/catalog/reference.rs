@@ -50,6 +50,8 @@ pub(crate) struct Object {
 #[derive(Debug, Clone)]
 pub(crate) struct Upload {
     pub(crate) initiated: Timestamp,
+    /// Number of uploads created so far; `None` before apply version 9.
+    pub(crate) sequence: Option<u64>,
     pub(crate) new: NewUpload,
     pub(crate) parts: BTreeMap<u16, (NewPart, Timestamp)>,
     /// Whether the upload was created under an apply version that detects concurrent writes to its key.
@@ -86,6 +88,7 @@ pub(crate) struct Model {
     replies: BTreeMap<RequestId, (Timestamp, MutationResult)>,
     /// Apply version of the latest command.
     apply_version: u32,
+    created_uploads: u64,
 }
 
 impl Model {
@@ -265,8 +268,10 @@ impl Model {
                 self.check_condition((*bucket, key), &upload.condition)?;
                 let initiated = self.clock;
                 let id = UploadId::new(random);
+                self.created_uploads += 1;
                 let row = Upload {
                     initiated,
+                    sequence: (self.apply_version >= 9).then_some(self.created_uploads),
                     new: upload.clone(),
                     parts: BTreeMap::new(),
                     detects_writes: self.apply_version >= 2,

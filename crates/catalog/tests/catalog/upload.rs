@@ -3,8 +3,10 @@
 use cairn_catalog::has_pending_cleanup;
 use cairn_types::etag::ETag;
 use cairn_types::id::{Epoch, UploadId};
-use cairn_types::namespace::data::{CompletedPart, Counters, UploadKey, WriteCondition};
-use cairn_types::namespace::{DataMutation, DataQuery, DataReply, Refusal};
+use cairn_types::namespace::data::{
+    CompletedPart, Counters, ListUploads, UploadKey, WriteCondition,
+};
+use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refusal};
 use cairn_types::object::{Content, NewPart, NewUpload, ObjectHeaders};
 
 use crate::group::{BUCKET, Group, MutationResult, REMOVED, extent, inline, malformed, object_key};
@@ -306,4 +308,51 @@ fn draining_reads_each_upload_once() {
         assert!(steps <= 1_000, "{steps} steps for 200 uploads");
     }
     group.audit();
+}
+
+/// Lists the ids of all uploads in pages of two.
+fn listed_ids(group: &Group) -> Vec<UploadId> {
+    let (mut ids, mut position) = (Vec::new(), Some((String::new(), None)));
+    while let Some((after_key, after_upload)) = position {
+        let page = group.query(DataQuery::Uploads(ListUploads {
+            bucket: BUCKET,
+            prefix: String::new(),
+            delimiter: String::new(),
+            after_key,
+            after_upload,
+            limit: 2,
+        }));
+        let Ok(DataView::Uploads { uploads, next, .. }) = page else {
+            panic!("{page:?}");
+        };
+        ids.extend(uploads.iter().map(|listed| listed.upload));
+        position = next;
+    }
+    ids
+}
+
+#[test]
+fn uploads_of_one_millisecond_are_listed_in_order_after_those_of_earlier_formats() {
+    let mut group = Group::with_bucket();
+    let mut ids = Vec::new();
+    for (apply_version, serial) in [(8, 900), (9, 700), (9, 800), (9, 500), (9, 600), (9, 400)] {
+        (group.apply_version, group.serial) = (apply_version, serial);
+        ids.push(create(&mut group, "key").upload);
+    }
+    assert_eq!(listed_ids(&group), ids);
+
+    // A command of either format removes an upload of the other.
+    for (apply_version, at) in [(8, 3), (9, 0)] {
+        group.apply_version = apply_version;
+        let upload = UploadKey {
+            bucket: BUCKET,
+            key: object_key("key"),
+            upload: ids.remove(at),
+        };
+        assert_eq!(
+            group.mutate(DataMutation::AbortUpload { upload }),
+            Ok(DataReply::Done)
+        );
+        assert_eq!(listed_ids(&group), ids);
+    }
 }

@@ -255,6 +255,9 @@ fn key_is_evaluated_again_if_all_listed_uploads_are_aborted() {
     case.history.uploads = vec![(old, noon(1)), (new, noon(3))];
     case.expect(4, &[AbortUpload(old)], Some(6));
     case.expect(9, &[AbortUpload(old), AbortUpload(new)], Some(9));
+    // The clock was set back between the two.
+    case.history.uploads = vec![(old, noon(3)), (new, noon(1))];
+    case.expect(4, &[AbortUpload(new)], Some(6));
 }
 
 #[test]

@@ -286,6 +286,7 @@ fn list_parts_response_matches_s3() {
             checksum: Some((ChecksumAlgorithm::Crc32, ChecksumKind::Composite)),
             condition: WriteCondition::Always,
             newest_at_creation: None,
+            sequence: None,
         },
         initiator: owner(),
         owner: owner(),

@@ -384,9 +384,10 @@ pub fn upload_info() -> impl Strategy<Value = UploadInfo> {
         initiator,
         write_condition(),
         option::of(any::<u64>().prop_map(Order::new)),
+        option::of(any::<u64>()),
     )
         .prop_map(
-            |(initiated, headers, checksum, settings, initiator, condition, newest_at_creation)| {
+            |(initiated, headers, checksum, settings, initiator, condition, newest, sequence)| {
                 UploadInfo {
                     initiated,
                     headers,
@@ -394,7 +395,8 @@ pub fn upload_info() -> impl Strategy<Value = UploadInfo> {
                     settings,
                     initiator,
                     condition,
-                    newest_at_creation,
+                    newest_at_creation: newest,
+                    sequence,
                 }
             },
         )

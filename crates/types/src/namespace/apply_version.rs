@@ -33,6 +33,7 @@ use crate::storage_class::StorageClass;
 ///
 /// Version 9 adds:
 /// - a clock that does not follow steps of the system clock, and the confirmation of a step
+/// - sequence numbers of uploads, by which the uploads of a key are listed
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -56,6 +57,9 @@ pub const FEED_VERSION: u32 = 8;
 
 /// Apply version from which commands have an uptime, and the clocks of groups resist steps.
 pub const CLOCK_VERSION: u32 = 9;
+
+/// Apply version that introduced the sequence numbers of uploads.
+pub const UPLOAD_SEQUENCE_VERSION: u32 = 9;
 
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.

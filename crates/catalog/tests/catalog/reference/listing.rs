@@ -96,15 +96,16 @@ impl Model {
     pub(crate) fn list_uploads(&self, query: &ListUploads) -> Option<DataView> {
         let bucket = self.buckets.get(&query.bucket)?;
         let mut entries = BTreeMap::new();
+        let created = |upload: &Upload| (upload.sequence, upload.initiated);
         for ((key, id), upload) in &bucket.uploads {
             match listing_entry(key, &query.prefix, &query.delimiter) {
                 ListingEntry::None => {}
                 ListingEntry::Key => {
-                    let name = (key.as_str().to_owned(), upload.initiated, id.get());
+                    let name = (key.as_str().to_owned(), created(upload), id.get());
                     entries.insert(name, Some(listed_upload(key, *id, upload)));
                 }
                 ListingEntry::CommonPrefix(prefix) => {
-                    entries.insert((prefix, Timestamp::default(), 0), None);
+                    entries.insert((prefix, (None, Timestamp::default()), 0), None);
                 }
             }
         }
@@ -113,12 +114,12 @@ impl Model {
             .zip(query.after_upload);
         let after = marker.map(|(key, id)| {
             let upload = bucket.uploads.get(&(key, id));
-            upload.map(|upload| (upload.initiated, id.get()))
+            upload.map(|upload| (created(upload), id.get()))
         });
-        entries.retain(|(entry, initiated, id), row| {
+        entries.retain(|(entry, created, id), row| {
             let is_same_key = row.is_some() && *entry == query.after_key;
             match after {
-                Some(Some(after)) if is_same_key => (*initiated, *id) > after,
+                Some(Some(after)) if is_same_key => (*created, *id) > after,
                 Some(None) if is_same_key => true,
                 _ => entry.as_str() > query.after_key.as_str(),
             }

@@ -22,7 +22,7 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
     ];
     let known = prop_oneof![4 => Just(0_i64), 1 => Just(-1), 1 => Just(1)];
     let guard = option::weighted(0.15, (bucket(), known));
-    let version = prop_oneof![1 => Just(1_u32), 2 => Just(2), 3 => 3_u32..=5, 1 => Just(8)];
+    let version = prop_oneof![1 => Just(1_u32), 2 => Just(2), 3 => 3_u32..=5, 2 => 8_u32..=9];
     (action(), elapsed, age, any::<u64>(), guard, version).prop_map(
         |(action, elapsed_ms, age_ms, random, guard, apply_version)| Step {
             action,

@@ -256,6 +256,9 @@ pub struct UploadInfo {
     /// Order of the version that was the key's newest when the upload was created, or 0 if
     /// the key had no version. `None` for uploads created under apply version 1.
     pub newest_at_creation: Option<Order>,
+    /// Number that counts the uploads of a key range in the order of their creation, whatever the clock does.
+    /// `None` for uploads created before apply version 9.
+    pub sequence: Option<u64>,
 }
 
 /// Result of a query of a data group.
@@ -294,7 +297,7 @@ pub enum DataView {
     },
     /// Page of open uploads.
     Uploads {
-        /// Uploads in the order of their keys; uploads of one key by creation time.
+        /// Uploads in the order of their keys; uploads of one key in the order of their creation.
         uploads: Vec<ListedUpload>,
         /// Common prefixes, ascending.
         common_prefixes: Vec<String>,

@@ -288,6 +288,7 @@ impl From<&UploadInfo> for proto::UploadInfo {
             initiator: canonical_id_text(info.initiator.as_ref()),
             condition: upload_condition_message(&info.condition),
             newest_at_creation: info.newest_at_creation.map(Order::get),
+            sequence: info.sequence,
         }
     }
 }
@@ -305,6 +306,7 @@ impl TryFrom<proto::UploadInfo> for UploadInfo {
             initiator: optional_canonical_id(at("initiator"), message.initiator.as_deref())?,
             condition: upload_condition(message.condition)?,
             newest_at_creation: message.newest_at_creation.map(Order::new),
+            sequence: message.sequence,
         })
     }
 }
