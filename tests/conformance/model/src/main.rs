@@ -41,7 +41,7 @@ fn main() -> ExitCode {
     match outcome {
         Ok(summary) => {
             println!(
-                "model: no difference in {} steps, {:.0?}; {} retries after a 503 without effect, \
+                "model: no difference in {} steps, {:.0?}; {} retries of calls without effect, \
                  {} restarts with new buckets because the cluster was slow; {} versions read at the end",
                 summary.steps, summary.elapsed, summary.retries, summary.restarts, summary.versions
             );

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use cairn_cluster_tests::description::{Description, Role};
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::rng::{Rng, random_seed};
+use cairn_dev_tests::xml;
 
 use crate::call::{Call, Difference, FollowUp};
 use crate::calls::list_objects::ListObjects;
@@ -28,7 +29,7 @@ const RECENT_CALLS: usize = 12;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum length of a call in the report.
 const MAX_LINE_CHARS: usize = 600;
-/// Maximum number of retries of a call that the cluster certainly did not execute.
+/// Maximum number of retries of a call that certainly had no effect.
 const MAX_RETRIES: usize = 5;
 /// Duration after which an unknown outcome is attributed to a slow machine rather than to a bug in the
 /// cluster. The run then continues with new buckets.
@@ -53,7 +54,7 @@ pub struct Summary {
     pub steps: u64,
     /// Duration of the run.
     pub elapsed: Duration,
-    /// Number of retries after a 503 response which stated that the call had no effect.
+    /// Number of retries of failed calls that certainly had no effect.
     pub retries: u64,
     /// Number of times that the run started over with new buckets. It does so when the cluster has not
     /// reported the outcome of a call in time.
@@ -78,6 +79,17 @@ enum Problem {
     Difference(#[from] Difference),
     #[error("no response: {0}")]
     Transport(#[from] io::Error),
+}
+
+/// Action that a response calls for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reaction {
+    /// Compare the response with the model.
+    Check,
+    /// Send the call again, as any client does.
+    Retry,
+    /// Continue with new buckets, because the contents of the old ones are unknown.
+    StartOver,
 }
 
 /// State of a run.
@@ -174,17 +186,17 @@ impl Run {
         let numbers: Vec<usize> = requests.iter().map(|(gateway, _)| *gateway).collect();
         let sent = Instant::now();
         let responses = self.gateways.exchange(requests);
-        let is_slow = sent.elapsed() >= SLOW_TIMEOUT;
-        if is_slow && responses.iter().flatten().any(has_unknown_outcome) {
-            self.start_over();
-            return Ok(Vec::new());
-        }
+        let elapsed = sent.elapsed();
         let mut follow_ups = Vec::new();
         let concurrent = calls.len();
         for ((call, response), gateway) in calls.into_iter().zip(responses).zip(numbers) {
             self.step += 1;
             let line = format!("{} gateway-{}: {call:?}", self.step, gateway + 1);
-            let checked = match self.retry_undone(call.as_ref(), gateway, response) {
+            let Some(response) = self.settle(call.as_ref(), gateway, response, elapsed) else {
+                self.start_over();
+                return Ok(Vec::new());
+            };
+            let checked = match response {
                 Ok(response) => {
                     let status_and_code = response.status_and_code();
                     let checked = call.check(&mut self.model, &response);
@@ -209,28 +221,33 @@ impl Run {
         Ok(follow_ups)
     }
 
-    /// Retries a call, as any client does, while the response is a 503 that reports no effect.
-    fn retry_undone(
+    /// Retries a call as far as its responses allow, and returns the last one; `None` if the run must start
+    /// over. `elapsed` is the duration of the first attempt.
+    fn settle(
         &mut self,
         call: &dyn Call,
         gateway: usize,
         mut response: io::Result<Response>,
-    ) -> io::Result<Response> {
-        for _ in 0..MAX_RETRIES {
-            match &response {
-                Ok(actual) if is_undone(actual) => {}
-                _ => break,
+        mut elapsed: Duration,
+    ) -> Option<io::Result<Response>> {
+        let (method, mut retries) = (call.request().method, 0);
+        while let Ok(actual) = &response {
+            match reaction(method, actual, elapsed) {
+                Reaction::StartOver => return None,
+                Reaction::Retry if retries < MAX_RETRIES => retries += 1,
+                Reaction::Retry | Reaction::Check => break,
             }
             self.retries += 1;
+            let sent = Instant::now();
             let mut responses = self.gateways.exchange(vec![(gateway, call.request())]);
+            elapsed = sent.elapsed();
             response = responses.pop().unwrap_or(response);
         }
-        response
+        Some(response)
     }
 
     /// Continues with new buckets, because the contents of the old ones are unknown.
     fn start_over(&mut self) {
-        self.step += 1;
         self.restarts += 1;
         self.model = Model::new(&random_bucket_prefix());
         self.pending_listings.clear();
@@ -323,19 +340,26 @@ fn random_bucket_prefix() -> String {
     format!("model-{:x}", random_seed())
 }
 
-/// Whether the call's outcome is unknown after this response. This includes a 200 response with an error
-/// code, which the server sends if it started responding before the outcome was known.
-fn has_unknown_outcome(response: &Response) -> bool {
-    let code = response.code();
-    let is_fault = ["InternalError", "ServiceUnavailable"]
-        .map(Some)
-        .contains(&code.as_deref());
-    is_fault && response.header("x-cairn-effect") != Some("none")
-}
-
-/// Whether the server reports that it cannot execute the call at the moment, and that the call had no effect.
-fn is_undone(response: &Response) -> bool {
-    response.status == 503 && response.header("x-cairn-effect") == Some("none")
+/// Decides what follows the response to an attempt that took `elapsed`.
+///
+/// A response with status 200 can report a failure in its body, if the server started responding before the
+/// outcome was known. A read has no outcome that could be unknown. So it never makes the run start over, and the
+/// final reads cannot lose the model that they are checked against.
+fn reaction(method: &str, response: &Response, elapsed: Duration) -> Reaction {
+    let code = response.code().unwrap_or_default();
+    let is_unavailable = response.status == 503 || code == "ServiceUnavailable";
+    if !is_unavailable && code != "InternalError" {
+        return Reaction::Check;
+    }
+    let has_no_effect = response.header("x-cairn-effect") == Some("none")
+        || xml::text(&response.body, "Effect").as_deref() == Some("none");
+    if has_no_effect && is_unavailable {
+        Reaction::Retry
+    } else if has_no_effect || elapsed < SLOW_TIMEOUT || matches!(method, "GET" | "HEAD") {
+        Reaction::Check
+    } else {
+        Reaction::StartOver
+    }
 }
 
 impl fmt::Display for Disagreement {
@@ -353,3 +377,41 @@ impl fmt::Display for Disagreement {
 }
 
 impl std::error::Error for Disagreement {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_slow_write_with_unknown_outcome_starts_the_run_over() {
+        let error = |status, code: &str, details: &str| Response {
+            status,
+            headers: Vec::new(),
+            body: format!("<Error><Code>{code}</Code>{details}</Error>").into_bytes(),
+        };
+        let unknown = error(503, "ServiceUnavailable", "");
+        let undone = Response {
+            headers: vec![("x-cairn-effect".to_owned(), "none".to_owned())],
+            ..unknown.clone()
+        };
+        let late = error(200, "ServiceUnavailable", "<Effect>none</Effect>");
+        let (quick, slow) = (Duration::ZERO, SLOW_TIMEOUT);
+        for (method, response, elapsed, expected) in [
+            (
+                "PUT",
+                &error(404, "NoSuchBucket", ""),
+                slow,
+                Reaction::Check,
+            ),
+            ("PUT", &undone, quick, Reaction::Retry),
+            ("POST", &late, quick, Reaction::Retry),
+            ("PUT", &unknown, quick, Reaction::Check),
+            ("PUT", &unknown, slow, Reaction::StartOver),
+            ("GET", &undone, slow, Reaction::Retry),
+            ("GET", &unknown, slow, Reaction::Check),
+        ] {
+            let actual = reaction(method, response, elapsed);
+            assert_eq!(actual, expected, "{method} {response:?} {elapsed:?}");
+        }
+    }
+}
