@@ -31,6 +31,7 @@ pub use audit::{Inconsistency, audit};
 pub use clock::{NextClock, next_clock};
 pub use hash::{controls, group_clock, state_hash};
 pub use key::FIRST_FREE_TAG;
+pub use key::data::listed_range;
 pub use query::feed::{feed_head, feed_stamp};
 pub use query::identity::identity_version;
 pub use query::{query, query_guarded};

@@ -45,13 +45,13 @@ pub trait Cursor {
     /// Moves to the first row whose key is at least `key`.
     ///
     /// # Errors
-    /// `StoreError::Backend`.
+    /// `StoreError::Backend` or `StoreError::OverBudget`.
     fn seek(&mut self, key: &[u8]) -> Result<(), StoreError>;
 
     /// Moves to the next row. Does nothing after the last row and before the first `seek`.
     ///
     /// # Errors
-    /// `StoreError::Backend`.
+    /// `StoreError::Backend` or `StoreError::OverBudget`.
     fn next(&mut self) -> Result<(), StoreError>;
 
     /// Returns the key and value of the current row; `None` after the last row and before the first `seek`.
@@ -68,12 +68,19 @@ pub trait Txn: Store {
 }
 
 /// Error for rows that cannot be read, or that are corrupt or inconsistent. A node must stop after such an
-/// error, because it may diverge from its peers.
+/// error, because it may diverge from its peers. `OverBudget` is the exception.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The implementation of the store failed.
     #[error("read the tables")]
     Backend(#[source] Box<dyn Error + Send + Sync>),
+    /// A cursor has stepped over too many deleted rows, and has no current row any more. Only a store that
+    /// serves a listing may return this error. The listing passes it on only if its page is still empty.
+    #[error("too many deleted rows for one query")]
+    OverBudget {
+        /// Key from which the search for the next row must continue.
+        position: Vec<u8>,
+    },
     /// A row cannot be decoded.
     #[error("decode {kind}")]
     Record {

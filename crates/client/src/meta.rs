@@ -14,6 +14,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use bytes::Bytes;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::meta::meta_client::MetaClient as Stub;
@@ -360,7 +361,8 @@ impl MetaClient {
         })
     }
 
-    /// Runs a linearizable query.
+    /// Runs a linearizable query. A listing that finds only deleted rows within its budget continues with further
+    /// calls, each with its own request timeout, until it has an entry or reaches its end.
     ///
     /// # Errors
     /// `Refused` is a definite result, for example that the requested item does not exist.
@@ -370,7 +372,8 @@ impl MetaClient {
         query: &'a Query,
     ) -> BoxFuture<'a, Result<Indexed<View>, QueryError>> {
         Box::pin(async move {
-            let message = || QueryRequest {
+            let message = |resume: &Bytes| QueryRequest {
+                resume: Some(resume.clone()),
                 group: group.get().into(),
                 query: Some(query.into()),
                 guard: self
@@ -379,12 +382,19 @@ impl MetaClient {
                     .as_ref()
                     .map(Into::into),
             };
+            let mut resume = Bytes::new();
             let mut attempts = Attempts::new(&self.shared, group, self.deadline);
             while let Some(attempt) = attempts.next().await {
-                match attempt.query(message()).await {
+                match attempt.query(message(&resume)).await {
                     Ok(response) => {
                         attempts.record_reply();
-                        return query_result(response);
+                        match &response.get_ref().result {
+                            Some(query_response::Result::Resume(next)) if *next > resume => {
+                                resume = next.clone();
+                            }
+                            _ => return query_result(response),
+                        }
+                        attempts = Attempts::new(&self.shared, group, self.deadline);
                     }
                     Err(status) => attempts.record_failure(status),
                 }
@@ -517,6 +527,9 @@ fn query_result(
         Some(query_response::Result::Refusal(refusal)) => Err(QueryError::Refused(
             Refusal::try_from(refusal).map_err(|error| QueryError::malformed(&error))?,
         )),
+        Some(query_response::Result::Resume(_)) => {
+            Err(QueryError::malformed(&"the listing makes no progress"))
+        }
         None => Err(QueryError::malformed(&"the reply has no result")),
     }
 }

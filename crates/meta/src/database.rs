@@ -1,7 +1,7 @@
 //! The RocksDB database of a metadata process: Raft logs, rows about groups, and tables of all groups.
 //!
 //! Column families:
-//! - `default`: a few rows of Raft state for each group, see `GroupRow`;
+//! - `default`: a few rows of Raft state for each group, see `GroupRow`, and the hints of `deleted_rows`;
 //! - `log`: entries under `group u16 | index u64`, big endian;
 //! - `group-<id>-<generation>`: tables of a group in the catalog's layout. A snapshot is installed into new
 //!   tables with the next generation. Then one atomic write to `default` puts them into use.
@@ -11,11 +11,12 @@
 //! Raft log does sync, which makes the effects of the purged entries durable.
 
 mod compaction;
+mod deleted_rows;
 mod options;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, MutexGuard};
 
 use bytes::Bytes;
@@ -31,6 +32,7 @@ use crate::space::Space;
 use options::Tuning;
 
 pub(crate) use compaction::{Family, Usage, ValueFile};
+pub(crate) use deleted_rows::{Hint, MANY_DELETED_ROWS, count_deleted_rows};
 pub(crate) use options::CompactionMode;
 
 /// RocksDB handle with column families that are created and dropped at run time.
@@ -147,6 +149,8 @@ pub(crate) struct Database {
     /// database. May include dropped ones.
     names: Mutex<BTreeSet<String>>,
     is_damaged: AtomicBool,
+    /// Number of deleted rows in the tables that listings read.
+    deletions: AtomicU64,
 }
 
 impl Database {
@@ -196,6 +200,7 @@ impl Database {
             tuning: Mutex::new(tuning),
             names: Mutex::new(names),
             is_damaged: AtomicBool::new(is_damaged),
+            deletions: AtomicU64::new(0),
         };
         let last_group = last_group.filter(|_| mode != OpenMode::Preview);
         let tidied = last_group.map_or(Ok(()), |last_group| {

@@ -69,8 +69,10 @@ pub(crate) struct NodeParts {
     pub(crate) peers: Peers,
     pub(crate) clock: SharedClock,
     pub(crate) skew: Arc<ClockSkew>,
-    /// Threads for long reads and for encoding snapshots.
+    /// Threads for the long reads of background work, and for snapshots.
     pub(crate) pool: CpuPool,
+    /// Threads for the long reads that S3 requests wait for.
+    pub(crate) request_pool: CpuPool,
     pub(crate) space: Arc<Space>,
     pub(crate) leases: IdentityLeases,
     /// Newest version of the apply rules that the cluster has activated (see `APPLY_VERSION`).
@@ -291,6 +293,11 @@ impl Node {
     /// Returns the thread pool for long-running work.
     pub(crate) fn pool(&self) -> CpuPool {
         self.parts.pool.clone()
+    }
+
+    /// Returns the thread pool that background work never occupies.
+    pub(crate) fn request_pool(&self) -> CpuPool {
+        self.parts.request_pool.clone()
     }
 
     pub(crate) fn clock(&self) -> &SharedClock {

@@ -34,8 +34,11 @@ const HARMLESS: [&str; 5] = [
     crate::backup::replay::TRIAL_DIRECTORY,
 ];
 
-/// Threads for long reads and for encoding snapshots.
+/// Threads for the long reads of background work, and for snapshots.
 const POOL_THREADS: usize = 2;
+
+/// Threads for the long reads that S3 requests wait for.
+const REQUEST_THREADS: usize = 4;
 
 /// Number of threads in Raft's dedicated runtime. Raft has its own runtime so that load elsewhere does not
 /// cause elections.
@@ -250,8 +253,7 @@ pub(crate) async fn open(
     let recovered = recovery
         .await
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
-    let pool = CpuPool::new(POOL_THREADS)
-        .map_err(|error| OpenError::Threads(std::io::Error::other(error)))?;
+    let (pool, request_pool) = (start_pool(POOL_THREADS)?, start_pool(REQUEST_THREADS)?);
     let activated = Arc::new(AtomicU32::new(1));
     let skew = Arc::new(ClockSkew::new(Arc::clone(&clock)));
     let peers = Peers::new(Arc::clone(&config.dial), Arc::clone(&skew));
@@ -279,6 +281,7 @@ pub(crate) async fn open(
         clock,
         skew,
         pool,
+        request_pool,
         space: Arc::clone(database.space()),
         activated,
         failure,
@@ -301,6 +304,10 @@ pub(crate) async fn open(
         return Err(error);
     }
     Ok(opened)
+}
+
+fn start_pool(threads: usize) -> Result<CpuPool, OpenError> {
+    CpuPool::new(threads).map_err(|error| OpenError::Threads(std::io::Error::other(error)))
 }
 
 /// Loads the node from its directory, or creates a new node if the directory is empty. Blocks.

@@ -18,6 +18,7 @@ mod ballast;
 mod medium;
 mod peers;
 mod reclaim;
+mod sweep;
 mod watch;
 
 use std::io;

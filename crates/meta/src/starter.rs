@@ -115,6 +115,7 @@ impl GroupStarter {
             gets: metrics.counter("cairn_meta_gets_total", &[]),
             seeks: metrics.counter("cairn_meta_seeks_total", &[]),
             nexts: metrics.counter("cairn_meta_nexts_total", &[]),
+            deleted_rows: metrics.counter("cairn_meta_deleted_rows_total", &[]),
         };
         let broken = |group: u16, error: AccessError| OpenError::group(dir, group, &error);
         database

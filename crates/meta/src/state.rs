@@ -1,10 +1,12 @@
 //! Applied state of a group: tables, the state machine that changes them, and snapshots.
 
+mod listing;
 mod machine;
 mod shared_effects;
 mod snapshot;
 mod tables;
 
+pub(crate) use listing::ListingView;
 pub(crate) use machine::StateMachine;
 pub(crate) use shared_effects::SharedEffects;
 pub(crate) use snapshot::{

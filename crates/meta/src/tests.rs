@@ -106,6 +106,7 @@ fn read_counters() -> ReadCounters {
         gets: Counter::default(),
         seeks: Counter::default(),
         nexts: Counter::default(),
+        deleted_rows: Counter::default(),
     }
 }
 

@@ -39,6 +39,7 @@ mod identity_secrets;
 mod in_memory;
 mod install;
 mod lifecycle;
+mod listings;
 mod master_key;
 mod master_key_objects;
 mod metadata_damage;

@@ -1,5 +1,7 @@
 //! Keys of the tables of data groups.
 
+use std::ops::Range;
+
 use cairn_types::id::{BlobId, BucketId, Order, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::UploadKey;
@@ -50,6 +52,13 @@ pub(super) fn object_prefix(table: u8, bucket: BucketId, key: &str) -> Vec<u8> {
     let mut bytes = bucket_prefix(table, bucket);
     text::push(&mut bytes, key);
     bytes
+}
+
+/// Returns the keys of all rows that are in the table and the bucket of `key`, if listings read that table.
+pub fn listed_range(key: &[u8]) -> Option<Range<Vec<u8>>> {
+    let prefix @ [table, ..] = key.first_chunk::<9>()?;
+    let is_listed = matches!(*table, CURRENT_OBJECTS | VERSIONS | UPLOAD_ENTRIES);
+    is_listed.then(|| prefix.to_vec()..super::after_prefix(prefix.to_vec()))
 }
 
 fn upload_prefix(table: u8, upload: &UploadKey) -> Vec<u8> {

@@ -2,6 +2,9 @@
 //!
 //! A listing needs one seek to find its first row, and one more to skip past each common prefix. Keys sort by
 //! their UTF-8 bytes.
+//!
+//! A page ends early if the store's cursor has used up its budget. Such a page is never empty, so its marker is a
+//! listed key or common prefix, from which every S3 client can continue.
 
 use bytes::Bytes;
 use cairn_types::id::UploadId;
@@ -70,11 +73,11 @@ pub(super) fn objects<S: Store>(store: &S, query: &ListObjects) -> Result<DataVi
         let text = key::data::parse_current(row_key)?;
         if let Some(common) = filter.common_prefix(&text) {
             let rows = key::data::current_prefix(query.bucket, common);
-            cursor.seek(&key::after_prefix(rows))?;
             page.add_common_prefix(common);
+            page.end_if_over_budget(cursor.seek(&key::after_prefix(rows)))?;
         } else {
             page.add(&text, listed_object(&text, value)?);
-            cursor.next()?;
+            page.end_if_over_budget(cursor.next())?;
         }
     }
     Ok(DataView::Objects {
@@ -112,8 +115,8 @@ pub(super) fn uploads<S: Store>(store: &S, query: &ListUploads) -> Result<DataVi
         let (upload, initiated) = key::data::parse_upload_entry(row_key)?;
         if let Some(common) = filter.common_prefix(upload.key.as_str()) {
             let entries = key::data::upload_entry_prefix(query.bucket, common);
-            cursor.seek(&key::after_prefix(entries))?;
             page.add_common_prefix(common);
+            page.end_if_over_budget(cursor.seek(&key::after_prefix(entries)))?;
             last_upload = None;
         } else {
             let row: UploadEntryRow = record::decode(Bytes::copy_from_slice(value))?;
@@ -128,7 +131,7 @@ pub(super) fn uploads<S: Store>(store: &S, query: &ListUploads) -> Result<DataVi
                 storage_class: row.storage_class,
             };
             page.add(upload.key.as_str(), listed);
-            cursor.next()?;
+            page.end_if_over_budget(cursor.next())?;
         }
     }
     Ok(DataView::Uploads {
@@ -167,6 +170,19 @@ impl<R> PageBuilder<R> {
     pub(super) fn add_common_prefix(&mut self, common_prefix: &str) {
         self.common_prefixes.push(common_prefix.to_owned());
         common_prefix.clone_into(&mut self.last);
+    }
+
+    /// Takes the result of moving the cursor past the last entry, and truncates the page if the cursor has used up
+    /// its budget.
+    pub(super) fn end_if_over_budget(
+        &mut self,
+        moved: Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        if let Err(StoreError::OverBudget { .. }) = moved {
+            self.is_truncated = true;
+            return Ok(());
+        }
+        moved
     }
 
     pub(super) fn is_full(&self) -> bool {

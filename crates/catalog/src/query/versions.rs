@@ -49,8 +49,8 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
         let (key, order) = key::data::parse_version(row_key)?;
         if let Some(common) = filter.common_prefix(key.as_str()) {
             let rows = key::data::version_prefix(query.bucket, common);
-            cursor.seek(&key::after_prefix(rows))?;
             page.add_common_prefix(common);
+            page.end_if_over_budget(cursor.seek(&key::after_prefix(rows)))?;
             next_version = None;
         } else {
             let row: VersionRow = record::decode(Bytes::copy_from_slice(value))?;
@@ -58,7 +58,7 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
             let listed = listed(key.clone(), order, &row, newest.matches(&key, order));
             next_version = Some(NamedVersion::of(listed.version, listed.is_null));
             page.add(key.as_str(), listed);
-            cursor.next()?;
+            page.end_if_over_budget(cursor.next())?;
         }
     }
     Ok(DataView::Versions {

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cairn_catalog::{Cursor, Overlay, Store, StoreError, Txn, apply};
 use cairn_testkit::{BTreeStore, ReadCounts};
-use cairn_types::namespace::data::ListObjects;
-use cairn_types::namespace::{DataMutation, DataQuery, DataView, Mutation};
+use cairn_types::namespace::data::{ListObjects, ListUploads, ListVersions};
+use cairn_types::namespace::{DataMutation, DataQuery, DataView, Mutation, Query, View};
 
 use crate::group::{BUCKET, GROUP, Group, inline, malformed, object_key};
 
@@ -195,4 +195,107 @@ fn command_with_read_error_writes_nothing() {
         failed += 1;
     }
     assert!(failed > 5);
+}
+
+/// Store whose cursors use up their budget after a number of moves.
+struct BudgetStore<'a> {
+    store: &'a BTreeStore,
+    moves: usize,
+}
+
+struct BudgetCursor<C> {
+    /// `None` once the budget is used up.
+    cursor: Option<C>,
+    moves_left: usize,
+}
+
+impl Store for BudgetStore<'_> {
+    type Cursor<'c>
+        = BudgetCursor<<BTreeStore as Store>::Cursor<'c>>
+    where
+        Self: 'c;
+
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.store.get(key)
+    }
+
+    fn cursor(&self) -> Self::Cursor<'_> {
+        BudgetCursor {
+            cursor: Some(self.store.cursor()),
+            moves_left: self.moves,
+        }
+    }
+}
+
+impl<C> BudgetCursor<C> {
+    fn spend(&mut self) -> Result<&mut C, StoreError> {
+        match self.moves_left.checked_sub(1) {
+            Some(left) => self.moves_left = left,
+            None => self.cursor = None,
+        }
+        let position = Vec::new();
+        self.cursor
+            .as_mut()
+            .ok_or(StoreError::OverBudget { position })
+    }
+}
+
+impl<C: Cursor> Cursor for BudgetCursor<C> {
+    fn seek(&mut self, key: &[u8]) -> Result<(), StoreError> {
+        self.spend()?.seek(key)
+    }
+
+    fn next(&mut self) -> Result<(), StoreError> {
+        self.spend()?.next()
+    }
+
+    fn current(&self) -> Option<(&[u8], &[u8])> {
+        self.cursor.as_ref()?.current()
+    }
+}
+
+#[test]
+fn page_over_budget_equals_a_page_with_a_lower_limit_and_is_never_empty() {
+    let mut group = Group::with_bucket();
+    for key in ["a", "b/1", "b/2", "c", "d"] {
+        assert!(group.put(key, inline(b"x")).is_ok());
+        crate::upload::create(&mut group, key);
+    }
+    let queries = |limit| {
+        let versions = ListVersions {
+            bucket: BUCKET,
+            prefix: String::new(),
+            delimiter: "/".to_owned(),
+            after_key: String::new(),
+            after_version: None,
+            limit,
+        };
+        let uploads = ListUploads {
+            bucket: BUCKET,
+            prefix: String::new(),
+            delimiter: "/".to_owned(),
+            after_key: String::new(),
+            after_upload: None,
+            limit,
+        };
+        [
+            list("", "/", "", limit),
+            DataQuery::ListVersions(versions),
+            DataQuery::Uploads(uploads),
+        ]
+    };
+    for limit in 0..4 {
+        let store = BudgetStore {
+            store: &group.store,
+            moves: limit as usize,
+        };
+        for (full, short) in queries(1_000).into_iter().zip(queries(limit)) {
+            let page = cairn_catalog::query(&store, GROUP, &Query::Data(full));
+            if limit == 0 {
+                assert!(matches!(page, Err(StoreError::OverBudget { .. })));
+            } else {
+                assert_eq!(page.unwrap(), group.query(short).map(View::Data));
+            }
+        }
+    }
 }

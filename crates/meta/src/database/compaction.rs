@@ -184,6 +184,16 @@ impl Database {
 
     /// Compacts a column family, which drops deleted rows from its table files. Blocks.
     pub(crate) fn compact(&self, name: &str) -> Result<(), AccessError> {
+        self.compact_keys(name, None, None)
+    }
+
+    /// Like `compact`, for the table files that overlap the keys from `first` to `last`.
+    pub(super) fn compact_keys(
+        &self,
+        name: &str,
+        first: Option<&[u8]>,
+        last: Option<&[u8]>,
+    ) -> Result<(), AccessError> {
         let Some(handle) = self.rocks.cf_handle(name) else {
             return Ok(());
         };
@@ -193,7 +203,7 @@ impl Database {
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         self.rocks
-            .compact_range_cf_opt(&handle, None::<&[u8]>, None::<&[u8]>, &options);
+            .compact_range_cf_opt(&handle, first, last, &options);
         Ok(())
     }
 

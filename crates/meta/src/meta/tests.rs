@@ -1,21 +1,31 @@
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::proto::meta::QueryRequest;
+use cairn_rpc::proto::meta::meta_server::Meta as _;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_types::etag::ETag;
 use cairn_types::id::{BucketId, ClusterId, Epoch, NodeId, RequestId};
 use cairn_types::name::{BucketName, ObjectKey};
-use cairn_types::namespace::data::UploadKey;
+use cairn_types::namespace::data::{ListObjects, UploadKey};
 use cairn_types::namespace::{
-    APPLY_VERSION, DataMutation, DataReply, Mutation, MutationRequest, Reply, RootMutation,
+    APPLY_VERSION, DataMutation, DataQuery, DataReply, Mutation, MutationRequest, Query, Reply,
+    RootMutation,
 };
 use cairn_types::object::{Content, NewPart, NewUpload, ObjectHeaders};
+use futures::future::join_all;
+use tokio::sync::RwLock;
+use tonic::Request;
+use tonic::service::Interceptor;
 
 use super::{GenesisError, Meta};
 use crate::config::MetaConfig;
 use crate::consensus::Proposal;
 use crate::housekeeping::expire_records;
+use crate::service::MetadataService;
 
 fn config(dir: &std::path::Path) -> MetaConfig {
     MetaConfig {
@@ -252,4 +262,43 @@ async fn opening_can_be_cancelled() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn listing_does_not_wait_for_background_work() {
+    let dir = tempfile::tempdir().unwrap();
+    let meta = open(dir.path()).await;
+    genesis(&meta).await.unwrap();
+    let (gate, pool) = (Arc::new(RwLock::new(())), meta.node.pool());
+    let closed = gate.write().await;
+    let mut jobs = join_all((0..8).map(|_| {
+        let gate = Arc::clone(&gate);
+        pool.run(move || drop(gate.blocking_read()))
+    }));
+    assert!(futures::poll!(&mut jobs).is_pending());
+
+    let query = Query::Data(DataQuery::ListObjects(ListObjects {
+        bucket: BucketId::new(1),
+        prefix: String::new(),
+        delimiter: String::new(),
+        after: String::new(),
+        limit: 1,
+    }));
+    let mut caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Gateway);
+    let (metadata, extensions, ()) = caller.call(Request::new(())).unwrap().into_parts();
+    let request = Request::from_parts(
+        metadata,
+        extensions,
+        QueryRequest {
+            group: 1,
+            query: Some((&query).into()),
+            ..QueryRequest::default()
+        },
+    );
+    let service = MetadataService::new(Arc::clone(&meta.node));
+    service.query(request).await.unwrap();
+
+    drop((closed, service));
+    jobs.await;
+    meta.shutdown().await;
 }

@@ -129,6 +129,7 @@ async fn send_query(
         group: u32::from(group.get()),
         query: Some(query.into()),
         guard: None,
+        resume: None,
     };
     let mut request = Request::new(request);
     request.set_timeout(READ_TIMEOUT);

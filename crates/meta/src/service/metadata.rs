@@ -7,7 +7,8 @@ mod permissions;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_catalog::StoreError;
+use bytes::Bytes;
+use cairn_catalog::{StoreError, query_guarded};
 use cairn_rpc::identity::{META_CALLERS, Role, holder};
 use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_server::Meta;
@@ -29,7 +30,7 @@ use crate::meta::GenesisError;
 use crate::node::Node;
 use crate::restore::restored_ms;
 use crate::space;
-use crate::state::Tables;
+use crate::state::{ListingView, Tables};
 use cairn_runtime::error_chain;
 
 /// Timeout for committing a mutation, and for confirming that a read is current. If a request has an earlier
@@ -108,16 +109,32 @@ impl MetadataService {
         guard: Option<SettingsGuard>,
         query: Query,
     ) -> Result<IndexedResult, Status> {
+        let read = self.read_from(group, guard, query, None).await?;
+        read.map_err(|error| self.unreadable(group, &error))
+    }
+
+    /// Like `read`, and gives a listing a budget if `resume` is set: see `ListingView`.
+    async fn read_from(
+        &self,
+        group: &Group,
+        guard: Option<SettingsGuard>,
+        query: Query,
+        resume: Option<Bytes>,
+    ) -> Result<Result<IndexedResult, StoreError>, Status> {
         confirmed(group.read_barrier()).await?;
         let tables = Arc::clone(group.tables());
         let id = group.id();
-        let read = if is_long(&query) {
-            let pool = self.node.pool();
-            pool.run(move || read(&tables, id, guard, &query)).await
+        if !is_long(&query) {
+            return Ok(read(&tables, id, guard, &query, None));
+        }
+        let pool = if serves_requests(&query) {
+            self.node.request_pool()
         } else {
-            read(&tables, id, guard, &query)
+            self.node.pool()
         };
-        read.map_err(|error| self.unreadable(group, &error))
+        Ok(pool
+            .run(move || read(&tables, id, guard, &query, resume.as_deref()))
+            .await)
     }
 
     fn unreadable(&self, group: &Group, error: &StoreError) -> Status {
@@ -179,11 +196,15 @@ impl Meta for MetadataService {
             permissions::check_query(&holder, &query)?;
         }
         let guard = message.guard.map(SettingsGuard::from);
-        let (index, result) = self.read(&group, guard, query).await?;
-        Ok(Response::new(meta::QueryResponse {
-            index,
-            result: Some(query_result(&result)),
-        }))
+        let (index, result) = match self.read_from(&group, guard, query, message.resume).await? {
+            Ok((index, result)) => (index, query_result(&result)),
+            Err(StoreError::OverBudget { position }) => {
+                (0, meta::query_response::Result::Resume(position.into()))
+            }
+            Err(error) => return Err(self.unreadable(&group, &error)),
+        };
+        let result = Some(result);
+        Ok(Response::new(meta::QueryResponse { index, result }))
     }
 
     async fn lease_identities(
@@ -373,10 +394,32 @@ fn read(
     group: GroupId,
     guard: Option<SettingsGuard>,
     query: &Query,
+    resume: Option<&[u8]>,
 ) -> Result<IndexedResult, StoreError> {
     let index = tables.applied_index();
-    let result = cairn_catalog::query_guarded(&tables.freeze(), group, guard, query)?;
+    let result = match resume.filter(|_| is_listing(query)) {
+        Some(resume) => query_guarded(&ListingView::new(tables, resume), group, guard, query)?,
+        None => query_guarded(&tables.freeze(), group, guard, query)?,
+    };
     Ok((index, result))
+}
+
+fn is_listing(query: &Query) -> bool {
+    matches!(
+        query,
+        Query::Data(DataQuery::ListObjects(_) | DataQuery::ListVersions(_) | DataQuery::Uploads(_))
+    )
+}
+
+/// Whether S3 requests wait for a long query, which therefore must not queue behind background work.
+fn serves_requests(query: &Query) -> bool {
+    match query {
+        Query::Root(query) => !matches!(query, RootQuery::WorkRecords { .. }),
+        Query::Data(
+            DataQuery::Parts { .. } | DataQuery::PartContents { .. } | DataQuery::Settings { .. },
+        ) => true,
+        Query::Data(_) => is_listing(query),
+    }
 }
 
 /// Whether a query reads more than a few rows, and so must not run on an async thread.

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::{Metrics, Tasks, error_chain};
+use cairn_runtime::{Metrics, Mutex, Tasks, error_chain};
 
 use super::reclaim::reclaim;
+use super::sweep::Sweeper;
 use crate::database::{AccessError, Database};
 use crate::node::Node;
 use crate::service::DiskStatus;
@@ -101,6 +102,7 @@ fn log_memory_change(memory: &DiskStatus) {
 }
 
 async fn reclaim_forever(node: Arc<Node>) {
+    let sweeper = Arc::new(Mutex::new(Sweeper::new(Arc::clone(node.clock()))));
     let mut pause = RECLAIM_INTERVAL;
     loop {
         tokio::time::sleep(pause).await;
@@ -110,8 +112,14 @@ async fn reclaim_forever(node: Arc<Node>) {
             .iter()
             .map(|group| group.log_sizes().total())
             .sum();
-        pause = match on_database(&node, move |database| reclaim(database, log_len)).await {
-            // Pauses for as long as `reclaim` took, so that requests get their share of disk and CPU.
+        let sweeper = Arc::clone(&sweeper);
+        // Both start compactions. They take turns, because each counts on all the free space.
+        let work = move |database: &Database| {
+            reclaim(database, log_len)?;
+            sweeper.lock().step(database)
+        };
+        pause = match on_database(&node, work).await {
+            // Pauses for as long as the work took, so that requests get their share of disk and CPU.
             Ok(()) => node
                 .clock()
                 .monotonic()

@@ -23,6 +23,8 @@ pub(crate) struct ReadCounters {
     pub(crate) seeks: Counter,
     /// Number of times that a cursor moved to the next row.
     pub(crate) nexts: Counter,
+    /// Number of deleted rows that listings stepped over.
+    pub(crate) deleted_rows: Counter,
 }
 
 /// Position in the log up to which entries are applied, and the membership at that position.
@@ -92,6 +94,10 @@ impl Tables {
         &self.database
     }
 
+    pub(crate) fn reads(&self) -> &ReadCounters {
+        &self.reads
+    }
+
     pub(crate) fn applied(&self) -> Applied {
         self.applied.read().clone()
     }
@@ -136,9 +142,11 @@ impl Tables {
         let mut batch = batch_for(lens);
         let family = self.family();
         for (key, value) in writes {
-            match value {
-                Some(value) => batch.put_cf(&family, key, value),
-                None => batch.delete_cf(&family, key),
+            if let Some(value) = value {
+                batch.put_cf(&family, key, value);
+            } else {
+                self.database.record_deletion(self.group, &key, &mut batch);
+                batch.delete_cf(&family, key);
             }
         }
         let is_new_membership = self.applied().membership != applied.membership;
@@ -251,7 +259,11 @@ impl<'a> TableView<'a> {
         }
     }
 
-    fn cursor_with(&self, options: ReadOptions) -> TableCursor<'_> {
+    pub(super) fn family(&self) -> &Arc<BoundColumnFamily<'a>> {
+        &self.family
+    }
+
+    pub(super) fn cursor_with(&self, options: ReadOptions) -> TableCursor<'_> {
         let rows = match &self.snapshot {
             Some(snapshot) => snapshot.raw_iterator_cf_opt(&self.family, options),
             None => self.rocks.raw_iterator_cf_opt(&self.family, options),
@@ -266,6 +278,14 @@ impl<'a> TableView<'a> {
 pub(crate) struct TableCursor<'a> {
     rows: DBRawIteratorWithThreadMode<'a, Rocks>,
     reads: Option<&'a ReadCounters>,
+}
+
+impl TableCursor<'_> {
+    /// Whether the last move failed because of the option `max_skippable_internal_keys`.
+    pub(super) fn has_skipped_too_much(&self) -> bool {
+        let status = self.rows.status();
+        status.is_err_and(|error| error.kind() == rocksdb::ErrorKind::Incomplete)
+    }
 }
 
 impl Store for TableView<'_> {

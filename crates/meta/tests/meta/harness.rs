@@ -255,6 +255,7 @@ pub(crate) async fn query(
     query: &Query,
 ) -> Result<Result<View, Refusal>, Status> {
     let message = meta::QueryRequest {
+        resume: None,
         guard: None,
         group: u32::from(group),
         query: Some(query.into()),
@@ -263,6 +264,7 @@ pub(crate) async fn query(
     Ok(match response.result.expect("a result") {
         meta::query_response::Result::View(view) => Ok(view.try_into().unwrap()),
         meta::query_response::Result::Refusal(refusal) => Err(refusal.try_into().unwrap()),
+        meta::query_response::Result::Resume(_) => panic!("the query has no budget"),
     })
 }
 

@@ -283,6 +283,10 @@ pub const TABLE: &[MetricRow] = &[
         "Iterator steps to the next row that queries made in the metadata tables",
     ),
     counter(
+        "cairn_meta_deleted_rows_total",
+        "Deleted rows that listings stepped over in the metadata tables",
+    ),
+    counter(
         "cairn_rpc_requests_total",
         "gRPC requests received, by service and method (`other` if unknown)",
     ),

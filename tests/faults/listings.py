@@ -1,0 +1,73 @@
+"""Listings after a mass deletion."""
+
+import statistics
+import time
+
+from cluster import Shape
+from history import in_parallel
+from s3 import Gateway
+from scenario import Run
+from waiting import wait_until
+
+WRITERS = 16
+BATCH_KEYS = 1000
+# Time that the metadata nodes get to remove the deleted rows.
+SETTLE_SECONDS = 30
+STEPPED_OVER = "cairn_meta_deleted_rows_total"
+
+
+def keys_of(batch: int) -> list[str]:
+    return [f"logs/{number:08}" for number in range(batch * BATCH_KEYS, (batch + 1) * BATCH_KEYS)]
+
+
+def fill(gateway: Gateway, batch: int) -> None:
+    for key in keys_of(batch):
+        wait_until(lambda key=key: gateway.request("PUT", key, b"x").status == 200, f"{key} is stored")
+
+
+def delete(gateway: Gateway, batch: int) -> None:
+    objects = "".join(f"<Object><Key>{key}</Key></Object>" for key in keys_of(batch))
+    document = f"<Delete>{objects}</Delete>".encode()
+    wait_until(
+        lambda: gateway.request("POST", content=document, query="?delete").content.count(b"<Deleted>") == BATCH_KEYS,
+        f"batch {batch} is deleted",
+    )
+
+
+def page_seconds(gateway: Gateway, keys: int, repeats: int) -> float:
+    """Returns the median time of the first page, which must have this number of keys."""
+    times = []
+    for _ in range(repeats):
+        start = time.monotonic()
+        page = gateway.request("GET", query="?list-type=2")
+        times.append(time.monotonic() - start)
+        assert page.status == 200, f"the listing failed: {page}"
+        assert page.content.count(b"<Key>") == keys, f"the page does not have {keys} keys"
+    return statistics.median(times)
+
+
+def mass_deletion(run: Run) -> None:
+    """first page of a listing after 1,000,000 deletions and a restart"""
+    with run.cluster(Shape()) as (cluster, _):
+        gateway, batches, nodes = cluster.gateways()[0], range(run.scaled(1000)), cluster.names("meta")
+        in_parallel(lambda batch: fill(gateway, batch), batches, WRITERS)
+        full = page_seconds(gateway, BATCH_KEYS, 9)
+        for batch in batches:
+            delete(gateway, batch)
+        run.fire("mass-deletion", f"{len(batches) * BATCH_KEYS:,} objects")
+        at_once = page_seconds(gateway, 0, 1)
+        run.report(f"at once {at_once / full:.1f} times the {full * 1000:.1f} ms of a full page")
+
+        cluster.kill(nodes)
+        cluster.start(nodes)
+        run.fire("kill-meta")
+        cluster.wait_until_ready(nodes)
+        time.sleep(SETTLE_SECONDS)
+        page_seconds(gateway, 0, 1)
+        stepped_over = cluster.metric(nodes, STEPPED_OVER)
+        ratio = page_seconds(gateway, 0, 9) / full
+        run.report(
+            f"{SETTLE_SECONDS} s after the restart {ratio:.2f} times (limit 2), {stepped_over:,.0f} deleted rows read",
+            is_met=ratio <= 2,
+        )
+        cluster.wait_until_whole()
