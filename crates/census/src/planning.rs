@@ -1,13 +1,17 @@
 //! Planning of pools and placement groups that fit the cluster's disks.
+//!
+//! The number of a pool's groups follows the number of its disks. A new disk gets new groups only up to
+//! `most_count`, because each new group is also one more for its other members. Beyond that, the disk gets its
+//! share as members of existing groups move to it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use cairn_client::topology::Layout;
 use cairn_client::topology::pools::{self, TopologyConflicts};
 use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 use cairn_erasure::placement::{Candidate, PlacementError, plan};
 use cairn_types::cluster::{DiskHealth, Pool, Profile};
-use cairn_types::id::{DiskId, PoolId};
+use cairn_types::id::{DiskId, PlacementGroupId, PoolId};
 use cairn_types::namespace::RootMutation;
 use futures::future::BoxFuture;
 
@@ -84,16 +88,18 @@ pub fn ensure_pool<'a>(
                 pools::change_topology(meta, create).await?;
                 continue;
             };
-            let groups = || {
-                let all = layout.topology().placement_groups.iter();
-                all.filter(|group| group.pool == pool.id)
-            };
+            let groups = layout.active_groups(pool.id);
             let usable = of_class(&layout, present, "");
             let is_present = |disk: &DiskId| usable.contains(disk);
-            let is_usable = groups().any(|group| group.members.iter().all(is_present));
-            if !is_usable && (usable.len() >= profile.width() || groups().next().is_none()) {
-                let candidates = candidates(&layout, &usable);
-                let members = match plan(profile, &candidates, usual_count(pool, &candidates)) {
+            let is_usable =
+                (layout.groups(groups)).any(|group| group.members.iter().all(is_present));
+            if !is_usable && (usable.len() >= profile.width() || groups.is_empty()) {
+                // Disks that other pools use little get more of the new groups.
+                let all = layout.topology().pools.iter();
+                let all = all.flat_map(|pool| layout.preferred_groups(pool.id));
+                let candidates = candidates(&layout, &usable, &all.copied().collect::<Vec<_>>());
+                let count = usual_count(pool, usable.len()).min(MAX_GROUPS);
+                let members = match plan(profile, &candidates, count) {
                     Err(error) if usable.len() < present.len() => {
                         return Err(PlanningError::DefaultClass(error));
                     }
@@ -112,11 +118,10 @@ pub fn ensure_pool<'a>(
     })
 }
 
-/// Creates further placement groups in a pool, spread over all `present` disks of its class. Disks that are in
-/// few groups get more of the new ones. Moves no data.
+/// Creates the placement groups that a pool lacks for the `present` disks of its class. Moves no data.
 ///
-/// Returns `false` if no new group can bring an unused disk into the pool: all are used, too few disks are
-/// present, or the unused ones are much smaller than the others.
+/// Returns `false` if there are none to create: the pool has enough groups, too few disks are present, or the
+/// unused ones are much smaller than the others.
 ///
 /// # Errors
 /// See `PlanningError`. A concurrent change of the topology by another process is not an error, but then
@@ -139,34 +144,54 @@ pub fn extend_pool<'a>(
     })
 }
 
-/// Returns the members of new groups that bring unused disks into the pool. Plans the usual number of groups,
-/// or more if the usual number would include no unused disk. Returns `None` if too few disks are present, or
-/// if even `MAX_GROUPS` groups would include no unused disk.
-fn extension(
+/// Whether a pool has fewer groups than a new one on the `present` disks would, or leaves one of them unused.
+pub fn lacks_groups(layout: &Layout, pool: &Pool, present: &[DiskId]) -> bool {
+    let present = of_class(layout, present, layout.disk_class_of(pool.id));
+    let used = memberships(layout, layout.preferred_groups(pool.id));
+    layout.active_groups(pool.id).len() < usual_count(pool, present.len())
+        || present.iter().any(|disk| !used.contains_key(disk))
+}
+
+/// Returns the members of the groups that a pool lacks: those up to the usual number, and those that give unused
+/// disks their share, up to `most_count`. Crowded groups do not count, because they get no new blobs.
+pub(crate) fn extension(
     layout: &Layout,
     pool: &Pool,
     present: &[DiskId],
 ) -> Result<Option<Vec<Vec<DiskId>>>, PlacementError> {
     let present = of_class(layout, present, layout.disk_class_of(pool.id));
-    let used = disks_of(layout, pool.id);
-    if present.len() < pool.profile.width() || present.iter().all(|disk| used.contains(disk)) {
+    if present.len() < pool.profile.width() || !lacks_groups(layout, pool, &present) {
         return Ok(None);
     }
+    let existing = layout.preferred_groups(pool.id);
+    let candidates = candidates(layout, &present, existing);
+    let room = most_count(pool, present.len()).saturating_sub(existing.len());
+    let mut planned = plan(pool.profile, &candidates, room.min(MAX_GROUPS))?;
     // A crowded group leaves its disks unused, so planning such groups would never end.
-    let has_unused_disk = |group: &Vec<DiskId>| {
-        group.iter().any(|disk| !used.contains(disk)) && !layout.would_be_crowded(pool.id, group)
-    };
-    let candidates = candidates(layout, &present);
-    let usual = plan(pool.profile, &candidates, usual_count(pool, &candidates))?;
-    if usual.iter().any(has_unused_disk) {
-        return Ok(Some(usual));
+    planned.retain(|group| !layout.would_be_crowded(pool.id, group));
+    let mut lacking = shares_of_unused(&candidates);
+    let mut needed = usual_count(pool, present.len()).saturating_sub(existing.len());
+    for (count, group) in (1..).zip(&planned) {
+        for disk in group {
+            if let Some(lacking @ 1..) = lacking.get_mut(disk) {
+                *lacking -= 1;
+                needed = needed.max(count);
+            }
+        }
     }
-    let mut most = plan(pool.profile, &candidates, MAX_GROUPS)?;
-    let last = most.iter().rposition(has_unused_disk);
-    Ok(last.map(|last| {
-        most.truncate(last + 1);
-        most
-    }))
+    planned.truncate(needed);
+    Ok((!planned.is_empty()).then_some(planned))
+}
+
+/// Returns for each unused disk the number of groups that a new pool would give it for its capacity.
+fn shares_of_unused(candidates: &[Candidate]) -> HashMap<DiskId, u128> {
+    let capacity = |one: &Candidate| u128::from(one.capacity_bytes);
+    let total = candidates.iter().map(capacity).sum::<u128>().max(1);
+    let places = (candidates.len() * GROUPS_PER_DISK) as u128;
+    let unused = candidates.iter().filter(|one| one.group_count == 0);
+    unused
+        .map(|one| (one.disk, (places * capacity(one)).div_ceil(total)))
+        .collect()
 }
 
 /// Returns the disks that may join new groups: they are not known to be unavailable, and not leaving.
@@ -191,13 +216,13 @@ pub fn of_class(layout: &Layout, disks: &[DiskId], class: &str) -> Vec<DiskId> {
     disks.iter().copied().filter(is_wanted).collect()
 }
 
-/// Returns the disks that are in any placement group of the pool that is not crowded.
-pub fn disks_of(layout: &Layout, pool: PoolId) -> BTreeSet<DiskId> {
-    let groups = layout.topology().placement_groups.iter();
-    groups
-        .filter(|group| group.pool == pool && !layout.is_crowded(group.id))
-        .flat_map(|group| group.members.iter().copied())
-        .collect()
+/// Returns the number of `groups` that each disk is a member of. Disks without any are not listed.
+fn memberships(layout: &Layout, groups: &[PlacementGroupId]) -> HashMap<DiskId, u32> {
+    let mut counts = HashMap::new();
+    for disk in layout.groups(groups).flat_map(|group| &group.members) {
+        *counts.entry(*disk).or_default() += 1;
+    }
+    counts
 }
 
 /// Returns the name of a new pool, which must be unique in the cluster.
@@ -220,23 +245,22 @@ pub(crate) fn find_pool<'a>(
     })
 }
 
-/// Returns a placement candidate for each disk in `present`. A candidate records how many placement groups,
-/// in any pool, already use its disk. Crowded groups do not count, because they get no new blobs.
-fn candidates(layout: &Layout, present: &[DiskId]) -> Vec<Candidate> {
-    let mut group_counts: HashMap<DiskId, u32> = HashMap::new();
-    let groups = layout.topology().placement_groups.iter();
-    for group in groups.filter(|group| !layout.is_crowded(group.id)) {
-        for disk in &group.members {
-            *group_counts.entry(*disk).or_default() += 1;
-        }
-    }
+/// Returns a placement candidate for each disk in `present`, with the number of `groups` that use the disk.
+fn candidates(layout: &Layout, present: &[DiskId], groups: &[PlacementGroupId]) -> Vec<Candidate> {
+    let counts = memberships(layout, groups);
     pools::candidates(layout, present, |disk| {
-        group_counts.get(&disk).copied().unwrap_or(0)
+        counts.get(&disk).copied().unwrap_or(0)
     })
 }
 
-fn usual_count(pool: &Pool, candidates: &[Candidate]) -> usize {
-    (candidates.len() * GROUPS_PER_DISK / pool.profile.width()).clamp(8, MAX_GROUPS)
+/// Returns the number of groups of a new pool on `disks` disks.
+pub(crate) fn usual_count(pool: &Pool, disks: usize) -> usize {
+    (disks * GROUPS_PER_DISK / pool.profile.width()).max(8)
+}
+
+/// Returns the number of groups beyond which a pool on `disks` disks gets no new ones.
+fn most_count(pool: &Pool, disks: usize) -> usize {
+    usual_count(pool, disks) * 3 / 2
 }
 
 async fn create_groups(
@@ -256,8 +280,10 @@ async fn create_groups(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use cairn_types::cluster::{Disk, Location, PlacementGroup, StorageNode, Topology};
-    use cairn_types::id::{ClusterId, Epoch, NodeId, PlacementGroupId};
+    use cairn_types::id::{ClusterId, Epoch, NodeId};
 
     use super::*;
 
@@ -345,18 +371,24 @@ mod tests {
     }
 
     #[test]
-    fn pool_is_extended_only_by_groups_with_an_unused_disk() {
+    fn pool_with_the_usual_number_of_groups_is_extended_only_for_an_unused_disk() {
         const TIB: u64 = 1 << 40;
         for (capacities, is_extended) in [
             (&[TIB, TIB, TIB, TIB][..], true),
             (&[TIB, TIB, TIB, TIB / 4], true),
-            (&[TIB, TIB, TIB, TIB / 100], true),
             (&[TIB, TIB, TIB], false),
-            // The last disk is so small that its share of `MAX_GROUPS` groups would be less than one.
-            (&[TIB, TIB, TIB, TIB / 4096], false),
+            // The last disk is so small that its share of the groups would be less than one.
+            (&[TIB, TIB, TIB, TIB / 100], false),
             (&[TIB, TIB, TIB, 0], false),
         ] {
-            let layout = layout(capacities);
+            let mut topology = layout(capacities).topology().clone();
+            for id in 2..=10 {
+                topology.placement_groups.push(PlacementGroup {
+                    id: PlacementGroupId::new(id),
+                    ..topology.placement_groups[0].clone()
+                });
+            }
+            let layout = Layout::new(topology);
             let pool = layout.pool(PoolId::new(1)).unwrap();
             let present: Vec<_> = layout.topology().disks.iter().map(|disk| disk.id).collect();
             let members = extension(&layout, pool, &present).unwrap();

@@ -1,11 +1,11 @@
 //! Background task that creates the write pool and adds placement groups, until that pool and those of
-//! storage classes use all disks that they can.
+//! storage classes have the groups that their disks need.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_census::planning::{
-    PlanningError, disks_of, ensure_pool, extend_pool, of_class, present_disks,
+    PlanningError, ensure_pool, extend_pool, lacks_groups, of_class, present_disks,
 };
 use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, ShardClient, TopologyCache};
@@ -49,7 +49,7 @@ pub struct Planner {
 enum RoundResult {
     /// There is, or may be, more to do.
     Unfinished,
-    /// The pools that are written use all present disks that they can.
+    /// The pools that are written need no new groups.
     Finished,
 }
 
@@ -61,7 +61,7 @@ struct RoundHistory {
     /// Number of rounds since `disks` changed.
     stable_rounds: u32,
     failed_rounds: u32,
-    /// Pools that need no new groups: they already use all disks in `disks` that they can use.
+    /// Pools that can get no new groups on `disks`.
     complete_pools: BTreeSet<PoolId>,
 }
 
@@ -124,7 +124,7 @@ impl Planner {
         Ok(RoundResult::Unfinished)
     }
 
-    /// Adds placement groups to the first pool that is written and does not use all disks that it can.
+    /// Adds placement groups to the first pool that is written and lacks some.
     async fn extend_pools(
         &self,
         layout: &Layout,
@@ -135,7 +135,8 @@ impl Planner {
             return Ok(RoundResult::Unfinished);
         }
         let may_grow = |pool: &PoolId| {
-            !history.complete_pools.contains(pool) && !uses_all(layout, *pool, present)
+            let lacks_groups = |pool| lacks_groups(layout, pool, present);
+            !history.complete_pools.contains(pool) && layout.pool(*pool).is_some_and(lacks_groups)
         };
         let Some(pool) = layout.written_pools().into_iter().find(may_grow) else {
             return Ok(RoundResult::Finished);
@@ -143,7 +144,7 @@ impl Planner {
         if !extend_pool(&self.meta, layout, pool, present).await? {
             tracing::info!(
                 pool = pool.get(),
-                "some disks will not store new objects: too few disks are available, or the unused ones are much smaller than the rest"
+                "added no placement groups: unused disks store new objects once rebalancing has moved members to them"
             );
             history.complete_pools.insert(pool);
         }
@@ -176,10 +177,4 @@ fn fitting_profile(layout: &Layout, present: &[DiskId]) -> Profile {
         .map(|disk| disk.node)
         .collect();
     default_profile(present.len(), nodes.len())
-}
-
-fn uses_all(layout: &Layout, pool: PoolId, disks: &[DiskId]) -> bool {
-    let members = disks_of(layout, pool);
-    let disks = of_class(layout, disks, layout.disk_class_of(pool));
-    disks.iter().all(|disk| members.contains(disk))
 }

@@ -1,5 +1,7 @@
 //! Tests of the plans on simulated clusters.
 
+mod history;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_erasure::placement::{Candidate, plan};
@@ -118,7 +120,11 @@ impl Simulation {
             })
             .collect();
         let count = (candidates.len() * 8 / profile.width()).max(8);
-        for members in plan(profile, &candidates, count).unwrap() {
+        self.create(plan(profile, &candidates, count).unwrap());
+    }
+
+    fn create(&mut self, groups: Vec<Vec<DiskId>>) {
+        for members in groups {
             self.sizes.push(0);
             self.topology.placement_groups.push(PlacementGroup {
                 id: PlacementGroupId::new(self.sizes.len().try_into().unwrap()),

@@ -5,6 +5,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId, PoolId};
 use cairn_types::storage_class::StorageClass;
 
@@ -25,6 +26,8 @@ pub(super) struct Spread {
     /// Least crowding of any group, by pool.
     best: HashMap<PoolId, Crowding>,
     crowded: HashSet<PlacementGroupId>,
+    active: HashMap<PoolId, Vec<PlacementGroupId>>,
+    preferred: HashMap<PoolId, Vec<PlacementGroupId>>,
 }
 
 impl Spread {
@@ -44,11 +47,41 @@ impl Spread {
             .filter(|(group, crowding)| best.get(&group.pool) != Some(crowding))
             .map(|(group, _)| group.id)
             .collect();
-        Self { best, crowded }
+        let mut spread = Self {
+            best,
+            crowded,
+            ..Self::default()
+        };
+        for group in &layout.topology().placement_groups {
+            spread.active.entry(group.pool).or_default().push(group.id);
+            if !spread.crowded.contains(&group.id) {
+                let preferred = spread.preferred.entry(group.pool).or_default();
+                preferred.push(group.id);
+            }
+        }
+        spread
     }
 }
 
 impl Layout {
+    /// Returns the groups of a pool that may get new blobs, in the order of their ids.
+    pub fn active_groups(&self, pool: PoolId) -> &[PlacementGroupId] {
+        self.spread.active.get(&pool).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the active groups of a pool that are not crowded, in the order of their ids.
+    pub fn preferred_groups(&self, pool: PoolId) -> &[PlacementGroupId] {
+        self.spread.preferred.get(&pool).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the groups with these ids, without unknown ones.
+    pub fn groups<'a>(
+        &'a self,
+        ids: &'a [PlacementGroupId],
+    ) -> impl Iterator<Item = &'a PlacementGroup> {
+        ids.iter().filter_map(|id| self.placement_group(*id))
+    }
+
     /// Whether the group's pool has groups that are spread better over nodes, hosts and zones. A crowded group
     /// gets new blobs only if nothing else can take them.
     pub fn is_crowded(&self, id: PlacementGroupId) -> bool {
