@@ -20,6 +20,7 @@ use cairn_types::storage_class::StorageClass;
 use crate::abandoned::{self, AbandonedQueue};
 use crate::budget::{Budget, StripeBudget};
 use crate::get::{HedgeBudget, ReadLatency};
+use crate::placement::Rankings;
 use crate::put::digest::HashQueue;
 use crate::put::stragglers::StragglerLimits;
 use crate::receive::Spool;
@@ -131,6 +132,7 @@ pub(crate) struct SharedEngine {
     pub(crate) spool: Arc<Spool>,
     /// Held while a fallback group is created, so that concurrent writes create only one.
     pub(crate) fallback_lock: tokio::sync::Mutex<()>,
+    pub(crate) rankings: Rankings,
     pub(crate) meta: MetaClient,
     pub(crate) abandoned: AbandonedQueue,
     pub(crate) read_latency: ReadLatency,
@@ -180,6 +182,7 @@ impl Engine {
                 transfer_budget: Budget::new(config.budget_bytes / 2, used),
                 spool: Spool::new(config.spool_directory.clone(), spooled),
                 fallback_lock: tokio::sync::Mutex::default(),
+                rankings: Rankings::default(),
                 meta,
                 abandoned,
                 read_latency: ReadLatency::new(config.hedge_after),

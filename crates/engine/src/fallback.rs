@@ -102,7 +102,13 @@ fn choose_in(
     layout: &Layout,
     class: StorageClass,
 ) -> Result<Choice, NoPlacement> {
-    choose(layout, class, &shared.shards, random::below)
+    choose(
+        layout,
+        class,
+        &shared.shards,
+        &shared.rankings,
+        random::below,
+    )
 }
 
 /// Creates the fallback pool, or a placement group in it if the pool already exists. A conflict with another

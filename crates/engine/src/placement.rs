@@ -1,11 +1,16 @@
 //! Chooses the placement group for a new blob.
 
+mod ranking;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{Disk, PlacementGroup, Pool, Profile};
 use cairn_types::id::{DiskId, NodeId, PoolId};
 use cairn_types::storage_class::StorageClass;
+
+pub(crate) use ranking::Rankings;
+use ranking::{Candidates, Rank};
 
 /// Disks and layout of a new blob.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,19 +81,7 @@ impl DiskStates for cairn_client::ShardClient {
     }
 }
 
-/// Fitness of a group for a new blob. A greater value is better, and earlier fields take precedence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    has_quorum: bool,
-    /// Number of live members that are not slow.
-    prompt: usize,
-    /// Number of members that can be written to.
-    live: usize,
-    /// Number of members that are not draining. A draining member still takes its shard.
-    staying: usize,
-}
-
-/// Chooses a placement group for a new blob. Among the groups of the pool of `class` that are not crowded, the
+/// Chooses a placement group for a new blob. Among the preferred groups of the pool of `class`, the
 /// candidates are those of the best `Rank`. Of two random candidates, the one whose disks are less full is
 /// chosen. That spreads the load, fills disks in proportion to their sizes and weights, and keeps gateways from
 /// all making the same choice. `draw` returns a random index below its argument.
@@ -102,6 +95,7 @@ pub(crate) fn choose(
     layout: &Layout,
     class: StorageClass,
     disks: &impl DiskStates,
+    rankings: &Rankings,
     mut draw: impl FnMut(usize) -> usize,
 ) -> Result<Choice, NoPlacement> {
     let id = layout.pool_of(class);
@@ -109,43 +103,25 @@ pub(crate) fn choose(
         return Err(NoPlacement::NoPool);
     }
     let pool = layout.pool(id).ok_or(NoPlacement::Pool(id))?;
-    let well_spread = groups_of(layout, pool).filter(|group| !layout.is_crowded(group.id));
-    choose_among(well_spread, layout, pool, disks, &mut draw)
-        .or_else(|_| choose_among(groups_of(layout, pool), layout, pool, disks, &mut draw))
-}
-
-/// Like `choose`, with these groups of `pool` as the candidates.
-fn choose_among<'a>(
-    groups: impl Iterator<Item = &'a PlacementGroup>,
-    layout: &Layout,
-    pool: &Pool,
-    disks: &impl DiskStates,
-    draw: &mut impl FnMut(usize) -> usize,
-) -> Result<Choice, NoPlacement> {
-    let groups: Vec<_> = groups
-        .map(|group| (group, rank(group, layout, pool, disks)))
-        .collect();
-    let best_rank = groups.iter().map(|(_, rank)| *rank).max();
-    let best_rank = best_rank.ok_or(NoPlacement::Empty(pool.id))?;
-    if !best_rank.has_quorum
-        && let Some(choice) = choose_fallback(layout, pool, disks, draw)?
-    {
-        return Ok(choice);
-    }
-    let best: Vec<_> = groups
-        .iter()
-        .filter(|(_, rank)| *rank == best_rank)
-        .map(|(group, _)| *group)
-        .collect();
-    let mut drawn = [draw(best.len()), draw(best.len())]
-        .into_iter()
-        .filter_map(|at| best.get(at).copied());
-    let first = drawn.next().ok_or(NoPlacement::Empty(pool.id))?;
-    let group = match drawn.next() {
-        Some(second) if fullness(second, layout, disks) < fullness(first, layout, disks) => second,
-        _ => first,
+    let mut choose_among = |groups| {
+        let candidates = Candidates {
+            layout,
+            pool,
+            groups,
+        };
+        let drawn = rankings.draw_two(&candidates, disks, &mut draw);
+        let (rank, [first, second]) = drawn.ok_or(NoPlacement::Empty(pool.id))?;
+        if !rank.has_quorum
+            && let Some(choice) = choose_fallback(layout, pool, disks, &mut draw)?
+        {
+            return Ok(choice);
+        }
+        let is_emptier = fullness(second, layout, disks) < fullness(first, layout, disks);
+        let group = if is_emptier { second } else { first };
+        Ok(Choice::Placement(placement(group, layout, pool, disks)))
     };
-    Ok(Choice::Placement(placement(group, layout, pool, disks)))
+    choose_among(layout.preferred_groups(id))
+        .or_else(|_: NoPlacement| choose_among(layout.active_groups(id)))
 }
 
 /// Chooses a fallback group. Its profile is 2+2 if at least four nodes are live, and 1+1 otherwise. A
@@ -189,7 +165,10 @@ fn choose_fallback(
     let fallbacks = layout.topology().pools.iter();
     let usable: Vec<_> = fallbacks
         .filter(|fallback| fallback.is_fallback && fallback.profile == profile)
-        .flat_map(|fallback| groups_of(layout, fallback).map(move |group| (fallback, group)))
+        .flat_map(|fallback| {
+            let groups = layout.groups(layout.active_groups(fallback.id));
+            groups.map(move |group| (fallback, group))
+        })
         .filter(|(_, group)| is_usable(group))
         .collect();
     Ok(Some(match usable.get(draw(usable.len())) {
@@ -229,18 +208,13 @@ pub(crate) fn default_disks(layout: &Layout) -> impl Iterator<Item = &Disk> {
     layout.disks_of_class("")
 }
 
-fn groups_of<'a>(layout: &'a Layout, pool: &'a Pool) -> impl Iterator<Item = &'a PlacementGroup> {
-    let groups = layout.topology().placement_groups.iter();
-    groups.filter(|group| group.pool == pool.id && group.members.len() == pool.profile.width())
-}
-
 fn placement(
     group: &PlacementGroup,
     layout: &Layout,
     pool: &Pool,
     disks: &impl DiskStates,
 ) -> Placement {
-    let rank = rank(group, layout, pool, disks);
+    let rank = Rank::now(group, layout, pool, disks);
     let needs_slow_disks = rank.prompt < pool.profile.write_quorum();
     let is_left_out =
         |disk: DiskId| !disks.is_writable(disk) || (disks.is_slow(disk) && !needs_slow_disks);
@@ -255,23 +229,6 @@ fn placement(
             .iter()
             .map(|disk| rank.has_quorum && is_left_out(*disk))
             .collect(),
-    }
-}
-
-fn rank(group: &PlacementGroup, layout: &Layout, pool: &Pool, disks: &impl DiskStates) -> Rank {
-    let (mut prompt, mut live, mut staying) = (0, 0, 0);
-    for disk in &group.members {
-        if disks.is_writable(*disk) {
-            live += 1;
-            prompt += usize::from(!disks.is_slow(*disk));
-        }
-        staying += usize::from(!layout.condition(*disk).is_draining());
-    }
-    Rank {
-        has_quorum: live >= pool.profile.write_quorum(),
-        prompt,
-        live,
-        staying,
     }
 }
 
@@ -295,6 +252,7 @@ fn fullness(group: &PlacementGroup, layout: &Layout, disks: &impl DiskStates) ->
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
     use std::collections::HashMap;
 
     use cairn_types::cluster::{DiskCondition, Location, StorageNode, Topology};
@@ -309,10 +267,23 @@ mod tests {
         slow: Vec<u128>,
         /// Live and available bytes by disk.
         space: HashMap<u128, (u64, u64)>,
+        /// Number of calls of `is_writable`.
+        lookups: Cell<usize>,
+    }
+
+    /// Chooses as the first write of a process does.
+    fn choose(
+        layout: &Layout,
+        class: StorageClass,
+        disks: &KnownStates,
+        draw: impl FnMut(usize) -> usize,
+    ) -> Result<Choice, NoPlacement> {
+        super::choose(layout, class, disks, &Rankings::default(), draw)
     }
 
     impl DiskStates for KnownStates {
         fn is_writable(&self, disk: DiskId) -> bool {
+            self.lookups.set(self.lookups.get() + 1);
             !self.unavailable.contains(&disk.get())
         }
 
@@ -384,7 +355,7 @@ mod tests {
     }
 
     fn chosen(groups: &[[u128; 4]], known: &KnownStates, draws: [usize; 2]) -> (u32, Vec<bool>) {
-        let mut draws = draws.into_iter();
+        let mut draws = draws.into_iter().cycle();
         let choice = choose(&layout(groups), Standard, known, |_| draws.next().unwrap());
         let Choice::Placement(placement) = choice.unwrap() else {
             panic!("no placement");
@@ -397,6 +368,7 @@ mod tests {
             unavailable: disks.into_iter().collect(),
             slow: Vec::new(),
             space: HashMap::new(),
+            lookups: Cell::new(0),
         }
     }
 
@@ -502,6 +474,30 @@ mod tests {
         let known = unavailable([1]);
         let groups = [[1, 2, 3, 4], [5, 6, 7, 8], [3, 1, 2, 4]];
         assert_eq!(chosen(&groups, &known, [0, 0]), (2, vec![false; 4]));
+    }
+
+    #[test]
+    fn choice_among_thousands_of_groups_looks_at_few_and_follows_each_change_of_a_disk() {
+        let mut groups = vec![[1, 2, 3, 4]; 5_000];
+        groups.extend([[5, 6, 7, 8], [9, 10, 11, 12]]);
+        let (layout, rankings) = (layout(&groups), Rankings::default());
+        for (down, expected, lookups_max) in [
+            (vec![], 1..=5_002, 24),
+            (vec![1], 5_001..=5_002, 100),
+            (vec![1, 5], 5_002..=5_002, 100),
+            (vec![1, 2, 5, 9, 10], 5_001..=5_001, 100),
+            (vec![1, 9], 5_001..=5_001, 100),
+        ] {
+            for _ in 0..20 {
+                let (known, draw) = (unavailable(down.clone()), cairn_runtime::random::below);
+                let choice = super::choose(&layout, Standard, &known, &rankings, draw);
+                let Ok(Choice::Placement(placement)) = choice else {
+                    panic!("no placement");
+                };
+                assert!(expected.contains(&placement.group.id.get()), "{down:?}");
+                assert!(known.lookups.get() <= lookups_max, "{down:?}");
+            }
+        }
     }
 
     #[test]

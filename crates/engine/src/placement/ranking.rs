@@ -1,0 +1,164 @@
+//! Draws among the placement groups that are fittest for a new blob, without ranking all groups for each blob.
+//!
+//! No group ranks above one whose members are all well. While such groups are common, a few draws find two of
+//! them. Otherwise all groups are ranked, once for each topology and state of the disks.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use cairn_client::topology::Layout;
+use cairn_runtime::Mutex;
+use cairn_types::cluster::{PlacementGroup, Pool};
+use cairn_types::id::{DiskId, Epoch, PlacementGroupId, PoolId};
+
+use super::DiskStates;
+
+/// Number of random groups that are tried before a ranking is used.
+const DRAWS_MAX: usize = 8;
+
+/// Fitness of a group for a new blob. A greater value is better, and earlier fields take precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    pub(super) has_quorum: bool,
+    /// Number of live members that are not slow.
+    pub(super) prompt: usize,
+    /// Number of members that can be written to.
+    live: usize,
+    /// Number of members that are not draining. A draining member still takes its shard.
+    staying: usize,
+}
+
+/// Groups to draw from.
+pub(super) struct Candidates<'a> {
+    pub(super) layout: &'a Layout,
+    pub(super) pool: &'a Pool,
+    /// Preferred or active groups of the pool.
+    pub(super) groups: &'a [PlacementGroupId],
+}
+
+/// Newest rankings, by pool and number of candidates. That number separates the preferred groups from the active
+/// ones, which include them.
+#[derive(Debug, Default)]
+pub(crate) struct Rankings(Mutex<HashMap<(PoolId, usize), Arc<Ranking>>>);
+
+#[derive(Debug)]
+struct Ranking {
+    /// Epoch of the topology for which the ranking holds.
+    epoch: Epoch,
+    /// States of the disks for which the ranking holds.
+    impaired: BTreeMap<DiskId, Impairment>,
+    rank: Rank,
+    /// Groups of the best rank.
+    best: Vec<PlacementGroupId>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Impairment {
+    Slow,
+    Unwritable,
+}
+
+impl Rank {
+    /// Ranks a group by the present states of its members.
+    pub(super) fn now(
+        group: &PlacementGroup,
+        layout: &Layout,
+        pool: &Pool,
+        disks: &impl DiskStates,
+    ) -> Self {
+        Self::of(group, layout, pool, |disk| impairment(disks, disk))
+    }
+
+    fn of(
+        group: &PlacementGroup,
+        layout: &Layout,
+        pool: &Pool,
+        impairment: impl Fn(DiskId) -> Option<Impairment>,
+    ) -> Self {
+        let (mut prompt, mut live, mut staying) = (0, 0, 0);
+        for disk in &group.members {
+            let impairment = impairment(*disk);
+            prompt += usize::from(impairment.is_none());
+            live += usize::from(impairment != Some(Impairment::Unwritable));
+            staying += usize::from(!layout.condition(*disk).is_draining());
+        }
+        Self {
+            has_quorum: live >= pool.profile.write_quorum(),
+            prompt,
+            live,
+            staying,
+        }
+    }
+}
+
+impl Rankings {
+    /// Returns the best rank of the candidates, and two random ones of that rank, which may be the same. Returns
+    /// `None` if there are no candidates. `draw` returns a random index below its argument.
+    ///
+    /// Cost: constant while most groups are well, otherwise linear in the number of disks.
+    pub(super) fn draw_two<'a>(
+        &self,
+        candidates: &Candidates<'a>,
+        disks: &impl DiskStates,
+        draw: &mut impl FnMut(usize) -> usize,
+    ) -> Option<(Rank, [&'a PlacementGroup; 2])> {
+        let (layout, pool) = (candidates.layout, candidates.pool);
+        if candidates.groups.is_empty() {
+            return None;
+        }
+        let mut draw_from =
+            |ids: &[PlacementGroupId]| layout.placement_group(*ids.get(draw(ids.len()))?);
+        let width = pool.profile.width();
+        let mut well = (0..DRAWS_MAX).filter_map(|_| {
+            let group = draw_from(candidates.groups)?;
+            let rank = Rank::now(group, layout, pool, disks);
+            (rank.prompt == width && rank.staying == width).then_some((rank, group))
+        });
+        if let Some(((rank, first), (_, second))) = well.next().zip(well.next()) {
+            return Some((rank, [first, second]));
+        }
+        let ranking = self.current(candidates, disks)?;
+        let drawn = [draw_from(&ranking.best)?, draw_from(&ranking.best)?];
+        Some((ranking.rank, drawn))
+    }
+
+    fn current(
+        &self,
+        candidates: &Candidates<'_>,
+        disks: &impl DiskStates,
+    ) -> Option<Arc<Ranking>> {
+        let (layout, pool) = (candidates.layout, candidates.pool);
+        let (epoch, key) = (layout.topology().epoch, (pool.id, candidates.groups.len()));
+        let impaired: BTreeMap<_, _> = (layout.topology().disks.iter())
+            .filter_map(|disk| Some((disk.id, impairment(disks, disk.id)?)))
+            .collect();
+        let known = self.0.lock().get(&key).cloned();
+        let known = known.filter(|known| known.epoch == epoch && known.impaired == impaired);
+        if known.is_some() {
+            return known;
+        }
+        let rank = |group| Rank::of(group, layout, pool, |disk| impaired.get(&disk).copied());
+        let groups = layout.groups(candidates.groups);
+        let ranked: Vec<_> = groups.map(|group| (rank(group), group.id)).collect();
+        let rank = ranked.iter().map(|(rank, _)| *rank).max()?;
+        let best = ranked.into_iter().filter(|(other, _)| *other == rank);
+        let ranking = Arc::new(Ranking {
+            epoch,
+            impaired,
+            rank,
+            best: best.map(|(_, group)| group).collect(),
+        });
+        let mut rankings = self.0.lock();
+        rankings.retain(|_, other| other.epoch >= epoch);
+        rankings.insert(key, Arc::clone(&ranking));
+        Some(ranking)
+    }
+}
+
+fn impairment(disks: &impl DiskStates, disk: DiskId) -> Option<Impairment> {
+    if disks.is_writable(disk) {
+        disks.is_slow(disk).then_some(Impairment::Slow)
+    } else {
+        Some(Impairment::Unwritable)
+    }
+}
