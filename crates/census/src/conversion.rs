@@ -114,6 +114,8 @@ pub struct Destinations<'a> {
     /// One group of each class's pool. New blobs go to the groups that are not crowded, and these are all spread
     /// equally well.
     groups: BTreeMap<StorageClass, PlacementGroupId>,
+    /// Whether the blobs of retiring groups are due also within the pool of their class.
+    empties_retiring: bool,
 }
 
 impl<'a> Destinations<'a> {
@@ -121,14 +123,21 @@ impl<'a> Destinations<'a> {
     pub fn new(layout: &'a Layout, is_wanted: impl Fn(PoolId) -> bool) -> Self {
         let groups = StorageClass::ALL.into_iter().filter_map(|class| {
             let pool = layout.pool_of(class);
-            let mut groups = layout.topology().placement_groups.iter();
-            let group = groups.find(|to| to.pool == pool && !layout.is_crowded(to.id))?;
-            is_wanted(pool).then_some((class, group.id))
+            let group = layout.preferred_groups(pool).first()?;
+            is_wanted(pool).then_some((class, *group))
         });
         Self {
             layout,
             groups: groups.collect(),
+            empties_retiring: false,
         }
+    }
+
+    /// Makes the blobs of retiring groups due, also if they are in the pool of their class.
+    #[must_use]
+    pub fn emptying_retiring(mut self) -> Self {
+        self.empties_retiring = true;
+        self
     }
 
     /// Returns the topology that the pools were looked up in.
@@ -143,14 +152,15 @@ impl<'a> Destinations<'a> {
             .any(|class| self.accepts(*class, group.id))
     }
 
-    /// Whether a blob is outside the pool of its class, and may be re-encoded to that pool.
+    /// Whether a blob has to leave its group, and may be re-encoded to the pool of its class.
     pub fn is_due(&self, entry: &BlobEntry) -> bool {
         self.accepts(entry.storage_class, entry.extent.blob.placement_group())
     }
 
     fn accepts(&self, class: StorageClass, from: PlacementGroupId) -> bool {
         let to = self.groups.get(&class);
-        !self.layout.is_home(class, from)
+        let is_retiring = self.empties_retiring && self.layout.is_retiring(from);
+        (is_retiring || !self.layout.is_home(class, from))
             && to.is_some_and(|to| self.layout.may_recode(class, *to, from))
     }
 }
@@ -285,8 +295,7 @@ pub fn obstacle(layout: &Layout, shards: &ShardClient) -> Option<String> {
 
 /// Returns the reason why no blob may be converted to this pool now, if there is one.
 pub fn pool_obstacle(layout: &Layout, shards: &ShardClient, pool: PoolId) -> Option<String> {
-    let groups = layout.topology().placement_groups.iter();
-    let groups = groups.filter(|group| group.pool == pool);
+    let groups = layout.groups(layout.active_groups(pool));
     let mut members = groups.flat_map(|group| &group.members);
     let disk = members.find(|disk| !shards.is_writable(**disk))?;
     Some(format!("waiting until disk {disk} can be written to"))

@@ -4,7 +4,8 @@
 //! [`reports`] has the records in which the coordinator publishes its results. Nothing here changes a disk.
 //!
 //! The plans that the workers share with the admin API are here too: [`planning`] of pools, [`placement`] of
-//! members that move, [`conversion`] of blobs, and the mapping of [`storage_classes`].
+//! members that move, [`retirement`] of surplus groups, [`conversion`] of blobs, and the mapping of
+//! [`storage_classes`].
 
 pub mod conversion;
 mod listing;
@@ -12,6 +13,7 @@ pub mod placement;
 pub mod planning;
 mod presence;
 pub mod reports;
+pub mod retirement;
 mod scan;
 pub mod storage_classes;
 mod survey;

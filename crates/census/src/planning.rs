@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 
 /// Placement groups per disk. More groups spread the content of a lost disk over more disks, but enlarge the
 /// topology.
-const GROUPS_PER_DISK: usize = 8;
+pub(crate) const GROUPS_PER_DISK: usize = 8;
 
 /// Maximum number of placement groups per change of the topology.
 const MAX_GROUPS: usize = 512;
@@ -217,7 +217,7 @@ pub fn of_class(layout: &Layout, disks: &[DiskId], class: &str) -> Vec<DiskId> {
 }
 
 /// Returns the number of `groups` that each disk is a member of. Disks without any are not listed.
-fn memberships(layout: &Layout, groups: &[PlacementGroupId]) -> HashMap<DiskId, u32> {
+pub(crate) fn memberships(layout: &Layout, groups: &[PlacementGroupId]) -> HashMap<DiskId, u32> {
     let mut counts = HashMap::new();
     for disk in layout.groups(groups).flat_map(|group| &group.members) {
         *counts.entry(*disk).or_default() += 1;
@@ -259,7 +259,7 @@ pub(crate) fn usual_count(pool: &Pool, disks: usize) -> usize {
 }
 
 /// Returns the number of groups beyond which a pool on `disks` disks gets no new ones.
-fn most_count(pool: &Pool, disks: usize) -> usize {
+pub(crate) fn most_count(pool: &Pool, disks: usize) -> usize {
     usual_count(pool, disks) * 3 / 2
 }
 
@@ -318,6 +318,7 @@ mod tests {
                 pool: PoolId::new(1),
                 epoch: Epoch::new(1),
                 members: ids().take(3).collect(),
+                is_retiring: false,
             }],
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),

@@ -7,7 +7,7 @@ use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView};
 use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 
-use crate::meta::{MetaClient, MutateError, QueryError};
+use crate::meta::{MetaBackup, MetaClient, MutateError, NodeError, QueryError};
 
 /// Maximum number of blobs per command or query. Longer lists are split.
 const BLOBS_PER_COMMAND: usize = 1000;
@@ -245,6 +245,16 @@ impl Blobs {
             DataView::Status(status) => Ok(status),
             _ => Err(QueryError::unexpected_view()),
         }
+    }
+
+    /// Returns the state of the backup of the blob rows, from the last known leader of the root group; `None`
+    /// if no backup is configured. A node that no longer leads reports a backup that is behind.
+    ///
+    /// # Errors
+    /// When no leader is known, or the leader does not reply.
+    pub async fn backup(&self) -> Result<Option<MetaBackup>, NodeError> {
+        let leader = self.meta.leader(GroupId::ROOT).ok_or(NodeError::Unknown)?;
+        Ok(self.meta.node_status(leader).await?.backup)
     }
 
     async fn query_entries(

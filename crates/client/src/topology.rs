@@ -95,6 +95,12 @@ impl Layout {
             .get(*self.placement_groups.get(&id)?)
     }
 
+    /// Returns whether a placement group exists and is retiring.
+    pub fn is_retiring(&self, id: PlacementGroupId) -> bool {
+        self.placement_group(id)
+            .is_some_and(|group| group.is_retiring)
+    }
+
     /// Returns the condition of a disk; the initial condition if none is recorded.
     pub fn condition(&self, disk: DiskId) -> DiskCondition {
         let position = self.conditions.get(&disk);
@@ -349,6 +355,7 @@ mod tests {
                 pool: PoolId::new(1),
                 epoch: Epoch::new(1),
                 members: vec![DiskId::new(12), DiskId::new(11)],
+                is_retiring: false,
             }],
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),

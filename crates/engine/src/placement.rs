@@ -323,6 +323,7 @@ mod tests {
             pool: PoolId::new(*pool),
             epoch: Epoch::new(1),
             members: members.iter().copied().map(DiskId::new).collect(),
+            is_retiring: false,
         };
         let pool = |(id, profile, is_fallback): &(PoolId, &str, bool)| Pool {
             id: *id,
@@ -498,6 +499,16 @@ mod tests {
                 assert!(known.lookups.get() <= lookups_max, "{down:?}");
             }
         }
+    }
+
+    #[test]
+    fn retiring_group_is_not_even_the_last_resort() {
+        let mut topology = layout(&[[1, 2, 3, 4], [5, 6, 7, 8]]).topology().clone();
+        topology.placement_groups[0].is_retiring = true;
+        let layout = Layout::new(topology);
+        let choice = |down| choose(&layout, Standard, &unavailable(down), |_| 0);
+        assert!(matches!(choice(5..=5), Ok(Choice::Placement(to)) if to.group.id.get() == 2));
+        assert!(matches!(choice(5..=8), Ok(Choice::Fallback(_))));
     }
 
     #[test]

@@ -164,6 +164,7 @@ impl From<&PlacementGroup> for proto::PlacementGroup {
             pool: group.pool.get(),
             epoch: group.epoch.get(),
             members: disk_id_bytes(&group.members),
+            is_retiring: group.is_retiring,
         }
     }
 }
@@ -177,6 +178,7 @@ impl TryFrom<proto::PlacementGroup> for PlacementGroup {
             pool: PoolId::new(message.pool),
             epoch: Epoch::new(message.epoch),
             members: disk_ids(Field::new("PlacementGroup", "members"), &message.members)?,
+            is_retiring: message.is_retiring,
         })
     }
 }

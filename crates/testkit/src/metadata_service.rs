@@ -3,13 +3,13 @@
 
 use cairn_rpc::proto::meta::meta_server::Meta;
 use cairn_rpc::proto::meta::{
-    ChangeMembersRequest, ChangeMembersResponse, GroupStatus, IdentifyRequest, IdentifyResponse,
-    IdentityBarrierRequest, IdentityBarrierResponse, IdentityLease, InviteRequest, InviteResponse,
-    LeaseIdentitiesResponse, MutateRequest, MutateResponse, QueryRequest, QueryResponse,
-    RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest,
-    TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, WatchFeedsRequest,
-    WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse, mutate_response,
-    query_response,
+    BackupStatus, ChangeMembersRequest, ChangeMembersResponse, GroupStatus, IdentifyRequest,
+    IdentifyResponse, IdentityBarrierRequest, IdentityBarrierResponse, IdentityLease,
+    InviteRequest, InviteResponse, LeaseIdentitiesResponse, MutateRequest, MutateResponse,
+    QueryRequest, QueryResponse, RequestBackupRequest, RequestBackupResponse, StatusRequest,
+    StatusResponse, TakeTokensRequest, TakeTokensResponse, TransferLeaderRequest,
+    TransferLeaderResponse, WatchFeedsRequest, WatchFeedsResponse, WatchIdentitiesRequest,
+    WatchIdentitiesResponse, mutate_response, query_response,
 };
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
@@ -31,6 +31,11 @@ pub trait MetadataNode: Send + Sync + 'static {
     /// Returns the status of all groups. Unless overridden, the call fails as unimplemented.
     async fn status(&self) -> Result<Vec<GroupStatus>, Status> {
         Err(unimplemented())
+    }
+
+    /// Returns the state of the backup for the status. Unless overridden, no backup is configured.
+    fn backup(&self) -> Option<BackupStatus> {
+        None
     }
 
     /// Transfers the leadership of a group. Unless overridden, the call fails as unimplemented.
@@ -92,6 +97,7 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         Ok(Response::new(StatusResponse {
             groups: self.0.status().await?,
+            backup: self.0.backup(),
             ..StatusResponse::default()
         }))
     }

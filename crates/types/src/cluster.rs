@@ -182,6 +182,8 @@ pub struct PlacementGroup {
     pub epoch: Epoch,
     /// The group's `profile.width()` distinct disks, in shard order.
     pub members: Vec<DiskId>,
+    /// Whether the group is surplus: it gets no new blobs, and is removed once it is empty.
+    pub is_retiring: bool,
 }
 
 /// Full topology, as cached by gateways and workers.

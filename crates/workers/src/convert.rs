@@ -1,5 +1,5 @@
-//! Background task that re-encodes blobs to the pool of their storage class: those of fallback pools by itself,
-//! and all others when an operator requests it.
+//! Background task that re-encodes blobs to the pool of their storage class: those of fallback pools and of
+//! retiring placement groups by itself, and all others when an operator requests it.
 //!
 //! The leader of the root group does the work, one blob at a time. A converted blob has left its old
 //! placement group, so repeating any part of the work is harmless. The journal only saves the next leader
@@ -9,8 +9,9 @@ use std::error::Error;
 use std::time::Duration;
 
 use cairn_census::conversion::{
-    self, Conversion, ConversionState, Conversions, Destinations, Journal,
+    self, Amount, Conversion, ConversionState, Conversions, Destinations, Journal,
 };
+use cairn_census::retirement;
 use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
@@ -22,7 +23,7 @@ use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::BlobEntry;
 use futures::future::BoxFuture;
 
-use crate::IsResponsible;
+use crate::{IsResponsible, backup};
 
 /// Interval of rounds while there is nothing to do.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -33,11 +34,11 @@ const BACKOFF: Backoff = Backoff::new(IDLE_INTERVAL, Duration::from_mins(1));
 /// Time after which a round begins no further blob, so that progress is stored and requests are read again.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Pause between two passes over the fallback pools.
-const FALLBACK_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause between two passes that no operator has requested.
+const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Pause after a pass over the fallback pools that has found unreadable blobs.
-const FALLBACK_RETRY_INTERVAL: Duration = Duration::from_mins(5);
+/// Pause after such a pass that has found unreadable blobs.
+const PASS_RETRY_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Maximum length of a note in characters, so that the journal fits into its record.
 const MAX_NOTE_LEN: usize = 300;
@@ -81,9 +82,9 @@ enum RoundResult {
     Stalled,
 }
 
-/// Pass over the fallback pools. It is not stored: a new leader begins its own.
+/// Pass over the fallback pools or the retiring groups. It is not stored: a new leader begins its own.
 #[derive(Default)]
-struct FallbackPass {
+struct Pass {
     progress: Conversion,
     /// First blob that was not visited; `None` between two passes.
     position: Option<BlobId>,
@@ -95,7 +96,7 @@ impl Converter {
     /// Runs rounds until the future is dropped.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut fallback = FallbackPass::default();
+            let (mut fallback, mut retiring) = (Pass::default(), Pass::default());
             let mut backoff = BACKOFF;
             let mut has_maintenance = false;
             loop {
@@ -105,7 +106,7 @@ impl Converter {
                 }
                 let started = self.now();
                 let result = if is_responsible && has_maintenance {
-                    self.run_round(&mut fallback).await
+                    self.run_round(&mut fallback, &mut retiring).await
                 } else {
                     Ok(RoundResult::Idle)
                 };
@@ -127,13 +128,27 @@ impl Converter {
     }
 
     /// Works for about `ROUND_INTERVAL`. Fallback pools come first, because they protect their blobs least.
-    async fn run_round(&self, fallback: &mut FallbackPass) -> Result<RoundResult, RoundError> {
+    /// Retiring groups come last.
+    async fn run_round(
+        &self,
+        fallback: &mut Pass,
+        retiring: &mut Pass,
+    ) -> Result<RoundResult, RoundError> {
         let layout = self.topology.current();
         let mut groups = layout.topology().placement_groups.iter();
         let has_fallback = groups.any(|group| is_fallback(&layout, group));
         let is_due = has_fallback && self.now() >= fallback.not_before;
         if is_due && conversion::obstacle(&layout, &self.shards).is_none() {
-            return self.continue_fallback(&layout, fallback).await;
+            let is_source = |group: &PlacementGroup| is_fallback(&layout, group);
+            let (result, done) = self.continue_pass(&layout, is_source, fallback).await?;
+            if let Some(Amount { blobs, bytes }) = done {
+                tracing::info!(
+                    blobs,
+                    bytes,
+                    "moved blobs from fallback pools to the write pool"
+                );
+            }
+            return Ok(result);
         }
         let records = WorkRecords::new(self.meta.clone());
         let all = Conversions::load(&records).await?;
@@ -143,7 +158,7 @@ impl Converter {
             }
         }
         let Some(first) = all.unfinished().into_iter().next() else {
-            return Ok(RoundResult::Idle);
+            return self.empty_retiring(&layout, retiring).await;
         };
         let mut journal = all.journal.clone();
         let result = self.continue_request(first, &mut journal).await?;
@@ -153,36 +168,51 @@ impl Converter {
         Ok(result)
     }
 
-    async fn continue_fallback(
+    async fn empty_retiring(
         &self,
         layout: &Layout,
-        pass: &mut FallbackPass,
+        pass: &mut Pass,
     ) -> Result<RoundResult, RoundError> {
+        let is_source = |group: &PlacementGroup| group.is_retiring;
+        let is_due = layout.topology().placement_groups.iter().any(is_source)
+            && self.now() >= pass.not_before
+            && retirement::is_allowed(layout.controls())
+            && conversion::obstacle(layout, &self.shards).is_none();
+        if !is_due || !backup::is_current(&Blobs::new(self.meta.clone())).await {
+            return Ok(RoundResult::Idle);
+        }
+        let (result, done) = self.continue_pass(layout, is_source, pass).await?;
+        if let Some(Amount { blobs, bytes }) = done {
+            tracing::info!(blobs, bytes, "moved blobs out of retiring placement groups");
+        }
+        Ok(result)
+    }
+
+    /// Advances a pass over the groups that `is_source` accepts. At the end of a pass that has converted blobs,
+    /// also returns their amount.
+    async fn continue_pass(
+        &self,
+        layout: &Layout,
+        is_source: impl Fn(&PlacementGroup) -> bool,
+        pass: &mut Pass,
+    ) -> Result<(RoundResult, Option<Amount>), RoundError> {
         // A pool that cannot be written must not hold up the blobs of other storage classes.
         let is_writable = |pool| conversion::pool_obstacle(layout, &self.shards, pool).is_none();
-        let destinations = Destinations::new(layout, is_writable);
-        let is_source = |group: &PlacementGroup| is_fallback(layout, group);
+        let destinations = Destinations::new(layout, is_writable).emptying_retiring();
         let from = pass.position.unwrap_or(START);
         let converting = self.convert(&destinations, is_source, from, &mut pass.progress);
         let (result, next) = converting.await?;
         pass.position = next;
-        if next.is_none() {
-            let done = std::mem::take(&mut pass.progress);
-            if done.converted.blobs > 0 {
-                let (blobs, bytes) = (done.converted.blobs, done.converted.bytes);
-                tracing::info!(
-                    blobs,
-                    bytes,
-                    "moved blobs from fallback pools to the write pool"
-                );
-            }
-            pass.not_before = self.now()
-                + match done.failed.blobs {
-                    0 => FALLBACK_INTERVAL,
-                    _ => FALLBACK_RETRY_INTERVAL,
-                };
+        if next.is_some() {
+            return Ok((result, None));
         }
-        Ok(result)
+        let done = std::mem::take(&mut pass.progress);
+        pass.not_before = self.now()
+            + match done.failed.blobs {
+                0 => PASS_INTERVAL,
+                _ => PASS_RETRY_INTERVAL,
+            };
+        Ok((result, (done.converted.blobs > 0).then_some(done.converted)))
     }
 
     /// Advances a requested conversion, and enters its new state in `journal`.

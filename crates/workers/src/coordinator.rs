@@ -142,7 +142,11 @@ impl Term<'_> {
     async fn run(&self) {
         let working = async {
             self.disks.await_first_reports().await;
-            tokio::join!(repair::run(self), moves::run(self));
+            tokio::join!(
+                repair::run(self),
+                moves::run(self),
+                moves::retiring::run(self)
+            );
         };
         tokio::join!(disk_states::run(self), working);
     }

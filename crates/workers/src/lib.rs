@@ -2,10 +2,10 @@
 //!
 //! - `planner` creates pools and placement groups whenever disks are added.
 //! - `coordinator` heals the cluster: it runs `disk_states`, which records the health of disks, `repair`, which
-//!   restores shards, and `moves`, which gives placement groups new members.
+//!   restores shards, and `moves`, which gives placement groups new members and retires surplus ones.
 //! - `reclaim` removes the shards of freed blobs. These belonged to objects or parts that were replaced or
 //!   deleted.
-//! - `convert` re-encodes blobs that are outside the pool of their storage class.
+//! - `convert` re-encodes blobs that are outside the pool of their storage class, or in a retiring group.
 //! - `lifecycle` applies lifecycle rules, and `transfers` moves the bytes for its transitions and restores.
 //! - `collect` removes orphans: blobs that are on a disk although the metadata does not refer to them.
 //! - `uploads` aborts multipart uploads that their clients have forgotten.
@@ -14,6 +14,7 @@
 //! It would even be safe if several processes worked for the same group. But that would waste work, so each
 //! process works only for the groups that it is responsible for.
 
+mod backup;
 pub mod collect;
 mod convert;
 mod coordinator;

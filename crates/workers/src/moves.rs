@@ -5,11 +5,12 @@
 //! fills the new member, and `closing` forgets the source. Only after that does `stale` remove the old copy.
 //!
 //! This module opens the moves away from lost and draining disks, and from disks whose class has changed.
-//! `rebalancing` opens all others.
+//! `rebalancing` opens all others. `retiring` removes the groups that a pool has too many of.
 
 pub(crate) mod closing;
 mod empty;
 mod rebalancing;
+pub(crate) mod retiring;
 pub(crate) mod stale;
 
 use std::time::Duration;

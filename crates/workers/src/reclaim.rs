@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use cairn_client::QueryError;
 use cairn_runtime::Backoff;
-use cairn_types::id::{BlobId, GroupId};
+use cairn_types::id::GroupId;
 use cairn_types::namespace::data::FreedBlob;
 
-use crate::Workers;
 use crate::removal::ShardRemover;
+use crate::{Workers, backup};
 
 /// Maximum number of blobs per round. A round takes one request to each disk and one commit.
 const PAGE: u32 = 500;
@@ -76,7 +76,7 @@ async fn run_round(
 ) -> Result<Duration, ReclaimError> {
     let after = cursor.position(workers.clock.monotonic());
     let page = workers.blobs.freed(group, after, PAGE).await?;
-    let freed: Vec<BlobId> = page.iter().map(|freed| freed.blob).collect();
+    let freed = backup::releasable(workers, &page).await;
     let mut done = Vec::new();
     if !freed.is_empty() {
         done = remover.remove(workers, &freed, None).await;
@@ -86,7 +86,7 @@ async fn run_round(
             .counter("cairn_worker_reclaimed_blobs_total", &[])
             .inc_by(done.len() as u64);
     }
-    let has_skipped = done.len() < freed.len();
+    let has_skipped = done.len() < page.len();
     let has_more = cursor.advance(page, has_skipped, workers.clock.monotonic());
     Ok(if has_more {
         Duration::ZERO
@@ -128,7 +128,7 @@ impl FreedListCursor {
 
 #[cfg(test)]
 mod tests {
-    use cairn_types::id::PlacementGroupId;
+    use cairn_types::id::{BlobId, PlacementGroupId};
     use cairn_types::time::Timestamp;
 
     use super::*;

@@ -59,6 +59,7 @@ mod released;
 mod replays;
 mod replicas;
 mod replication;
+mod retirement;
 mod s3_port;
 mod session_tokens;
 mod shutdown;

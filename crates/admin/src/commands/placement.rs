@@ -20,6 +20,9 @@ pub struct Placement {
     pub pool: String,
     /// Members in the order of their shards.
     pub members: Vec<Member>,
+    /// Whether the group gets no new objects, and is removed once it is empty.
+    #[serde(default)]
+    pub is_retiring: bool,
 }
 
 /// Disk in a placement group.
@@ -72,6 +75,7 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<Placement>, ChangeError> {
                 .map(|pool| pool.name.clone())
                 .unwrap_or_default(),
             members: members.collect(),
+            is_retiring: group.is_retiring,
         }
     });
     Ok(groups.collect())

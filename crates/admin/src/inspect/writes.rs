@@ -17,13 +17,11 @@ pub(crate) fn predict(
     class: StorageClass,
     is_live: impl Fn(DiskId) -> bool,
 ) -> Writes {
-    let topology = layout.topology();
     let Some(pool) = layout.pool(layout.pool_of(class)) else {
         return Writes::Stopped;
     };
-    let groups = topology.placement_groups.iter();
-    let most_live = groups
-        .filter(|group| group.pool == pool.id)
+    let most_live = layout
+        .groups(layout.active_groups(pool.id))
         .map(|group| group.members.iter().filter(|disk| is_live(**disk)).count())
         .max()
         .unwrap_or(0);

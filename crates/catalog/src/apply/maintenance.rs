@@ -58,6 +58,10 @@ pub(super) fn change<S: Store>(
             epoch,
             shard,
         } => moves::close(context, *group, *epoch, *shard)?,
+        MaintenanceMutation::RetirePlacementGroups {
+            groups,
+            topology_epoch,
+        } => moves::retire_groups(context, groups, *topology_epoch, &cluster)?,
         MaintenanceMutation::RemovePlacementGroup { group, epoch } => {
             moves::remove_group(context, *group, *epoch, &cluster)?
         }

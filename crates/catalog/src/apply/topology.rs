@@ -322,6 +322,7 @@ pub(super) fn create_placement_groups<S: Store>(
             pool: pool.0.id,
             epoch: Epoch::new(1),
             members: members.clone(),
+            is_retiring: false,
         };
         cluster.last_placement_group = group.id;
         ids.push(group.id);

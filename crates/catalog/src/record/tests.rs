@@ -490,6 +490,7 @@ fn cluster_rows(golden: &mut Golden) {
         pool: PoolId::new(1),
         epoch: Epoch::new(1),
         members: (0xd1..0xd4).map(DiskId::new).collect(),
+        is_retiring: false,
     });
     let at = key::root::placement_group(group.0.id);
     golden.row("placement-group", &at, &group);

@@ -292,6 +292,37 @@ fn placement_group_is_removed_with_its_moves_unless_it_is_in_the_write_pool() {
 }
 
 #[test]
+fn retiring_group_can_be_removed_from_the_write_pool_which_keeps_another() {
+    let mut group = cluster();
+    create_groups(&mut group, &[&[4, 5, 6]]).unwrap();
+    let pool = PoolId::new(1);
+    group
+        .mutate_root(RootMutation::SetWritePool { pool })
+        .unwrap();
+    let retire = |group: &mut Group, ids: &[u32], age| {
+        let retirement = Change::RetirePlacementGroups {
+            groups: ids.iter().copied().map(PlacementGroupId::new).collect(),
+            topology_epoch: Epoch::new(topology(group).epoch.get() - age),
+        };
+        change(group, retirement)
+    };
+    let remove = |id| Change::RemovePlacementGroup {
+        group: PlacementGroupId::new(id),
+        epoch: Epoch::new(1),
+    };
+    group.apply_version = cairn_types::namespace::RETIREMENT_VERSION;
+    assert_eq!(retire(&mut group, &[], 0), Err(malformed()));
+    assert_eq!(retire(&mut group, &[1], 1), Err(conflict()));
+    assert_eq!(retire(&mut group, &[1, 3], 0), Err(conflict()));
+    assert_eq!(retire(&mut group, &[1, 2], 0), Err(conflict()));
+    assert_eq!(retire(&mut group, &[1], 0), CHANGED);
+    assert_eq!(retire(&mut group, &[1], 0), UNCHANGED);
+    assert_eq!(retire(&mut group, &[2], 0), Err(conflict()));
+    assert_eq!(change(&mut group, remove(2)), Err(conflict()));
+    assert_eq!(change(&mut group, remove(1)), CHANGED);
+}
+
+#[test]
 fn retired_disk_loses_its_condition_but_returns_draining_if_it_was() {
     let mut group = cluster();
     for disk in 4..=6 {

@@ -131,6 +131,7 @@ impl Simulation {
                 pool: PoolId::new(1),
                 epoch: Epoch::new(1),
                 members,
+                is_retiring: false,
             });
         }
     }

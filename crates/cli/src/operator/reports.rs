@@ -62,6 +62,10 @@ pub(crate) fn placement_table(groups: &[Placement]) -> String {
         .column("POOL", |group| &group.pool)
         .column("UNAVAILABLE", Placement::unavailable)
         .column("MOVING", Placement::moving)
+        .column(
+            "RETIRING",
+            |group| if group.is_retiring { "yes" } else { "no" },
+        )
         .column("MEMBERS", |group| {
             group
                 .members

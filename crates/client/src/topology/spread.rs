@@ -23,7 +23,7 @@ struct Crowding {
 /// Ratings of all groups of a topology.
 #[derive(Debug, Default)]
 pub(super) struct Spread {
-    /// Least crowding of any group, by pool.
+    /// Least crowding of any active group, by pool.
     best: HashMap<PoolId, Crowding>,
     crowded: HashSet<PlacementGroupId>,
     active: HashMap<PoolId, Vec<PlacementGroupId>>,
@@ -38,13 +38,13 @@ impl Spread {
             .filter_map(|group| Some((group, crowding(layout, group.pool, &group.members)?)))
             .collect();
         let mut best: HashMap<PoolId, Crowding> = HashMap::new();
-        for (group, crowding) in &rated {
+        for (group, crowding) in rated.iter().filter(|(group, _)| !group.is_retiring) {
             let least = best.entry(group.pool).or_insert(*crowding);
             *least = (*least).min(*crowding);
         }
         let crowded = rated
             .iter()
-            .filter(|(group, crowding)| best.get(&group.pool) != Some(crowding))
+            .filter(|(group, crowding)| best.get(&group.pool).is_some_and(|best| crowding > best))
             .map(|(group, _)| group.id)
             .collect();
         let mut spread = Self {
@@ -52,7 +52,8 @@ impl Spread {
             crowded,
             ..Self::default()
         };
-        for group in &layout.topology().placement_groups {
+        let groups = layout.topology().placement_groups.iter();
+        for group in groups.filter(|group| !group.is_retiring) {
             spread.active.entry(group.pool).or_default().push(group.id);
             if !spread.crowded.contains(&group.id) {
                 let preferred = spread.preferred.entry(group.pool).or_default();
@@ -64,7 +65,7 @@ impl Spread {
 }
 
 impl Layout {
-    /// Returns the groups of a pool that may get new blobs, in the order of their ids.
+    /// Returns the groups of a pool that are not retiring, in the order of their ids.
     pub fn active_groups(&self, pool: PoolId) -> &[PlacementGroupId] {
         self.spread.active.get(&pool).map_or(&[], Vec::as_slice)
     }

@@ -9,7 +9,8 @@ use crate::field::{DecodeError, Field, bits_128};
 use crate::proto;
 use crate::proto::control;
 use crate::proto::maintenance_mutation::{
-    CloseMove, GroupAtEpoch, Kind, OpenMove, SetDiskHealth, SetDraining, SetWeight,
+    CloseMove, GroupAtEpoch, Kind, OpenMove, RetirePlacementGroups, SetDiskHealth, SetDraining,
+    SetWeight,
 };
 
 impl From<&MaintenanceMutation> for proto::MaintenanceMutation {
@@ -59,6 +60,13 @@ impl From<&MaintenanceMutation> for proto::MaintenanceMutation {
                 group: group.get(),
                 epoch: epoch.get(),
                 shard: (*shard).into(),
+            }),
+            MaintenanceMutation::RetirePlacementGroups {
+                groups,
+                topology_epoch,
+            } => Kind::RetirePlacementGroups(RetirePlacementGroups {
+                groups: groups.iter().map(|group| group.get()).collect(),
+                topology_epoch: topology_epoch.get(),
             }),
             MaintenanceMutation::RemovePlacementGroup { group, epoch } => {
                 Kind::RemovePlacementGroup(group_at_epoch(*group, *epoch))
@@ -114,6 +122,14 @@ impl TryFrom<proto::MaintenanceMutation> for MaintenanceMutation {
                 group: PlacementGroupId::new(close.group),
                 epoch: Epoch::new(close.epoch),
                 shard: at("close_move.shard").narrow(close.shard)?,
+            },
+            Kind::RetirePlacementGroups(retire) => Self::RetirePlacementGroups {
+                groups: retire
+                    .groups
+                    .into_iter()
+                    .map(PlacementGroupId::new)
+                    .collect(),
+                topology_epoch: Epoch::new(retire.topology_epoch),
             },
             Kind::RemovePlacementGroup(remove) => Self::RemovePlacementGroup {
                 group: PlacementGroupId::new(remove.group),

@@ -38,7 +38,12 @@ pub(super) fn fixtures() -> impl Iterator<Item = (&'static str, RootMutation)> {
                 },
             )
         });
+    let retire = Change::RetirePlacementGroups {
+        groups: [9, 300].map(PlacementGroupId::new).into(),
+        topology_epoch: Epoch::new(7),
+    };
     let all = healths.chain(controls).chain(others());
+    let all = all.chain([("retire_groups", retire)]);
     all.map(|(name, change)| (name, RootMutation::Maintenance(change)))
 }
 

@@ -90,13 +90,13 @@ pub fn pool() -> impl Strategy<Value = Pool> {
 /// Generates placement groups with as many members as one of the profiles requires.
 pub fn placement_group() -> impl Strategy<Value = PlacementGroup> {
     let members = profile().prop_flat_map(|profile| vec(disk_id(), profile.width()));
-    (any::<u32>(), any::<u32>(), epoch(), members).prop_map(|(id, pool, epoch, members)| {
-        PlacementGroup {
-            id: PlacementGroupId::new(id),
-            pool: PoolId::new(pool),
-            epoch,
-            members,
-        }
+    let parts = (any::<u32>(), any::<u32>(), epoch(), members, any::<bool>());
+    parts.prop_map(|(id, pool, epoch, members, is_retiring)| PlacementGroup {
+        id: PlacementGroupId::new(id),
+        pool: PoolId::new(pool),
+        epoch,
+        members,
+        is_retiring,
     })
 }
 

@@ -70,6 +70,12 @@ pub fn maintenance_mutation() -> BoxedStrategy<MaintenanceMutation> {
             shard,
         }),
         member().prop_map(|(group, epoch, _)| Change::RemovePlacementGroup { group, epoch }),
+        (vec(placement_group_id(), 0..3), epoch()).prop_map(|(groups, topology_epoch)| {
+            Change::RetirePlacementGroups {
+                groups,
+                topology_epoch,
+            }
+        }),
         disk_id().prop_map(|disk| Change::RetireDisk { disk }),
         control().prop_map(Change::SetControl),
         member().prop_map(|(group, epoch, _)| Change::AdvanceGroupEpoch { group, epoch }),

@@ -1,7 +1,7 @@
 //! Versions of the apply rules, and the version that a mutation requires.
 
 use super::data::WriteCondition;
-use super::{AccountMutation, DataMutation, Mutation, RootMutation};
+use super::{AccountMutation, DataMutation, MaintenanceMutation, Mutation, RootMutation};
 use crate::account::Account;
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
 use crate::settings::{DocumentKind, SettingChange};
@@ -34,6 +34,7 @@ use crate::storage_class::StorageClass;
 /// Version 9 adds:
 /// - a clock that does not follow steps of the system clock, and the confirmation of a step
 /// - sequence numbers of uploads, by which the uploads of a key are listed
+/// - retiring placement groups, which can be removed from any pool
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -60,6 +61,9 @@ pub const CLOCK_VERSION: u32 = 9;
 
 /// Apply version that introduced the sequence numbers of uploads.
 pub const UPLOAD_SEQUENCE_VERSION: u32 = 9;
+
+/// Apply version that introduced retiring placement groups.
+pub const RETIREMENT_VERSION: u32 = 9;
 
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
@@ -92,6 +96,9 @@ impl Mutation {
                     ..
                 }),
             ) => return IDENTITY_VERSION,
+            Self::Root(RootMutation::Maintenance(MaintenanceMutation::RetirePlacementGroups {
+                ..
+            })) => return RETIREMENT_VERSION,
             Self::Root(RootMutation::Maintenance(_))
             | Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
                 return MAINTENANCE_VERSION;

@@ -70,8 +70,16 @@ pub enum MaintenanceMutation {
         /// Current epoch of the placement group.
         epoch: Epoch,
     },
+    /// Marks placement groups as retiring, for good. Refused if a pool would be left with only retiring groups.
+    RetirePlacementGroups {
+        /// 1 to [`MAX_RETIRED_GROUPS`] placement groups.
+        groups: Vec<PlacementGroupId>,
+        /// Epoch of the topology in which the caller has chosen the groups.
+        topology_epoch: Epoch,
+    },
     /// Removes a placement group with its moves. The caller must ensure that no blob is or will be committed
-    /// in the group. Refused for a group of the write pool. No effect if the group does not exist.
+    /// in the group. Refused for a group of a pool that is written, unless the group is retiring. No effect if
+    /// the group does not exist.
     RemovePlacementGroup {
         /// Placement group to remove.
         group: PlacementGroupId,
@@ -95,6 +103,9 @@ pub enum MaintenanceMutation {
         value: Bytes,
     },
 }
+
+/// Maximum number of placement groups that one mutation retires.
+pub const MAX_RETIRED_GROUPS: usize = 1_024;
 
 /// Maximum number of sources of one move.
 pub const MAX_MOVE_SOURCES: usize = 64;

@@ -57,9 +57,7 @@ pub(super) async fn remove(
     {
         return Ok(false);
     }
-    let name = format!("{FENCE_PREFIX}{}/{}", group.id.get(), group.epoch.get());
-    term.records.put(&name, Bytes::from_static(b"1")).await?;
-    let fence = Epoch::new(group.epoch.get() + 1);
+    let fence = record_fence(term, group).await?;
     let is_empty = seal(term, group.id, fence, &reachable).await?
         && !has_blobs(term, layout, group.id).await?;
     if is_empty {
@@ -76,6 +74,16 @@ pub(super) async fn remove(
     }
     lift_leftover_fences(term).await?;
     Ok(is_empty)
+}
+
+/// Records that the disks of a group are about to be fenced for its removal, and returns the epoch of the fences.
+pub(super) async fn record_fence(
+    term: &Term<'_>,
+    group: &PlacementGroup,
+) -> Result<Epoch, StepError> {
+    let name = format!("{FENCE_PREFIX}{}/{}", group.id.get(), group.epoch.get());
+    term.records.put(&name, Bytes::from_static(b"1")).await?;
+    Ok(Epoch::new(group.epoch.get() + 1))
 }
 
 /// Advances the epoch of each group that was fenced for a removal which has not happened.
@@ -133,7 +141,7 @@ async fn seal(
     Ok(true)
 }
 
-async fn has_blobs(
+pub(super) async fn has_blobs(
     term: &Term<'_>,
     layout: &Layout,
     group: PlacementGroupId,

@@ -71,7 +71,7 @@ impl Rebalancer {
 }
 
 /// Returns whether all disks of all placement groups are available and stay, and no lost shard waits.
-fn is_settled(term: &Term<'_>, layout: &Layout) -> bool {
+pub(super) fn is_settled(term: &Term<'_>, layout: &Layout) -> bool {
     let groups = layout.topology().placement_groups.iter();
     let mut holders = groups.flat_map(|group| layout.holders(group.id));
     holders.all(|disk| term.disks.is_readable(disk) && !must_leave(term, layout, disk))

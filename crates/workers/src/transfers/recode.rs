@@ -81,6 +81,6 @@ fn has_whole_group(layout: &Layout, pool: PoolId) -> bool {
             DiskHealth::In | DiskHealth::Slow
         )
     };
-    let mut groups = layout.topology().placement_groups.iter();
-    groups.any(|group| group.pool == pool && group.members.iter().all(takes_shards))
+    let mut groups = layout.groups(layout.active_groups(pool));
+    groups.any(|group| group.members.iter().all(takes_shards))
 }

@@ -23,7 +23,7 @@ use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::RootMutation;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
-use cairn_workers::{Workers, WorkersConfig};
+use cairn_workers::{Converter, Coordinator, Workers, WorkersConfig};
 use tempfile::TempDir;
 
 use crate::metadata::Metadata;
@@ -145,6 +145,28 @@ impl Cluster {
             collect_age,
         };
         workers.start(config, &self.tasks);
+    }
+
+    /// Starts the work that the leader of the root group does.
+    pub(crate) fn start_leader(&self) {
+        let coordinator = Coordinator {
+            is_responsible: Arc::new(|_| true),
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            clock: clock(0),
+            away_grace: Duration::from_hours(1),
+        };
+        self.tasks.spawn("coordinator", coordinator.run());
+        let converter = Converter {
+            is_responsible: Arc::new(|_| true),
+            engine: self.engine(0),
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            metrics: self.metrics.clone(),
+        };
+        self.tasks.spawn("convert", converter.run());
     }
 
     pub(crate) fn target(&self, key: &str) -> Target {

@@ -21,7 +21,12 @@ const LEN: u64 = 300_000;
 
 impl Cluster {
     /// Returns `None` if the blob was removed during the write.
-    async fn stage(&self, engine: &Engine, body: &Pattern, pause: Duration) -> Option<StagedBody> {
+    pub(crate) async fn stage(
+        &self,
+        engine: &Engine,
+        body: &Pattern,
+        pause: Duration,
+    ) -> Option<StagedBody> {
         let (target, source) = (self.target("staged"), SlowBody::new(body, pause));
         engine
             .stage(&target, body.len_bytes(), source, &StageOptions::default())
@@ -30,7 +35,7 @@ impl Cluster {
     }
 
     /// Returns the new version, or `None` if the collector has overtaken the commit.
-    async fn commit(
+    pub(crate) async fn commit(
         &self,
         engine: &Engine,
         key: &str,
@@ -45,13 +50,18 @@ impl Cluster {
         Some(version.unwrap().value)
     }
 
-    async fn put(&self, engine: &Engine, key: &str, body: &Pattern) -> Option<ObjectVersion> {
+    pub(crate) async fn put(
+        &self,
+        engine: &Engine,
+        key: &str,
+        body: &Pattern,
+    ) -> Option<ObjectVersion> {
         let mut staged = self.stage(engine, body, Duration::ZERO).await?;
         self.commit(engine, key, &mut staged).await
     }
 
     /// Returns the number of disks that have a live shard of the blob.
-    async fn shard_count(&self, blob: BlobId) -> usize {
+    pub(crate) async fn shard_count(&self, blob: BlobId) -> usize {
         let lists = join_all(self.disks.iter().map(|disk| self.live_blobs(*disk))).await;
         lists.iter().filter(|blobs| blobs.contains(&blob)).count()
     }
@@ -61,7 +71,7 @@ impl Cluster {
         lists.iter().flatten().next().is_none()
     }
 
-    async fn maintain(&self, mutation: MaintenanceMutation) {
+    pub(crate) async fn maintain(&self, mutation: MaintenanceMutation) {
         self.meta.maintain(mutation).await.unwrap();
         self.topology.refresh().await.unwrap();
     }
@@ -72,7 +82,7 @@ impl Cluster {
     }
 }
 
-fn blob_of(version: &ObjectVersion) -> BlobId {
+pub(crate) fn blob_of(version: &ObjectVersion) -> BlobId {
     let Content::Extents(extents) = &version.content else {
         panic!("the object is inline");
     };

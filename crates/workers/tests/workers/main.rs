@@ -10,3 +10,4 @@ mod collector;
 mod full_index;
 mod lifecycle;
 mod metadata;
+mod retirement;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairn_runtime::SystemClock;
+use cairn_rpc::proto::meta::{BackupStatus, GroupStatus};
+use cairn_runtime::{Mutex, SystemClock};
 use cairn_testkit::catalog_node::CatalogNode;
 use cairn_testkit::metadata_service::{MetadataNode, NodeReply};
 use cairn_types::id::GroupId;
@@ -20,6 +21,7 @@ pub(crate) struct Metadata {
     pub(crate) loses_horizons: Arc<AtomicBool>,
     /// Whether condemning is confirmed without being applied, as if the collector left it out.
     pub(crate) skips_condemning: Arc<AtomicBool>,
+    pub(crate) backup: Arc<Mutex<Option<BackupStatus>>>,
 }
 
 impl Metadata {
@@ -28,6 +30,7 @@ impl Metadata {
             node: CatalogNode::new(SystemClock::shared()),
             loses_horizons: Arc::default(),
             skips_condemning: Arc::default(),
+            backup: Arc::default(),
         }
     }
 }
@@ -58,5 +61,13 @@ impl MetadataNode for Metadata {
 
     async fn query(&self, group: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
         self.node.query(group, query).await
+    }
+
+    async fn status(&self) -> Result<Vec<GroupStatus>, Status> {
+        Ok(Vec::new())
+    }
+
+    fn backup(&self) -> Option<BackupStatus> {
+        self.backup.lock().clone()
     }
 }

@@ -1,5 +1,5 @@
-//! Moves the members of placement groups, and removes placement groups. `open`, `close` and `remove_group`
-//! report whether they have changed a row.
+//! Moves the members of placement groups, and retires and removes placement groups. `open`, `close`,
+//! `retire_groups` and `remove_group` report whether they have changed a row.
 //!
 //! A disk appears at most once among the members and sources of a placement group, so it never holds two
 //! shards of one blob.
@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use cairn_types::cluster::{MemberMove, PlacementGroup};
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use cairn_types::namespace::Refusal;
-use cairn_types::namespace::maintenance::MAX_MOVE_SOURCES;
+use cairn_types::namespace::maintenance::{MAX_MOVE_SOURCES, MAX_RETIRED_GROUPS};
 use cairn_types::storage_class::ClassTarget;
 
 use crate::apply::context::CommandContext;
+use crate::apply::limits;
 use crate::apply::topology::conflict;
 use crate::error::Error;
 use crate::record::cluster::{ClusterRow, PlacementGroupRow};
@@ -89,6 +90,40 @@ pub(super) fn skip_epoch<S: Store>(
     Ok(())
 }
 
+/// Marks placement groups as retiring.
+///
+/// Cost: one pass over all placement groups.
+pub(super) fn retire_groups<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    ids: &[PlacementGroupId],
+    topology_epoch: Epoch,
+    cluster: &ClusterRow,
+) -> Result<bool, Error> {
+    let reason = "a request must retire 1 to 1024 placement groups";
+    limits::require((1..=MAX_RETIRED_GROUPS).contains(&ids.len()), reason)?;
+    if topology_epoch != cluster.topology_epoch {
+        return Err(conflict("the topology has changed since the groups were chosen").into());
+    }
+    let ids: BTreeSet<_> = ids.iter().collect();
+    let all: Vec<PlacementGroupRow> = record::all(context.rows(), &key::root::placement_groups())?;
+    let (mut named, others): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|row| ids.contains(&row.0.id));
+    if named.len() < ids.len() {
+        return Err(conflict("the placement group does not exist").into());
+    }
+    named.retain(|row| !row.0.is_retiring);
+    let active = others.iter().filter(|row| !row.0.is_retiring);
+    let pools: BTreeSet<_> = active.map(|row| row.0.pool).collect();
+    if named.iter().any(|row| !pools.contains(&row.0.pool)) {
+        return Err(conflict("a pool must keep a placement group that is not retiring").into());
+    }
+    for row in &mut named {
+        row.0.is_retiring = true;
+        context.put(key::root::placement_group(row.0.id), row);
+    }
+    Ok(!named.is_empty())
+}
+
 pub(super) fn remove_group<S: Store>(
     context: &mut CommandContext<'_, S>,
     id: PlacementGroupId,
@@ -100,11 +135,11 @@ pub(super) fn remove_group<S: Store>(
         return Ok(false);
     };
     check_epoch(&group, epoch)?;
-    if group.pool == cluster.write_pool {
+    if !group.is_retiring && group.pool == cluster.write_pool {
         return Err(conflict("a placement group of the write pool cannot be removed").into());
     }
     let mut targets = cluster.storage_classes.values();
-    if targets.any(|target| *target == ClassTarget::Pool(group.pool)) {
+    if !group.is_retiring && targets.any(|target| *target == ClassTarget::Pool(group.pool)) {
         return Err(conflict("a storage class is mapped to the placement group's pool").into());
     }
     let moves: Vec<MemberMove> = record::all(context.rows(), &key::root::moves_of(id))?;

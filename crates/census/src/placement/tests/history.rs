@@ -5,6 +5,7 @@ use cairn_types::id::{DiskId, NodeId};
 
 use super::{GIB, Simulation, drain_plan};
 use crate::planning::{extension, usual_count};
+use crate::retirement::surplus;
 
 impl Simulation {
     fn add_disk(&mut self, node: NodeId) -> DiskId {
@@ -85,4 +86,29 @@ fn groups_follow_the_size_through_200_additions_and_replacements() {
         let share = cluster.share_percent(disk);
         assert!((80..=120).contains(&share), "{share} %");
     }
+}
+
+#[test]
+fn surplus_groups_are_the_smallest_that_leave_each_disk_its_share() {
+    // Earlier releases added the groups of a whole new cluster for each disk.
+    let mut cluster = Simulation::filled("4+2", (8, 2), 0, 3);
+    cluster.sizes.fill(GIB);
+    let mut counts = Vec::new();
+    for node in (1..=8).cycle().take(16) {
+        cluster.add_disk(NodeId::new(node));
+        counts.push(surplus(&cluster.layout(), |_| 0).len());
+        cluster.add_groups();
+    }
+    assert_eq!(counts[..2], [0, 0], "up to twice the usual number stay");
+    let usage = cluster.usage();
+    let retired = surplus(&cluster.layout(), |group| usage.member_bytes(group));
+    assert!(retired.iter().all(|group| usage.member_bytes(*group) == 0));
+    let usual = cluster.usual_count();
+    let groups = &mut cluster.topology.placement_groups;
+    groups.retain(|group| !retired.contains(&group.id));
+    assert_eq!(groups.len(), usual * 3 / 2);
+    for disk in cluster.disks() {
+        assert!(cluster.groups_of(disk).len() >= 8);
+    }
+    assert_eq!(surplus(&cluster.layout(), |_| 0), []);
 }
