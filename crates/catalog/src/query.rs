@@ -75,7 +75,8 @@ pub fn query_guarded<S: Store>(
 
 fn query_root<S: Store>(store: &S, query: &RootQuery) -> Result<RootView, Error> {
     match query {
-        RootQuery::Topology { known } => topology::topology(store, *known),
+        RootQuery::Topology { known } => topology::topology(store, *known, None),
+        RootQuery::TopologyPage { known, from } => topology::topology(store, *known, Some(*from)),
         RootQuery::Bucket { name } => directory::bucket_by_name(store, name),
         RootQuery::BucketById { bucket } => directory::bucket_by_id(store, *bucket),
         RootQuery::Buckets {

@@ -259,10 +259,39 @@ impl std::fmt::Debug for TopologyCache {
 }
 
 /// Returns the topology, or `None` if `known` is the newest epoch.
-async fn query_newer(meta: &MetaClient, known: Epoch) -> Result<Option<Topology>, QueryError> {
-    match meta.query_root(RootQuery::Topology { known }).await?.value {
-        RootView::Topology(topology) => Ok(topology),
-        _ => Err(QueryError::unexpected_view()),
+///
+/// A change between two pages does not restart the reading, which might then never end. Each placement group
+/// comes with its moves from one page, and all else from the last. The result has the epoch of the first page:
+/// no part is older than that, the next refresh replaces it, and a change that was planned with it is refused.
+async fn query_newer(meta: &MetaClient, mut known: Epoch) -> Result<Option<Topology>, QueryError> {
+    let (mut from, mut first_epoch) = (PlacementGroupId::new(0), None);
+    let (mut groups, mut moves) = (Vec::new(), Vec::new());
+    loop {
+        let query = RootQuery::TopologyPage { known, from };
+        let (mut page, next) = match meta.query_root(query).await?.value {
+            RootView::Topology(None) if first_epoch.is_none() => return Ok(None),
+            RootView::Topology(Some(page)) => (page, None),
+            RootView::TopologyPage { topology, next } if next > from => (topology, Some(next)),
+            _ => return Err(QueryError::unexpected_view()),
+        };
+        page.epoch = *first_epoch.get_or_insert(page.epoch);
+        // A leader of an earlier release sends the groups of the earlier pages too.
+        groups.extend(
+            page.placement_groups
+                .drain(..)
+                .filter(|group| group.id >= from),
+        );
+        moves.extend(
+            page.maintenance
+                .moves
+                .drain(..)
+                .filter(|open| open.group >= from),
+        );
+        let Some(next) = next else {
+            (page.placement_groups, page.maintenance.moves) = (groups, moves);
+            return Ok(Some(page));
+        };
+        (known, from) = (Epoch::new(0), next);
     }
 }
 

@@ -22,9 +22,11 @@ use cairn_rpc::socket::{Dialer, listen};
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
 use cairn_types::account::{CanonicalId, IdentityPage};
-use cairn_types::cluster::Topology;
+use cairn_types::cluster::{PlacementGroup, Topology};
 use cairn_types::etag::ETag;
-use cairn_types::id::{BucketId, ClusterId, Epoch, GroupId, NodeId, PoolId, RequestId, UploadId};
+use cairn_types::id::{
+    BucketId, ClusterId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId, RequestId, UploadId,
+};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{Counters, UploadKey};
 use cairn_types::namespace::identity::{IdentityVersion, RecordChange};
@@ -636,6 +638,37 @@ async fn request_in_flight_continues_at_the_new_address_of_a_node() {
     let mut nodes = client.nodes();
     nodes.sort();
     assert_eq!(nodes, [one, two], "nodes without a new address stay listed");
+}
+
+#[tokio::test]
+async fn pages_of_a_changing_topology_get_the_epoch_of_the_first() {
+    let page = |epoch, ids: &[u32]| {
+        let group = |id: &u32| PlacementGroup {
+            id: PlacementGroupId::new(*id),
+            pool: PoolId::new(1),
+            epoch: Epoch::new(1),
+            members: Vec::new(),
+            is_retiring: false,
+        };
+        Topology {
+            epoch: Epoch::new(epoch),
+            placement_groups: ids.iter().map(group).collect(),
+            ..topology()
+        }
+    };
+    // The second reply with all groups is that of an earlier release.
+    for last in [&[3, 4][..], &[1, 2, 3, 4]] {
+        let tasks = Tasks::new();
+        let ([node], client) = nodes::<1>(&tasks, LONG);
+        let (topology, next) = (page(7, &[1, 2]), PlacementGroupId::new(3));
+        let views = [
+            RootView::TopologyPage { topology, next },
+            RootView::Topology(Some(page(8, last))),
+        ];
+        node.answer_next(views.map(|view| Answer::View(View::Root(view))));
+        let cache = TopologyCache::load(client).await.unwrap();
+        assert_eq!(cache.current().topology(), &page(7, &[1, 2, 3, 4]));
+    }
 }
 
 #[tokio::test]

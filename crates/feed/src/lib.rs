@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use cairn_client::{Feeds, MetaClient};
 use cairn_runtime::{SharedClock, Tasks, random};
-use cairn_types::id::{Epoch, GroupId};
+use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{FEED_VERSION, RootQuery, RootView};
 use tokio::sync::Semaphore;
@@ -73,10 +73,9 @@ pub fn start(runner: Runner, tasks: &Tasks) {
 
 /// Waits until the metadata format has feeds, and returns the data groups.
 async fn groups_with_feeds(meta: &MetaClient) -> Vec<GroupId> {
-    let known = Epoch::new(0);
     loop {
         if let Ok(FEED_VERSION..) = meta.apply_version().await
-            && let Ok(view) = meta.query_root(RootQuery::Topology { known }).await
+            && let Ok(view) = meta.query_root(RootQuery::TOPOLOGY_WITHOUT_GROUPS).await
             && let RootView::Topology(Some(topology)) = view.value
         {
             return topology.data_groups;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use cairn_rpc::turns::{Phase, get_turn};
 use cairn_types::cluster::{ChosenVoters, MetaNode};
-use cairn_types::id::{Epoch, GroupId, NodeId};
+use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{Query, RootQuery, RootView, View, WorkRecord};
 use futures::future::join_all;
 use tonic::Code;
@@ -263,9 +263,7 @@ pub(crate) fn registered(root: &Group) -> Result<Vec<MetaNode>, String> {
 
 /// Returns the metadata nodes that the root group's tables list.
 pub(crate) fn registered_in(root: &Tables) -> Result<Vec<MetaNode>, String> {
-    let query = Query::Root(RootQuery::Topology {
-        known: Epoch::new(0),
-    });
+    let query = Query::Root(RootQuery::TOPOLOGY_WITHOUT_GROUPS);
     let view = cairn_catalog::query(&root.freeze(), GroupId::ROOT, &query);
     match view.map_err(|error| error_chain(&error))? {
         Ok(View::Root(RootView::Topology(Some(topology)))) => Ok(topology.meta_nodes),

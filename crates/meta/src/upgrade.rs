@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_types::cluster::Topology;
-use cairn_types::id::{Epoch, GroupId, NodeId};
+use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{
     APPLY_VERSION, Mutation, Query, RootMutation, RootQuery, RootView, View,
 };
@@ -186,8 +186,7 @@ async fn propose(node: &Node, root: &Group, version: u32) -> bool {
 }
 
 fn topology(root: &Group) -> Option<Topology> {
-    let known = Epoch::new(0);
-    match read(root, RootQuery::Topology { known })? {
+    match read(root, RootQuery::TOPOLOGY_WITHOUT_GROUPS)? {
         RootView::Topology(topology) => topology,
         _ => None,
     }

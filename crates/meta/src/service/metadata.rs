@@ -14,7 +14,7 @@ use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_server::Meta;
 use cairn_rpc::status::{misdirected, not_leader, refused, unknown};
 use cairn_types::cluster::Topology;
-use cairn_types::id::{ClusterId, Epoch, GroupId, NodeId};
+use cairn_types::id::{ClusterId, GroupId, NodeId};
 use cairn_types::namespace::{
     DataQuery, MutationRequest, Query, Refusal, Reply, RootQuery, RootView, SettingsGuard, View,
 };
@@ -62,13 +62,11 @@ impl MetadataService {
             .ok_or_else(|| Status::unavailable("no such group runs on this node"))
     }
 
-    /// Returns the current topology, if this node leads the root group; `None` before genesis. All errors
-    /// are marked as `Refused`.
+    /// Returns the topology without its placement groups, if this node leads the root group; `None` before
+    /// genesis. All errors are marked as `Refused`.
     async fn topology(&self) -> Result<Option<Topology>, Status> {
         let root = self.group(GroupId::ROOT.get().into()).map_err(refused)?;
-        let query = Query::Root(RootQuery::Topology {
-            known: Epoch::new(0),
-        });
+        let query = Query::Root(RootQuery::TOPOLOGY_WITHOUT_GROUPS);
         let (_, result) = self.read(&root, None, query).await.map_err(refused)?;
         Ok(match result {
             Ok(View::Root(RootView::Topology(topology))) => topology,
@@ -427,6 +425,7 @@ fn is_long(query: &Query) -> bool {
     match query {
         Query::Root(query) => match query {
             RootQuery::Topology { .. }
+            | RootQuery::TopologyPage { .. }
             | RootQuery::Buckets { .. }
             | RootQuery::WorkRecords { .. }
             | RootQuery::Ledger(_)

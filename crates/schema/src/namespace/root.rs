@@ -386,6 +386,11 @@ impl From<&RootQuery> for proto::RootQuery {
         let kind = match question {
             RootQuery::Topology { known } => Kind::Topology(TopologyQuery {
                 known_epoch: known.get(),
+                first_group: None,
+            }),
+            RootQuery::TopologyPage { known, from } => Kind::Topology(TopologyQuery {
+                known_epoch: known.get(),
+                first_group: Some(from.get()),
             }),
             RootQuery::Bucket { name } => Kind::Bucket(BucketQuery {
                 name: name.as_str().to_owned(),
@@ -432,9 +437,13 @@ impl TryFrom<proto::RootQuery> for RootQuery {
         use root_query::Kind;
         Ok(
             match Field::new("RootQuery", "kind").required(message.kind)? {
-                Kind::Topology(query) => Self::Topology {
-                    known: Epoch::new(query.known_epoch),
-                },
+                Kind::Topology(query) => {
+                    let known = Epoch::new(query.known_epoch);
+                    match query.first_group.map(PlacementGroupId::new) {
+                        Some(from) => Self::TopologyPage { known, from },
+                        None => Self::Topology { known },
+                    }
+                }
                 Kind::Bucket(query) => Self::Bucket {
                     name: Field::new("RootQuery.BucketQuery", "name").bucket_name(&query.name)?,
                 },
@@ -510,6 +519,11 @@ impl From<&RootView> for proto::RootView {
         let kind = match answer {
             RootView::Topology(topology) => Kind::Topology(TopologyView {
                 topology: topology.as_ref().map(Into::into),
+                next_group: None,
+            }),
+            RootView::TopologyPage { topology, next } => Kind::Topology(TopologyView {
+                topology: Some(topology.into()),
+                next_group: Some(next.get()),
             }),
             RootView::Bucket(entry) => Kind::Bucket(entry.into()),
             RootView::Buckets { entries, truncated } => Kind::Buckets(BucketsView {
@@ -548,9 +562,13 @@ impl TryFrom<proto::RootView> for RootView {
         use root_view::Kind;
         Ok(
             match Field::new("RootView", "kind").required(message.kind)? {
-                Kind::Topology(view) => {
-                    Self::Topology(view.topology.map(TryInto::try_into).transpose()?)
-                }
+                Kind::Topology(view) => match view.next_group.map(PlacementGroupId::new) {
+                    Some(next) => Self::TopologyPage {
+                        topology: Field::new("TopologyView", "topology").decode(view.topology)?,
+                        next,
+                    },
+                    None => Self::Topology(view.topology.map(TryInto::try_into).transpose()?),
+                },
                 Kind::Bucket(entry) => Self::Bucket(entry.try_into()?),
                 Kind::Buckets(view) => Self::Buckets {
                     entries: decode_all(view.entries)?,

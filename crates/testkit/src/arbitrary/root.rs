@@ -138,7 +138,12 @@ pub fn bucket_entry() -> impl Strategy<Value = BucketEntry> {
 /// Generates queries to the root group.
 pub fn root_query() -> impl Strategy<Value = RootQuery> {
     prop_oneof![
-        epoch().prop_map(|known| RootQuery::Topology { known }),
+        (epoch(), option::of(any::<u32>())).prop_map(|(known, from)| {
+            match from.map(PlacementGroupId::new) {
+                Some(from) => RootQuery::TopologyPage { known, from },
+                None => RootQuery::Topology { known },
+            }
+        }),
         bucket_name().prop_map(|name| RootQuery::Bucket { name }),
         bucket_id().prop_map(|bucket| RootQuery::BucketById { bucket }),
         (text(), text(), option::of(text()), any::<u32>()).prop_map(
@@ -188,7 +193,12 @@ pub fn cluster_info() -> impl Strategy<Value = ClusterInfo> {
 /// Generates replies to queries to the root group.
 pub fn root_view() -> impl Strategy<Value = RootView> {
     prop_oneof![
-        option::of(topology()).prop_map(RootView::Topology),
+        (option::of(topology()), option::of(any::<u32>())).prop_map(|(topology, next)| {
+            match (topology, next.map(PlacementGroupId::new)) {
+                (Some(topology), Some(next)) => RootView::TopologyPage { topology, next },
+                (topology, _) => RootView::Topology(topology),
+            }
+        }),
         bucket_entry().prop_map(RootView::Bucket),
         (vec(bucket_entry(), 0..3), any::<bool>())
             .prop_map(|(entries, truncated)| RootView::Buckets { entries, truncated }),

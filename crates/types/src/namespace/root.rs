@@ -254,10 +254,19 @@ impl BucketEntry {
 /// Request that reads the root group's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RootQuery {
-    /// Returns the topology, or `None` if its epoch still equals `known`.
+    /// Returns the topology, or `None` if its epoch still equals `known`. Earlier releases send this query; its
+    /// reply can exceed the size of a message.
     Topology {
         /// Epoch of the caller's copy; 0 if it has none.
         known: Epoch,
+    },
+    /// Like `Topology`, with a limited number of placement groups and only their moves. The last page is a
+    /// `RootView::Topology`. A node of an earlier release replies with all groups, also those before `from`.
+    TopologyPage {
+        /// Epoch of the caller's copy. Pass 0 if it has none, and for every page after the first.
+        known: Epoch,
+        /// Lowest id of a placement group to include.
+        from: PlacementGroupId,
     },
     /// Looks up a bucket's directory entry by name. Refused with `NoSuchBucket` if no bucket has the name.
     Bucket {
@@ -320,6 +329,14 @@ pub enum RootQuery {
     },
 }
 
+impl RootQuery {
+    /// Query for the topology without its placement groups and moves. The reply is a `RootView::Topology`.
+    pub const TOPOLOGY_WITHOUT_GROUPS: Self = Self::TopologyPage {
+        known: Epoch::new(0),
+        from: PlacementGroupId::new(u32::MAX),
+    };
+}
+
 /// Constants of the cluster, fixed at genesis, and the apply version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterInfo {
@@ -340,6 +357,13 @@ pub struct ClusterInfo {
 pub enum RootView {
     /// Topology; `None` if the caller's copy is current.
     Topology(Option<Topology>),
+    /// Page of the topology that is not the last one.
+    TopologyPage {
+        /// Topology with the placement groups and moves of the page.
+        topology: Topology,
+        /// First placement group of the next page.
+        next: PlacementGroupId,
+    },
     /// Directory entry of a bucket.
     Bucket(BucketEntry),
     /// Page of buckets.

@@ -11,3 +11,4 @@ mod full_index;
 mod lifecycle;
 mod metadata;
 mod retirement;
+mod topology;

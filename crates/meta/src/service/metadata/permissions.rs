@@ -15,7 +15,10 @@ pub(super) fn check_query(holder: &Holder, query: &Query) -> Result<(), Status> 
     let is_about_cluster = matches!(
         query,
         Query::Root(
-            RootQuery::Topology { .. } | RootQuery::Cluster | RootQuery::WorkRecords { .. }
+            RootQuery::Topology { .. }
+                | RootQuery::TopologyPage { .. }
+                | RootQuery::Cluster
+                | RootQuery::WorkRecords { .. }
         )
     );
     if is_about_cluster {
