@@ -8,9 +8,10 @@ use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
 use serde_json::Value;
 
+use crate::census::run;
 use crate::damage::flip_in_records;
 use crate::fixture::{
-    KIB, MIB, TestObject, check_all, runtime, six_disks, test_objects, write_all,
+    BUCKET, KIB, MIB, TestObject, check_all, runtime, six_disks, test_objects, write_all,
 };
 
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -48,6 +49,39 @@ fn cells_that_reads_find_damaged_are_rewritten() {
     let failed_reads = count("cairn_disk_damaged_cells_total", &[]);
     runtime().block_on(check_all(&server.client(), &objects));
     assert_eq!(count("cairn_disk_damaged_cells_total", &[]), failed_reads);
+}
+
+#[test]
+fn damage_that_reads_find_leads_to_the_repair_of_parity_too() {
+    let (_scratch, options) = six_disks("healing-parity");
+    let (runtime, server) = (runtime(), Server::start(&options));
+    let client = server.client();
+    let created = runtime.block_on(client.create_bucket(BUCKET));
+    assert_eq!(created.unwrap().status, 200);
+    let keys = || (0..40_u8).map(|number| (number.to_string(), vec![number; 20_000]));
+    for (key, body) in keys() {
+        let put = runtime.block_on(client.put(BUCKET, &key, body.into()));
+        assert_eq!(put.unwrap().status, 200);
+    }
+    let read_all = |server: &Server| {
+        for (key, body) in keys() {
+            let get = runtime.block_on(server.client().get(BUCKET, &key)).unwrap();
+            assert!(get.status == 200 && get.body == body, "{key}");
+        }
+    };
+    wait_until_healed(&server, 6);
+    run(&server, "repair pause", 0);
+    let flipped = flip_in_records(&options.disks[0], None, 1_000) as u64;
+    read_all(&server);
+    let text = server.admin(&["status"]).stdout;
+    assert!(text.contains("redundancy is not confirmed"), "{text}");
+
+    run(&server, "repair resume", 0);
+    wait_until_healed(&server, 6);
+    let found = server.scrape().count("cairn_disk_damage_found_total", &[]);
+    assert_eq!(found, flipped);
+    // Every read now needs the shard on the first disk, whether that is data or parity.
+    read_all(&replace(server, &options, [4, 5]));
 }
 
 /// Three directories have no place for the fourth member of the old 2+2 groups.

@@ -83,6 +83,9 @@ pub struct DiskScrub {
     pub found: u64,
     /// Cells that are known to be damaged and are not repaired yet.
     pub damaged_cells: u64,
+    /// Whether damage has called for a pass that has not ended.
+    #[serde(default)]
+    pub is_unconfirmed: bool,
     /// End of the last complete pass, since 1970.
     pub last_finished_ms: Option<u64>,
     /// Latest request when the last complete pass began; 0 if there was none.
@@ -115,11 +118,14 @@ impl ScrubStatus {
         is_pending.then_some((left, total))
     }
 
-    /// Returns whether any damage is not repaired yet, or anything cannot be scrubbed.
+    /// Returns whether any damage is not repaired or searched for yet, or anything cannot be scrubbed.
     pub fn has_problems(&self) -> bool {
         let (mut disks, mut nodes) = (self.disks.iter(), self.metadata.iter());
-        disks.any(|disk| disk.damaged_cells > 0 || disk.state == ScrubActivity::Unreachable)
-            || nodes.any(|node| node.damage.is_some() || !node.is_reachable)
+        disks.any(|disk| {
+            disk.damaged_cells > 0
+                || disk.is_unconfirmed
+                || disk.state == ScrubActivity::Unreachable
+        }) || nodes.any(|node| node.damage.is_some() || !node.is_reachable)
     }
 
     /// Returns whether the pass that was requested in the state `before` has found damage, repaired or not.
@@ -189,6 +195,7 @@ fn disk_scrub(node: &StorageNode, disk: DiskId, summary: Option<&DiskSummary>) -
         total_bytes: summary.map_or(0, |summary| summary.live_bytes),
         found: scrub.damaged_cells,
         damaged_cells: summary.map_or(0, |summary| summary.damaged_cells),
+        is_unconfirmed: scrub.is_unconfirmed,
         last_finished_ms: scrub.finished.map(Timestamp::as_millis),
         served_request_ms: scrub.served_request.map_or(0, Timestamp::as_millis),
     }

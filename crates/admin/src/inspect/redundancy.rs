@@ -94,13 +94,15 @@ fn predates_dead_disk(layout: &Layout, census: Option<&Census>) -> bool {
     })
 }
 
-/// Returns whether disks or data groups report that shards are missing now.
+/// Returns whether disks or data groups report that shards are missing now, or may be.
 fn has_known_losses(status: &ClusterStatus) -> bool {
     let mut backlogs = status
         .groups
         .iter()
         .filter_map(|group| group.backlog.as_ref());
+    let mut kinds = status.findings.iter().filter_map(FindingKind::of);
     status.blobs_on_unavailable_disks != Some(0)
+        || kinds.any(|kind| kind == FindingKind::RedundancyUnconfirmed)
         || status.disks.iter().any(|disk| disk.damaged_cells > 0)
         || backlogs.any(|backlog| backlog.degraded_blobs > 0)
 }

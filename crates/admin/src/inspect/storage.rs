@@ -239,11 +239,20 @@ impl<'a> StorageReport<'a> {
         self.findings.extend(check_health(node, condition));
         if summary.damaged_cells > 0 {
             let message = format!(
-                "disk {id} of {node}: reads found {}: repair rewrites them if parity is left; check the disk for hardware errors",
+                "disk {id} of {node}: reads found {}, so redundancy is not confirmed: repair rewrites them if parity is \
+                 left; check the disk for hardware errors",
                 counted(summary.damaged_cells, "damaged cell")
             );
             self.findings
                 .push(FindingKind::DamagedCells.about(id, message));
+        }
+        if summary.scrub.is_unconfirmed {
+            let message = format!(
+                "disk {id} of {node} had damage, so redundancy is not confirmed until its scrub has ended: take no other \
+                 disk or node away; `cairn admin scrub` shows the progress"
+            );
+            self.findings
+                .push(FindingKind::RedundancyUnconfirmed.about(id, message));
         }
     }
 

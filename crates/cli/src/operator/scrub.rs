@@ -18,7 +18,8 @@ use crate::text::{Table, Text};
 pub(crate) enum ScrubCommand {
     /// Show the progress on each disk and metadata node (the default).
     ///
-    /// Exits with 2 if damage is not repaired yet, or if something is unreachable.
+    /// Exits with 2 if damage is not repaired yet, if a disk that had damage is not verified yet, or if something
+    /// is unreachable.
     Status,
     /// Start checking all disks and metadata nodes now.
     ///
@@ -133,6 +134,7 @@ fn status_text(status: &ScrubStatus) -> String {
         .column("OF", |disk| Size(disk.total_bytes))
         .column("FOUND", |disk| disk.found)
         .column("UNREPAIRED", |disk| disk.damaged_cells)
+        .optional("REASON", |disk| disk.is_unconfirmed.then_some("damage"))
         .optional("PERIOD", |disk| disk.period_ms.map(period))
         .optional("FINISHED", |disk| disk.last_finished_ms.map(Time))
         .finish();

@@ -59,6 +59,8 @@ pub struct ScrubProgress {
     pub period: Option<Duration>,
     /// Whether a pass has begun and not finished.
     pub is_running: bool,
+    /// Whether damage has called for a pass that has not ended, so that the disk may have more.
+    pub is_unconfirmed: bool,
     /// Bytes that the running or the last pass has verified.
     pub verified_bytes: u64,
     /// Damaged cells that the running or the last pass has found.
@@ -259,6 +261,7 @@ impl From<proto::ScrubProgress> for ScrubProgress {
         Self {
             period: message.period_ms.map(Duration::from_millis),
             is_running: message.is_running,
+            is_unconfirmed: message.is_unconfirmed,
             verified_bytes: message.verified_bytes,
             damaged_cells: message.damaged_cells,
             finished: message.finished_ms.map(Timestamp::from_millis),
@@ -272,6 +275,7 @@ impl From<ScrubProgress> for proto::ScrubProgress {
         Self {
             period_ms: progress.period.map(millis),
             is_running: progress.is_running,
+            is_unconfirmed: progress.is_unconfirmed,
             verified_bytes: progress.verified_bytes,
             damaged_cells: progress.damaged_cells,
             finished_ms: progress.finished.map(Timestamp::as_millis),

@@ -98,6 +98,7 @@ guides! {
     DiskFull => disk_full, Cause, no_new_data, Resumes, "bucket list";
     DamagedCells => damaged_cells, Cause, fewer_shards, Repair, "scrub";
     DegradedBlobs => degraded_blobs, Effect, fewer_shards, Repair, "repair --wait";
+    RedundancyUnconfirmed => redundancy_unconfirmed, Effect, unknown_losses, Automatic, "scrub";
     UnderReplicated => under_replicated, Effect, fewer_shards, Repair, "census --wait";
     PoolDegraded => pool_degraded, Effect, weaker_writes, Resumes, "placement-groups";
     CensusOutdated => census_outdated, Effect, unknown_losses, Automatic, "census";

@@ -46,9 +46,12 @@ impl Storage {
 
 async fn describe(slot: &DiskSlot, scrub_period: Option<Duration>) -> proto::DiskSummary {
     let progress = slot.shards().map(|shards| shards.scrub_progress());
+    let progress = progress.unwrap_or_default();
     let scrub = ScrubProgress {
         period: scrub_period,
-        ..progress.unwrap_or_default()
+        // A disk that is not scrubbed would wait for its pass forever.
+        is_unconfirmed: progress.is_unconfirmed && scrub_period.is_some(),
+        ..progress
     };
     let info = slot.info();
     let id = info.as_ref().map(|info| from_u128(info.id.get()));

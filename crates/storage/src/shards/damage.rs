@@ -75,6 +75,10 @@ impl DamagedCells {
         self.cells().len() as u64
     }
 
+    pub(super) fn contains(&self, cell: CellId) -> bool {
+        self.cells().contains(&cell)
+    }
+
     /// Returns whether `count` more cells can be listed.
     pub(super) fn has_room(&self, count: usize) -> bool {
         self.cells().len() + count <= CELLS_MAX

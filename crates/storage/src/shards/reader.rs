@@ -8,7 +8,7 @@ use cairn_erasure::frame::{FRAME_LEN, verify_frames};
 use cairn_types::id::BlobId;
 
 use super::damage::CellId;
-use super::{Core, OutOfService};
+use super::{Core, OutOfService, scrub};
 use crate::index::rows::{CellLocation, ShardRow};
 use crate::record::{HEADER_LEN, Header};
 use crate::threads::ThreadsClosed;
@@ -257,7 +257,11 @@ fn classify_mismatch(
     if finder == Finder::Read {
         core.metrics.damaged_reads.inc();
     }
-    if core.damaged.insert(located.cell(stripe)) {
+    let cell = located.cell(stripe);
+    if !core.damaged.contains(cell) {
+        scrub::record_damage(core, cell);
+    }
+    if core.damaged.insert(cell) {
         core.metrics.count_damage(finder, cause);
         tracing::warn!(
             disk = %core.label.disk,

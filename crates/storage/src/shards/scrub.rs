@@ -15,6 +15,7 @@ use cairn_types::id::BlobId;
 use cairn_types::time::Timestamp;
 
 use self::schedule::{CellPosition, PassRecord};
+use super::damage::CellId;
 use super::reader::{self, LocatedShard};
 use super::{Core, OutOfService, ReadError, Shards, millis};
 use crate::disk::Disk;
@@ -35,7 +36,7 @@ const STEP_ROWS: usize = 1024;
 /// Pause when no step is due.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Time after the opening of a disk in which only a requested pass runs, unless the period is shorter.
+/// Time after the opening of a disk in which only a requested or confirming pass runs, unless the period is shorter.
 const START_GRACE: Duration = Duration::from_mins(1);
 
 /// Shortest time in milliseconds between two writes of the position. A crash repeats the work since the last.
@@ -55,7 +56,11 @@ pub struct ScrubSettings {
 
 /// Scrub of one disk.
 #[derive(Debug)]
-pub(super) struct Scrub(Mutex<ScrubState>);
+pub(super) struct Scrub {
+    state: Mutex<ScrubState>,
+    /// Locked while the file is replaced; locked before `state`.
+    file: Mutex<()>,
+}
 
 #[derive(Debug)]
 struct ScrubState {
@@ -79,15 +84,18 @@ impl Scrub {
         let content = disk.read_file(FILE_NAME).ok().flatten();
         let record = content.and_then(|content| PassRecord::decode(&content));
         let record = record.unwrap_or_default();
-        Self(Mutex::new(ScrubState {
-            record,
-            saved: record,
-            saved_at: opened_at,
-        }))
+        Self {
+            state: Mutex::new(ScrubState {
+                record,
+                saved: record,
+                saved_at: opened_at,
+            }),
+            file: Mutex::new(()),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, ScrubState> {
-        self.0.lock()
+        self.state.lock()
     }
 }
 
@@ -109,7 +117,7 @@ impl Shards {
             record.begin_if_due(settings, now);
             let is_overdue = record.is_overdue(settings.period, now);
             core.metrics.scrub_overdue.set(is_overdue.into());
-            let is_due = record.is_requested()
+            let is_due = record.is_urgent()
                 || (!has_just_opened && record.is_behind(settings.period, now, live_bytes));
             let position = record.position.filter(|_| is_due);
             let is_save_due = live_bytes > 0
@@ -136,6 +144,7 @@ impl Shards {
         ScrubProgress {
             period: None,
             is_running: record.position.is_some(),
+            is_unconfirmed: record.is_unconfirmed(),
             verified_bytes: record.verified_bytes,
             damaged_cells: record.damaged_cells,
             finished: record.finished_ms.map(Timestamp::from_millis),
@@ -239,6 +248,27 @@ fn advance(core: &Core, position: CellPosition) -> Result<Duration, OutOfService
     Ok(core.clock.monotonic().saturating_sub(start))
 }
 
+/// Calls for a confirming pass because of a cell that is about to be listed as damaged. Blocks.
+///
+/// The call is durable before the cell is listed. Otherwise a crash after the cell's repair would leave no trace
+/// of the damage. So the first read that finds damage waits for a sync.
+pub(super) fn record_damage(core: &Core, cell: CellId) {
+    let file = core.scrub.file.lock();
+    let has_changed = {
+        let record = &mut core.scrub.lock().record;
+        let before = *record;
+        record.record_damage(CellPosition {
+            blob: cell.blob,
+            shard: cell.shard,
+            stripe: cell.stripe,
+        });
+        *record != before
+    };
+    if has_changed {
+        write_file(core, &file);
+    }
+}
+
 /// Writes the position if the scrub has verified anything since it was last written. Blocks.
 pub(super) fn save_progress(core: &Core) {
     let has_progress = {
@@ -250,8 +280,13 @@ pub(super) fn save_progress(core: &Core) {
     }
 }
 
-/// Writes the position. A failure only makes a restart repeat some work. Blocks.
+/// Writes the position. Blocks.
 fn save(core: &Core) {
+    write_file(core, &core.scrub.file.lock());
+}
+
+/// Replaces the file. After a failure, the scrub tries again later. Blocks.
+fn write_file(core: &Core, _file: &MutexGuard<'_, ()>) {
     let record = {
         let mut state = core.scrub.lock();
         state.saved_at = core.monotonic();

@@ -1,9 +1,11 @@
-//! Tests of the scrub of a single disk on real files.
+//! Tests of the scrub of a single disk.
 
 use std::fs;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_storage::shards::ScrubSettings;
+use cairn_testkit::simulated_disk::SimulatedDisk;
 use cairn_types::time::Timestamp;
 
 use crate::shard::{TestShard, blob};
@@ -79,5 +81,40 @@ async fn pass_continues_after_a_restart_and_finds_a_short_segment() {
         .await
         .unwrap();
     assert_eq!(store.shards.damaged_shards().await.unwrap(), [(blob(2), 0)]);
+    store.close();
+}
+
+#[tokio::test]
+async fn damage_that_a_read_finds_causes_one_pass_even_after_its_repair_and_a_power_cut() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::new(SimulatedDisk::new(dir.path().join("index"), 1 << 30));
+    let store = Store::open(disk.clone());
+    let shards = [0, 1, 2].map(|number| TestShard::new(blob(number), 0, &[1000]));
+    for shard in &shards {
+        store.write(shard).await.unwrap();
+    }
+    // Each record has 1088 bytes.
+    for offset in [500, 2 * 1088 + 500] {
+        disk.flip(1, offset, 0);
+    }
+    assert!(!store.shards.scrub_progress().is_unconfirmed);
+    store.read(blob(2), 0, 0).await.unwrap_err();
+    store.write(&shards[2]).await.unwrap();
+    let after_cut = disk.power_cut(dir.path().join("index"), |_| 0);
+    store.close();
+
+    let store = Store::open(Arc::new(after_cut));
+    assert!(store.shards.scrub_progress().is_unconfirmed);
+    let never = ScrubSettings {
+        requested: None,
+        ..REQUESTED
+    };
+    store.shards.scrub(never).await.unwrap();
+    assert_eq!(store.shards.damaged_shards().await.unwrap(), [(blob(0), 0)]);
+
+    // Damage that is known already calls for no pass.
+    store.read(blob(0), 0, 0).await.unwrap_err();
+    let progress = store.shards.scrub_progress();
+    assert!(!progress.is_unconfirmed && !progress.is_running);
     store.close();
 }

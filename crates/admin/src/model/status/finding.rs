@@ -80,6 +80,8 @@ kinds! {
     DiskFull = "disk-full", PROBLEM;
     /// Reads or the scrub have found damaged cells on a disk.
     DamagedCells = "damaged-cells", PROBLEM;
+    /// Damage was found on a disk, and the scrub that looks for more has not ended.
+    RedundancyUnconfirmed = "redundancy-unconfirmed", PROBLEM;
     /// Blobs were written without some of their shards.
     DegradedBlobs = "degraded-blobs", PROBLEM;
     /// Blobs have too many shards on unavailable disks.

@@ -2,6 +2,9 @@
 //!
 //! A pass begins every nine tenths of the period and is spread evenly over eight tenths. So each cell has its
 //! turn a little more often than once per period, and there is time to catch up.
+//!
+//! Damage seldom comes alone, so a newly damaged cell calls for a *confirming* pass: one over the whole disk, at
+//! once and at full speed. Damage that such a pass has yet to reach calls for no further one.
 
 use std::time::Duration;
 
@@ -16,8 +19,13 @@ const MAGIC: &[u8; 8] = b"CScrub01";
 /// Length in bytes of the fields in the file.
 const FIELDS_LEN: usize = 1 + 16 + 1 + 4 + 6 * 8;
 
+/// Bits of the flags in the file.
+const IS_RUNNING: u8 = 1;
+const IS_CONFIRMING: u8 = 2;
+const IS_CONFIRMATION_DUE: u8 = 4;
+
 /// Cell in the order of the index.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CellPosition {
     pub(super) blob: BlobId,
     pub(super) shard: u8,
@@ -37,12 +45,16 @@ impl CellPosition {
 /// In the file, numbers are little endian, and 0 stands for an absent time:
 ///
 /// ```text
-/// CScrub01 | is running (u8), blob (u128), shard (u8), stripe (u32) | the other fields in order (u64) | CRC-32C
+/// CScrub01 | flags (u8), blob (u128), shard (u8), stripe (u32) | the other fields in order (u64) | CRC-32C
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct PassRecord {
     /// Next cell to verify; `None` between passes.
     pub(super) position: Option<CellPosition>,
+    /// Whether the running pass is a confirming one.
+    is_confirming: bool,
+    /// Whether damage was found that calls for a confirming pass which has not begun.
+    is_confirmation_due: bool,
     started_ms: Option<u64>,
     /// Latest request when the pass began.
     request_ms: Option<u64>,
@@ -55,7 +67,8 @@ pub(super) struct PassRecord {
 }
 
 impl PassRecord {
-    /// Begins a pass if the last one began long enough ago. A new request begins one in any case.
+    /// Begins a pass if the last one began long enough ago. A new request begins one in any case, and so does
+    /// damage, unless a pass is running at full speed.
     pub(super) fn begin_if_due(&mut self, settings: ScrubSettings, now: u64) {
         // A clock that was set back must not postpone the scrub.
         self.started_ms = self.started_ms.map(|started| started.min(now));
@@ -67,9 +80,12 @@ impl PassRecord {
             && self
                 .elapsed_ms(now)
                 .is_none_or(|elapsed| elapsed >= cycle_ms);
-        if is_due || request_ms != self.request_ms {
+        let must_confirm = self.is_confirmation_due && !self.is_urgent();
+        if is_due || must_confirm || request_ms != self.request_ms {
             *self = Self {
                 position: Some(CellPosition::FIRST),
+                is_confirming: self.is_unconfirmed(),
+                is_confirmation_due: false,
                 started_ms: Some(now),
                 request_ms,
                 verified_bytes: 0,
@@ -79,9 +95,23 @@ impl PassRecord {
         }
     }
 
-    /// Returns whether an operator waits for the running pass.
-    pub(super) fn is_requested(&self) -> bool {
-        self.request_ms != self.served_request_ms
+    /// Returns whether a pass runs at full speed, because it is a confirming one or an operator waits for it.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.is_confirming || self.request_ms != self.served_request_ms
+    }
+
+    /// Returns whether a confirming pass is running or due.
+    pub(super) fn is_unconfirmed(&self) -> bool {
+        self.is_confirming || self.is_confirmation_due
+    }
+
+    /// Records damage of a cell that was not known to be damaged.
+    pub(super) fn record_damage(&mut self, cell: CellPosition) {
+        if self.is_urgent() && self.position.is_some_and(|next| next <= cell) {
+            self.is_confirming = true;
+        } else {
+            self.is_confirmation_due = true;
+        }
     }
 
     /// Returns whether an even pace over `total_bytes` calls for another step.
@@ -104,6 +134,7 @@ impl PassRecord {
         self.verified_bytes += len;
         self.damaged_cells += damaged;
         if next.is_none() {
+            self.is_confirming = false;
             self.finished_ms = Some(now);
             self.served_request_ms = self.request_ms;
         }
@@ -112,7 +143,12 @@ impl PassRecord {
     pub(super) fn encode(&self) -> Vec<u8> {
         let position = self.position.unwrap_or(CellPosition::FIRST);
         let mut bytes = MAGIC.to_vec();
-        bytes.put_u8(self.position.is_some().into());
+        let flag = |bit, is_set| if is_set { bit } else { 0 };
+        bytes.put_u8(
+            flag(IS_RUNNING, self.position.is_some())
+                | flag(IS_CONFIRMING, self.is_confirming)
+                | flag(IS_CONFIRMATION_DUE, self.is_confirmation_due),
+        );
         bytes.put_u128_le(position.blob.get());
         bytes.put_u8(position.shard);
         bytes.put_u32_le(position.stripe);
@@ -134,14 +170,16 @@ impl PassRecord {
             return None;
         }
         let time = |millis: u64| (millis > 0).then_some(millis);
-        let is_running = fields.get_u8() == 1;
+        let flags = fields.get_u8();
         let position = CellPosition {
             blob: BlobId::from_bits(fields.get_u128_le()),
             shard: fields.get_u8(),
             stripe: fields.get_u32_le(),
         };
         Some(Self {
-            position: is_running.then_some(position),
+            position: (flags & IS_RUNNING != 0).then_some(position),
+            is_confirming: flags & IS_CONFIRMING != 0,
+            is_confirmation_due: flags & IS_CONFIRMATION_DUE != 0,
             started_ms: time(fields.get_u64_le()),
             request_ms: time(fields.get_u64_le()),
             verified_bytes: fields.get_u64_le(),
@@ -199,10 +237,46 @@ mod tests {
         record.begin_if_due(request(7), 100);
         record.advance(record.position, STEP_LEN, 1, 100);
         record.begin_if_due(request(8), 101);
-        assert!(record.is_requested() && record.verified_bytes == 0);
+        assert!(record.is_urgent() && record.verified_bytes == 0);
         record.advance(None, STEP_LEN, 0, 102);
         record.begin_if_due(request(8), 103);
         assert_eq!((record.position, record.served_request_ms), (None, Some(8)));
-        assert!(!record.is_requested());
+        assert!(!record.is_urgent());
+    }
+
+    #[test]
+    fn damage_causes_another_pass_unless_a_pass_at_full_speed_has_yet_to_reach_it() {
+        let at = |stripe| CellPosition {
+            stripe,
+            ..CellPosition::FIRST
+        };
+        let requested = Some(Timestamp::from_millis(7));
+        for (name, requested, damaged, expected_passes) in [
+            ("paced", None, &[5][..], 1),
+            ("ahead of a confirming pass", None, &[1, 5, 6], 1),
+            ("behind a confirming pass", None, &[1, 4, 3], 2),
+            ("ahead of a requested pass", requested, &[5], 1),
+            ("behind a requested pass", requested, &[4], 2),
+        ] {
+            let settings = ScrubSettings {
+                requested,
+                ..SETTINGS
+            };
+            let mut record = PassRecord::default();
+            for stripe in damaged {
+                record.begin_if_due(settings, 1);
+                record.advance(Some(at(5)), STEP_LEN, 0, 1);
+                record.record_damage(at(*stripe));
+            }
+            let mut passes = 0;
+            while record.is_unconfirmed() {
+                record = PassRecord::decode(&record.encode()).unwrap();
+                record.begin_if_due(settings, 2);
+                assert!(record.is_urgent() && record.is_unconfirmed(), "{name}");
+                record.advance(None, STEP_LEN, 0, 2);
+                passes += 1;
+            }
+            assert_eq!(passes, expected_passes, "{name}");
+        }
     }
 }
