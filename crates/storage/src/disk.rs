@@ -72,7 +72,8 @@ pub trait Disk: Send + Sync + Debug + 'static {
     /// `NotFound`, or another I/O error.
     fn read(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>>;
 
-    /// Like `read`, but gets the bytes from the medium, and neither uses nor fills a cache.
+    /// Like `read`, but gets the bytes from the medium, and neither uses nor fills a cache. That is not
+    /// guaranteed for a range that reaches beyond the end of the segment.
     ///
     /// # Errors
     /// `NotFound`, or another I/O error.

@@ -283,6 +283,9 @@ impl<'a> Recovery<'a> {
             // Sync the segment, because the index must only refer to durable data. If the process was killed,
             // some data may exist only in the page cache.
             self.disk.sync(number)?;
+            // After a failed sync, the cache has bytes that the medium lacks. This matters for the scan only on
+            // a file system without direct reads.
+            self.disk.evict(number);
             let verify_from = match (tail.sealed, self.indexed.complete) {
                 (true, _) => u64::MAX,
                 (false, true) => from,

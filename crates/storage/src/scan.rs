@@ -28,7 +28,8 @@ pub struct ScanRange {
     /// Start offset: 0 or the end of a record.
     pub from: u64,
     /// Offset from which the data may not have been synced. A cell at or after this offset is valid only if
-    /// its data matches its hashes.
+    /// its data matches its hashes. Records from there on are read from the medium, because after a failed sync
+    /// the page cache may keep bytes that never reached it, and later syncs succeed.
     pub verify_from: u64,
 }
 
@@ -92,6 +93,8 @@ pub fn scan_before(
     let mut window = Window {
         disk,
         segment: range.segment,
+        segment_len: len,
+        reads_medium: false,
         start: 0,
         bytes: Vec::new(),
         torn_cells: Vec::new(),
@@ -105,7 +108,7 @@ pub fn scan_before(
     let mut at = range.from;
     let mut unreadable = 0;
     while at + ALIGN <= len && at < limit {
-        let (header, table) = match window.record_at(seed, range, len, at) {
+        let (header, table) = match window.record_at(seed, range, at) {
             Ok(Some(found)) => found,
             Ok(None) => {
                 at += ALIGN;
@@ -154,6 +157,9 @@ pub fn is_sealed(disk: &dyn Disk, seed: Seed, segment: u32) -> io::Result<bool> 
 struct Window<'a> {
     disk: &'a dyn Disk,
     segment: u32,
+    segment_len: u64,
+    /// Whether `bytes` and further reads bypass the page cache.
+    reads_medium: bool,
     start: u64,
     bytes: Vec<u8>,
     torn_cells: Vec<u64>,
@@ -164,9 +170,12 @@ impl Window<'_> {
         &mut self,
         seed: Seed,
         range: ScanRange,
-        len: u64,
         at: u64,
     ) -> io::Result<Option<(Header, Vec<u8>)>> {
+        if at >= range.verify_from && !self.reads_medium {
+            self.reads_medium = true;
+            self.bytes.clear();
+        }
         let head = self.get(at, HEADER_LEN + TABLE_LEN_MAX)?;
         let Some((parsed, table)) = Header::parse(head).and_then(|parsed| {
             let table = head.get(HEADER_LEN..HEADER_LEN + parsed.table_len())?;
@@ -177,7 +186,7 @@ impl Window<'_> {
         let Some(header) = parsed.verify(seed, self.segment, &table) else {
             return Ok(None);
         };
-        if at + header.record_len() > len {
+        if at + header.record_len() > self.segment_len {
             return Ok(None);
         }
         if header.kind.is_cell() && at >= range.verify_from && !self.verify(&header, &table, at)? {
@@ -204,9 +213,9 @@ impl Window<'_> {
         let skip = if let Some(skip) = is_inside(self) {
             skip
         } else {
-            self.bytes = match self.disk.read(self.segment, at, len.max(WINDOW_LEN)) {
+            self.bytes = match self.read(at, len.max(WINDOW_LEN)) {
                 // The unreadable block may lie in data that is not needed, so read only the needed bytes.
-                Err(error) if is_unreadable(&error) => self.disk.read(self.segment, at, len)?,
+                Err(error) if is_unreadable(&error) => self.read(at, len)?,
                 read => read?,
             };
             self.start = at;
@@ -214,5 +223,14 @@ impl Window<'_> {
         };
         let end = self.bytes.len().min(skip + len);
         Ok(self.bytes.get(skip..end).unwrap_or_default())
+    }
+
+    fn read(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {
+        if !self.reads_medium {
+            return self.disk.read(self.segment, at, len);
+        }
+        // A read beyond the end would be repeated through the page cache.
+        let rest = usize::try_from(self.segment_len.saturating_sub(at)).unwrap_or(len);
+        self.disk.read_medium(self.segment, at, len.min(rest))
     }
 }

@@ -51,7 +51,8 @@ struct MediumState {
 pub struct Faults {
     /// Number of modifying operations after which the power goes off. From then on, every call fails.
     pub power_off_after: Option<u64>,
-    /// Whether every sync fails.
+    /// Whether every sync fails. As on Linux, the unsynced changes then stay readable in the cache, but no later
+    /// sync writes them.
     pub sync_fails: bool,
     /// Whether every read of a segment fails.
     pub read_fails: bool,
@@ -193,11 +194,13 @@ impl Medium {
 
     fn sync(&self, segment: u32) -> io::Result<()> {
         self.modify(|state| {
-            if state.faults.sync_fails {
+            let fails = state.faults.sync_fails;
+            let segment = state.segment_mut(segment)?;
+            if fails {
+                segment.unsynced.clear();
                 return Err(io::Error::other("the medium cannot be written"));
             }
-            let segment = state.segment_mut(segment)?;
-            segment.durable.clone_from(&segment.current);
+            segment.durable = segment.written_back();
             segment.unsynced.clear();
             Ok(())
         })
@@ -214,6 +217,21 @@ impl Medium {
             }
             Ok(())
         })
+    }
+}
+
+impl Segment {
+    /// Returns the content of the medium after a successful sync.
+    fn written_back(&self) -> Vec<u8> {
+        let mut bytes = self.durable.clone();
+        for change in &self.unsynced {
+            match change {
+                UnsyncedChange::Write { offset, bytes: new } => put(&mut bytes, *offset, new),
+                UnsyncedChange::Truncate { len } => bytes.truncate(*len),
+            }
+        }
+        bytes.resize(self.current.len(), 0);
+        bytes
     }
 }
 
@@ -323,6 +341,19 @@ impl Disk for SimulatedDisk {
                 .take(len)
                 .copied()
                 .collect())
+        })
+    }
+
+    fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        let cached = self.read(segment, offset, len)?;
+        let range = index(offset)..index(offset) + cached.len();
+        self.medium.read_state(|state| {
+            let segment = state.segment(segment)?;
+            let stored = match segment.durable.get(range.clone()) {
+                Some(bytes) if segment.unsynced.is_empty() => Some(bytes.to_vec()),
+                _ => segment.written_back().get(range).map(<[u8]>::to_vec),
+            };
+            Ok(stored.unwrap_or_default())
         })
     }
 

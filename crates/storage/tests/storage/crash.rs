@@ -272,6 +272,38 @@ async fn failed_sync_takes_the_disk_out_of_service_for_good() {
 }
 
 #[tokio::test]
+async fn shard_that_a_failed_sync_has_left_only_in_the_cache_is_not_recovered() {
+    for is_index_lost in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let index = dir.path().join("index");
+        let disk = Arc::new(SimulatedDisk::new(index.clone(), 1 << 30));
+        let store = Store::open(disk.clone());
+        let [kept, retried] = [1, 2].map(|number| TestShard::new(blob(number), 0, &[5000, 10]));
+        store.write(&kept).await.unwrap();
+        disk.set_faults(Faults {
+            sync_fails: true,
+            ..Faults::default()
+        });
+        store.write(&retried).await.unwrap_err();
+        store.close();
+        disk.set_faults(Faults::default());
+        if is_index_lost {
+            std::fs::remove_dir_all(&index).unwrap();
+        }
+
+        // The process restarts, but the machine keeps its page cache.
+        let store = Store::open(disk.clone());
+        assert_eq!(store.list().await.len(), 1);
+        store.write(&retried).await.unwrap();
+        store.close();
+
+        let store = Store::open(Arc::new(disk.power_cut(index, |_| 0)));
+        assert!(store.has(&kept).await && store.has(&retried).await);
+        store.close();
+    }
+}
+
+#[tokio::test]
 async fn many_unreadable_areas_take_the_disk_out_of_service() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Arc::new(SimulatedDisk::new(dir.path().join("index"), 1 << 30));
