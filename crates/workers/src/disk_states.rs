@@ -21,7 +21,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::coordinator::{StepError, Term};
 pub(crate) use absences::Absences;
-use reports::{NodeReport, NodeReports, Verdict, judge_listed};
+use reports::{NodeReport, NodeReports, Verdict};
 
 /// Interval of queries to each storage node.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
@@ -101,10 +101,11 @@ impl DiskStates {
     fn update(&self, layout: &Layout, reports: &mut NodeReports, now: Duration) {
         let is_complete = reports.fit_to(layout);
         let mut summaries = reports.summaries(layout);
+        reports.record_opening(&summaries, now);
         let topology = layout.topology();
         let verdicts = topology.disks.iter().filter_map(|disk| {
             let verdict = match summaries.get(&disk.id) {
-                Some(summary) => judge_listed(summary),
+                Some(summary) => reports.judge_listed(layout, summary, now),
                 None => reports.judge_unlisted(layout, disk, now),
             };
             Some((disk.id, verdict?))
@@ -184,8 +185,10 @@ async fn query_nodes(term: &Term<'_>) {
         };
         // Queries that are still open continue in the next round.
         let _ = tokio::time::timeout(ROUND_TIMEOUT, replies).await;
-        let layout = term.topology.current();
-        term.disks.update(&layout, &mut reports, term.now());
+        let (layout, now) = (term.topology.current(), term.now());
+        term.disks.update(&layout, &mut reports, now);
+        term.absences
+            .record_opening(|disk| reports.is_opening(disk, now), now);
     }
 }
 

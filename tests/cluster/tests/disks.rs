@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use cairn_cluster_tests::cluster::Cluster;
-use cairn_dev_tests::wait::until;
+use cairn_dev_tests::wait::{poll, until};
 use serde_json::Value;
 
 use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime, start_cluster};
@@ -140,4 +141,37 @@ fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
         assert_eq!(get.unwrap().body, vec![number; 50_000]);
     }
     cluster.finish(&["disk failed and is out of service"]);
+}
+
+#[test]
+fn grace_of_a_gone_disk_waits_while_its_node_opens_it() {
+    let cluster = start("opening-disk");
+    wait_for_conditions(&cluster, "storage-1", &["in"]);
+    let grace_end_ms = || {
+        let status: Value =
+            serde_json::from_slice(&cluster.admin(&["status", "--json"]).stdout).ok()?;
+        let ends = status["repair"]["grace_ends_ms"].as_object()?;
+        ends.values().next()?.as_u64()
+    };
+    cluster.control("kill", &["storage-1"]);
+    let first_end_ms = poll(TIMEOUT, grace_end_ms).unwrap();
+
+    // The node hangs in the opening of its disk, where it reads this file.
+    let epochs = cluster.description().process("storage-1").data[0].join("epochs");
+    assert!(
+        Command::new("mkfifo")
+            .arg(&epochs)
+            .status()
+            .unwrap()
+            .success()
+    );
+    cluster.control("start", &["storage-1"]);
+    let is_postponed = || grace_end_ms() > Some(first_end_ms + 59 * 60 * 1000);
+    assert!(until(TIMEOUT, is_postponed), "{:?}", grace_end_ms());
+
+    cluster.control("kill", &["storage-1"]);
+    fs::remove_file(epochs).unwrap();
+    cluster.control("start", &["storage-1"]);
+    wait_for_conditions(&cluster, "storage-1", &["in"]);
+    cluster.finish(&[]);
 }

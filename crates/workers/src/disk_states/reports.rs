@@ -12,9 +12,16 @@ use cairn_types::id::{DiskId, NodeId};
 /// Time without a reply after which the disks of a node are gone.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Time that a node gets to open a disk. After that, the disk is gone, and its grace runs.
+pub(super) const OPENING_TIMEOUT: Duration = Duration::from_hours(1);
+
 /// Result of the last query of each node.
 #[derive(Debug, Default)]
-pub(super) struct NodeReports(HashMap<NodeId, NodeReport>);
+pub(super) struct NodeReports {
+    nodes: HashMap<NodeId, NodeReport>,
+    /// Disks that are being opened, with the time of the first such report on the monotonic clock.
+    opening_since: HashMap<DiskId, Duration>,
+}
 
 #[derive(Debug)]
 pub(super) enum NodeReport {
@@ -37,29 +44,29 @@ pub(super) type Verdict = (DiskHealth, String);
 impl NodeReports {
     pub(super) fn record(&mut self, node: NodeId, report: NodeReport) {
         let is_still_silent = matches!(
-            (self.0.get(&node), &report),
+            (self.nodes.get(&node), &report),
             (Some(NodeReport::Silence { .. }), NodeReport::Silence { .. })
         );
         if !is_still_silent {
-            self.0.insert(node, report);
+            self.nodes.insert(node, report);
         }
     }
 
     /// Forgets the nodes that `layout` does not have. Returns whether all its nodes have a report.
     pub(super) fn fit_to(&mut self, layout: &Layout) -> bool {
-        self.0.retain(|node, _| layout.node(*node).is_some());
-        self.0.len() == layout.topology().nodes.len()
+        self.nodes.retain(|node, _| layout.node(*node).is_some());
+        self.nodes.len() == layout.topology().nodes.len()
     }
 
     pub(super) fn is_silent(&self, node: NodeId) -> bool {
-        matches!(self.0.get(&node), Some(NodeReport::Silence { .. }))
+        matches!(self.nodes.get(&node), Some(NodeReport::Silence { .. }))
     }
 
     /// Returns the disks of all nodes that have replied. Disks that are slow compared with those of the
     /// whole cluster have the health `Slow`.
     pub(super) fn summaries(&self, layout: &Layout) -> BTreeMap<DiskId, DiskSummary> {
         let mut summaries = BTreeMap::new();
-        for report in self.0.values() {
+        for report in self.nodes.values() {
             if let NodeReport::Reply { disks, .. } = report {
                 summaries.extend(disks.iter().map(|disk| (disk.disk, disk.clone())));
             }
@@ -84,7 +91,7 @@ impl NodeReports {
     ) -> Option<Verdict> {
         let recorded = layout.condition(disk.id);
         let replaced = Some((DiskHealth::Failed, DiskCondition::REPLACED.to_owned()));
-        let reason = match self.0.get(&disk.node)? {
+        let reason = match self.nodes.get(&disk.node)? {
             NodeReport::Reply { layout, .. } if layout.disk(disk.id).is_none() => return None,
             NodeReport::Reply { has_unlabelled, .. } => {
                 if !has_unlabelled || recorded.is_replaced() {
@@ -108,17 +115,50 @@ impl NodeReports {
         // A failed disk gets no grace when it is taken out, or when its node is stopped for that.
         (recorded.health != DiskHealth::Failed).then(|| (DiskHealth::Gone, reason.to_owned()))
     }
-}
 
-/// Returns the health of a disk that its node lists; `None` while the disk is being opened or closed, or has
-/// just stopped responding.
-pub(super) fn judge_listed(summary: &DiskSummary) -> Option<Verdict> {
-    let is_undecided = summary.health == DiskHealth::In && summary.out_of_service.is_some();
-    (!is_undecided).then(|| (summary.health, summary.health_reason.clone()))
+    /// Records which of the listed disks are being opened. A report does not distinguish that from a disk that is
+    /// being closed or has just stopped responding, but these states end within minutes.
+    pub(super) fn record_opening(&mut self, listed: &BTreeMap<DiskId, DiskSummary>, now: Duration) {
+        let earlier = std::mem::take(&mut self.opening_since);
+        for (disk, summary) in listed {
+            if summary.health == DiskHealth::In && summary.out_of_service.is_some() {
+                let since = earlier.get(disk).copied().unwrap_or(now);
+                self.opening_since.insert(*disk, since);
+            }
+        }
+    }
+
+    /// Returns whether a disk is being opened, and has time left for that.
+    pub(super) fn is_opening(&self, disk: DiskId, now: Duration) -> bool {
+        let since = self.opening_since.get(&disk);
+        since.is_some_and(|since| now.saturating_sub(*since) < OPENING_TIMEOUT)
+    }
+
+    /// Returns the health of a disk that its node lists; `None` if the report is no reason to change it.
+    pub(super) fn judge_listed(
+        &self,
+        layout: &Layout,
+        summary: &DiskSummary,
+        now: Duration,
+    ) -> Option<Verdict> {
+        let disk = summary.disk;
+        if !self.opening_since.contains_key(&disk) {
+            return Some((summary.health, summary.health_reason.clone()));
+        }
+        let is_overdue =
+            !self.is_opening(disk, now) && layout.condition(disk).health != DiskHealth::Failed;
+        is_overdue.then(|| {
+            (
+                DiskHealth::Gone,
+                "its node has not opened it within an hour".to_owned(),
+            )
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use cairn_client::shards::ScrubProgress;
     use cairn_types::cluster::{Location, Maintenance, StorageNode, Topology};
     use cairn_types::id::{ClusterId, Epoch, PoolId};
 
@@ -162,6 +202,33 @@ mod tests {
                 ..Maintenance::default()
             },
         }))
+    }
+
+    #[test]
+    fn disk_that_is_never_opened_is_gone_after_the_timeout() {
+        let summary = DiskSummary {
+            disk: DISK.id,
+            path: String::new(),
+            out_of_service: Some("the disk is being opened".to_owned()),
+            capacity_bytes: 1,
+            available_bytes: 0,
+            live_bytes: 0,
+            removed_bytes: 0,
+            damaged_cells: 0,
+            health: DiskHealth::In,
+            health_reason: String::new(),
+            latency: None,
+            scrub: ScrubProgress::default(),
+        };
+        let listed = BTreeMap::from([(DISK.id, summary.clone())]);
+        let (layout, mut reports) = (layout(1, Some(DiskHealth::In)), NodeReports::default());
+        for (minute, expected) in [(5, None), (64, None), (65, Some(DiskHealth::Gone))] {
+            let now = Duration::from_mins(minute);
+            reports.record_opening(&listed, now);
+            let verdict = reports.judge_listed(&layout, &summary, now);
+            assert_eq!(verdict.map(|(health, _)| health), expected);
+            assert_eq!(reports.is_opening(DISK.id, now), expected.is_none());
+        }
     }
 
     #[test]
