@@ -14,6 +14,7 @@ pub(crate) mod settings;
 mod space;
 mod storage;
 mod upgrade_without;
+mod write_probes;
 pub(crate) mod writes;
 
 use std::time::Duration;
@@ -21,7 +22,7 @@ use std::time::Duration;
 use cairn_census::conversion::Conversions;
 use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
 use cairn_census::{Census, RepairReport, Surveyor};
-use cairn_client::reports::{ProcessList, ProcessReport, Role};
+use cairn_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
 use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, Buckets, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
@@ -32,6 +33,7 @@ use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::data;
 use cairn_types::storage_class::StorageClass;
 use futures::future::{join_all, try_join_all};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::master_key::reports_of;
@@ -62,6 +64,8 @@ pub struct Inspector {
     pub(crate) keys: KeyChecks,
     /// Name and settings of this process, which sends no reports if it runs all roles.
     own: ProcessReport,
+    /// State of the write probe of this process.
+    write_health: watch::Receiver<WriteHealth>,
     /// Time at which this inspector was created, on the monotonic clock.
     created_at: Duration,
 }
@@ -74,6 +78,7 @@ impl Inspector {
         shards: ShardClient,
         keys: KeyChecks,
         own: ProcessReport,
+        write_health: watch::Receiver<WriteHealth>,
     ) -> Self {
         Self {
             blobs: Blobs::new(meta.clone()),
@@ -86,6 +91,7 @@ impl Inspector {
             shards,
             keys,
             own,
+            write_health,
         }
     }
 
@@ -149,13 +155,14 @@ impl Inspector {
     async fn query_nodes(&self, layout: &Layout, is_root_led: bool) -> ClusterStatus {
         let topology = layout.topology();
         let data_groups = &topology.data_groups;
-        let (metadata, chosen, pending, described, list, active_format) = futures::join!(
+        let (metadata, chosen, pending, described, list, active_format, own) = futures::join!(
             query_meta_nodes(&self.meta, layout),
             chosen_voters(&self.meta),
             join_all(data_groups.iter().map(|group| self.pending_work(*group))),
             join_all(topology.nodes.iter().map(|node| self.describe(node))),
             self.list_processes(layout),
             timeout(STATUS_TIMEOUT, self.meta.apply_version()),
+            self.probed_report(),
         );
         let inventory = Inventory::new(layout, described);
         let affected = inventory.affected_groups();
@@ -176,6 +183,7 @@ impl Inspector {
         findings.extend(backup::Backup::of(&metadata).findings);
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(layout));
+        findings.extend(write_probes::check(&own, list.as_ref(), &findings));
         findings.extend(master_key.into_iter().chain(root_keys));
         let active_format = active_format.ok().and_then(Result::ok);
         let format = active_format.map(|active| processes::format(active, list.as_ref()));
@@ -213,6 +221,17 @@ impl Inspector {
         };
         self.add_settings(&mut status, layout, list.as_ref());
         status
+    }
+
+    /// Returns the report of this process with the result of its write probe. Waits briefly for a running probe.
+    async fn probed_report(&self) -> ProcessReport {
+        let mut health = self.write_health.clone();
+        let ended = health.wait_for(|health| *health != WriteHealth::Probing);
+        drop(timeout(STATUS_TIMEOUT, ended).await);
+        ProcessReport {
+            write_failure: health.borrow().failure(),
+            ..self.own.clone()
+        }
     }
 
     /// Adds the state of encryption, and the findings about settings that processes must have in common.
@@ -330,10 +349,12 @@ impl Inspector {
         }
         if metadata.has_full_voter() {
             Readiness::NotReady("metadata-disk-full")
-        } else if self.accepts_shards(&layout) {
-            Readiness::Ready
-        } else {
+        } else if !self.accepts_shards(&layout) {
             Readiness::NotReady("no-write-quorum")
+        } else if matches!(*self.write_health.borrow(), WriteHealth::Failing(_)) {
+            Readiness::NotReady("writes-refused")
+        } else {
+            Readiness::Ready
         }
     }
 

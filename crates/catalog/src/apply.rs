@@ -405,6 +405,9 @@ fn mutate_data<S: Store>(
         }
         DataMutation::MarkRepaired { blobs } => repair::mark_repaired(context, blobs),
         DataMutation::ReplaceBlob { old, new } => repair::replace(context, *old, new),
+        DataMutation::ProbeCommit(extent) => {
+            blob::check_new(context, std::slice::from_ref(extent)).map(|()| DataReply::Done)
+        }
         DataMutation::ResealDataKeys(keys) => data_keys::reseal(context, keys),
         DataMutation::SetAllowance(change) => owner_quota::set_allowance(context, change),
         DataMutation::Replication(mutation) => replication::change(context, mutation),

@@ -236,6 +236,17 @@ impl Blobs {
             .map(drop)
     }
 
+    /// Sends a commit of a new blob through the log of the blob's group, without any effect.
+    ///
+    /// # Errors
+    /// Those with which the commit of an object with this blob would fail, whatever its bucket.
+    pub async fn probe_commit(&self, extent: Extent) -> Result<(), MutateError> {
+        self.meta
+            .mutate_data(extent.blob.group(), DataMutation::ProbeCommit(extent))
+            .await
+            .map(drop)
+    }
+
     /// Returns the clock, collection horizon, blob counts and state hash of a group.
     ///
     /// # Errors

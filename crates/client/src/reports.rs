@@ -61,6 +61,28 @@ pub struct ListedProcess {
     pub is_caller: bool,
 }
 
+/// State of the write probe of a process.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum WriteHealth {
+    /// The probe has not found that writes fail, or the process has no probe.
+    #[default]
+    Unsuspected,
+    /// Like `Unsuspected`, while a probe is running.
+    Probing,
+    /// Writes fail. Contains the cause and the remedy, in one line of at most 400 bytes.
+    Failing(String),
+}
+
+impl WriteHealth {
+    /// Returns the value of `ProcessReport::write_failure`, which is empty unless writes fail.
+    pub fn failure(&self) -> String {
+        match self {
+            Self::Unsuspected | Self::Probing => String::new(),
+            Self::Failing(failure) => failure.clone(),
+        }
+    }
+}
+
 impl Reports {
     /// Creates a client that uses the connections of `meta`.
     pub fn new(meta: MetaClient) -> Self {

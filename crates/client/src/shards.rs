@@ -139,6 +139,20 @@ impl ShardClient {
         }
     }
 
+    /// Returns a client with the same connections, whose failures and delays do not make this one avoid a disk.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        Self {
+            health: Arc::new(self.health.empty()),
+            ..self.clone()
+        }
+    }
+
+    /// Replaces the known state of all disks by that of another client.
+    pub fn adopt_states(&self, other: &Self) {
+        self.health.adopt(&other.health);
+    }
+
     /// Starts the task that queries the state of all disks, so that requests avoid unavailable ones. The
     /// interval is two seconds, and shorter while a node does not reply or reports a disk out of service.
     /// The task also logs the outages of nodes.

@@ -72,9 +72,12 @@ impl UncommittedBlobs {
         self.group
     }
 
-    /// Adds a blob. Must be called before anything is sent to its disks.
+    /// Adds a blob. Must be called before anything is sent to its disks. A blob of the write probe needs no
+    /// removal.
     pub(crate) fn add(&mut self, blob: BlobId, disks: Vec<DiskId>) {
-        self.blobs.push((blob, disks));
+        if !blob.is_probe() {
+            self.blobs.push((blob, disks));
+        }
     }
 
     /// Queues the most recently added blob for removal, even if the write later succeeds.

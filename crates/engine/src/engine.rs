@@ -133,6 +133,8 @@ pub(crate) struct SharedEngine {
     /// Held while a fallback group is created, so that concurrent writes create only one.
     pub(crate) fallback_lock: tokio::sync::Mutex<()>,
     pub(crate) rankings: Rankings,
+    /// Notified when a write fails for a reason that may affect all writes.
+    pub(crate) write_failed: tokio::sync::Notify,
     pub(crate) meta: MetaClient,
     pub(crate) abandoned: AbandonedQueue,
     pub(crate) read_latency: ReadLatency,
@@ -183,6 +185,7 @@ impl Engine {
                 spool: Spool::new(config.spool_directory.clone(), spooled),
                 fallback_lock: tokio::sync::Mutex::default(),
                 rankings: Rankings::default(),
+                write_failed: tokio::sync::Notify::new(),
                 meta,
                 abandoned,
                 read_latency: ReadLatency::new(config.hedge_after),

@@ -97,7 +97,7 @@ async fn search_once(
     Err(TopologyConflicts.into())
 }
 
-fn choose_in(
+pub(crate) fn choose_in(
     shared: &SharedEngine,
     layout: &Layout,
     class: StorageClass,

@@ -39,6 +39,7 @@ pub use copy::{CopyFrom, CopySource};
 pub use engine::{Config, Dependencies, Engine, Target};
 pub use error::{ReadError, StageError};
 pub use get::Download;
+pub use put::probe::WriteProbe;
 pub use put::recode::{RecodeError, Recoded};
 pub use put::stragglers::StragglerLimits;
 pub use put::{CommittedPart, ObjectMetadata, StageOptions, StagedBody};

@@ -5,6 +5,7 @@ mod blob;
 pub(crate) mod body;
 pub(crate) mod digest;
 mod encrypt;
+pub(crate) mod probe;
 pub(crate) mod recode;
 mod shard_uploads;
 pub(crate) mod stragglers;
@@ -118,7 +119,11 @@ impl Engine {
         options: &StageOptions,
     ) -> Result<StagedBody, StageError<S::Error>> {
         // Boxed because this future is large, and would otherwise be part of the future of every caller.
-        match Box::pin(self.store(target.group(), len.into(), source, options)).await {
+        let staged = Box::pin(self.store(target.group(), len.into(), source, options)).await;
+        if matches!(staged, Err(StageError::Unavailable { .. })) {
+            self.shared.write_failed.notify_one();
+        }
+        match staged {
             Err(StageError::Unavailable { reason }) if is_cluster_full(&self.shared) => {
                 Err(StageError::Full { reason })
             }
@@ -163,7 +168,8 @@ impl Engine {
         let put = async |bucket: &Arc<BucketEntry>, staged: &StagedBody| {
             let object = staged.to_object(metadata);
             let objects = self.objects();
-            objects.put(bucket, &target.key, &object, condition).await
+            let committed = objects.put(bucket, &target.key, &object, condition).await;
+            committed.inspect_err(|error| self.report_failed_commit(error))
         };
         let committed = match put(&target.bucket, staged).await {
             Err(MutateError::OtherGroup { group }) => {
@@ -200,7 +206,8 @@ impl Engine {
         let put = async |staged: &StagedBody| {
             let part = staged.to_part();
             let uploads = self.uploads();
-            uploads.put_part(bucket, upload, number, &part).await
+            let committed = uploads.put_part(bucket, upload, number, &part).await;
+            committed.inspect_err(|error| self.report_failed_commit(error))
         };
         let committed = match put(staged).await {
             Err(MutateError::OtherGroup { group }) => {

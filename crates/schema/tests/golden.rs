@@ -664,6 +664,7 @@ fn blob_fixtures() -> Vec<(&'static str, DataMutation)> {
             DataMutation::MarkRepaired { blobs: blobs() },
         ),
         ("replace_blob", DataMutation::ReplaceBlob { old, new }),
+        ("probe_commit", DataMutation::ProbeCommit(extent("2+1", 2))),
     ]
 }
 

@@ -10,7 +10,7 @@ use cairn_census::planning::ensure_pool;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{MetaClient, Peers, TopologyCache};
 use cairn_config::Config;
-use cairn_engine::Engine;
+use cairn_engine::{Engine, WriteProbe};
 use cairn_federation::Federation;
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
 use cairn_rpc::in_process::{Listener, in_process};
@@ -20,6 +20,7 @@ use cairn_storage::{Compute, Repair, Storage, StorageConfig};
 use cairn_types::cluster::{Disk, Location, StorageNode};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use cairn_types::namespace::RootMutation;
+use tokio::sync::watch;
 use tonic::service::interceptor::InterceptedService;
 
 use crate::clients::{self, Clients, ProcessContext};
@@ -138,7 +139,11 @@ impl Roles {
         // encrypts anything.
         secrets.check_master_key(directory.accounts(), &cluster_keys, replaces_lost)?;
         secrets.store_master_key()?;
-        let monitor = DEV.monitor(clients, config, secrets);
+        let write_health = watch::Sender::default();
+        let monitor = DEV.monitor(clients, config, secrets, write_health.subscribe());
+        let probe = WriteProbe::new(&self.engine, write_health);
+        self.client_tasks
+            .spawn_essential("write probe", probe.run());
         if replaces_lost {
             clients.renew_lost_keys(&services.keys, secrets).await;
         }

@@ -3,11 +3,12 @@
 use anyhow::{Context, Result};
 use cairn_admin::inspect::{Inspector, KeyChecks};
 use cairn_admin::{Monitor, gauges};
-use cairn_client::reports::ProcessReport;
+use cairn_client::reports::{ProcessReport, WriteHealth};
 use cairn_client::{Buckets, IdentityCache};
 use cairn_config::{Config, Role};
 use cairn_request_log::{AuditConfig, AuditLog};
 use cairn_runtime::{Metrics, Tasks};
+use tokio::sync::watch;
 
 use crate::clients::{Clients, ProcessContext};
 use crate::master_key::Secrets;
@@ -86,7 +87,13 @@ impl<'a> MonitoredProcess<'a> {
     }
 
     /// Creates the monitor, which checks the cluster. Its periodic checks begin with `start_monitor`.
-    pub(crate) fn monitor(self, clients: &Clients, config: &Config, secrets: &Secrets) -> Monitor {
+    pub(crate) fn monitor(
+        self,
+        clients: &Clients,
+        config: &Config,
+        secrets: &Secrets,
+        write_health: watch::Receiver<WriteHealth>,
+    ) -> Monitor {
         let keys = KeyChecks {
             process: self.name.to_owned(),
             serves_s3: self.serves_s3,
@@ -101,6 +108,7 @@ impl<'a> MonitoredProcess<'a> {
             clients.shards.clone(),
             keys,
             self.report(config),
+            write_health,
         );
         Monitor::new(inspector, clients.context.metrics.clone())
     }

@@ -24,6 +24,7 @@ use cairn_admin::Admin;
 use cairn_admin::listener::{AdminListener, Probe};
 use cairn_admin::status::Readiness;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
+use cairn_client::reports::WriteHealth;
 use cairn_client::{MetaClient, Peers};
 use cairn_config::{Config, Environment, Role, RootKeys};
 use cairn_federation::Federation;
@@ -32,6 +33,7 @@ use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Mutex, SystemClock, Tasks};
 use cairn_types::id::{ClusterId, NodeId};
+use tokio::sync::watch;
 
 use crate::clients::{self, Clients, EXIT_TIMEOUT, ProcessContext};
 use crate::master_key::Secrets;
@@ -58,6 +60,8 @@ struct Process {
     readiness: SharedProbe,
     transport: Transport,
     stop: Stop,
+    /// State of the write probe, which only a gateway runs.
+    write_health: watch::Sender<WriteHealth>,
     /// Number that distinguishes this run of the node from earlier ones. It is the start time of the process
     /// in milliseconds, but registration raises it if an earlier run had an equal or higher number.
     incarnation: u64,
@@ -120,6 +124,7 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
         readiness,
         transport,
         stop,
+        write_health: watch::Sender::default(),
     };
     let served = match role {
         Role::Gateway => Box::pin(gateway::serve(process, pages.as_deref(), &mut signals)).await,
@@ -199,7 +204,12 @@ impl Process {
     fn start_admin(&self, role: Role, services: &Services, tasks: &Tasks) -> Admin {
         let (config, clients) = (&self.config, &services.clients);
         let process = MonitoredProcess::new(role, config);
-        let monitor = process.monitor(clients, config, &self.secrets);
+        let monitor = process.monitor(
+            clients,
+            config,
+            &self.secrets,
+            self.write_health.subscribe(),
+        );
         process.start_monitor(monitor.clone(), clients, tasks);
         services.admin(config, monitor)
     }

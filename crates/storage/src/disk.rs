@@ -11,6 +11,9 @@ mod direct;
 pub(crate) mod memory;
 pub mod posix;
 
+/// Name of the small file that probes overwrite. It holds no data.
+const PROBE_FILE: &str = "probe";
+
 /// Capacity and free space of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
@@ -155,6 +158,22 @@ pub trait Disk: Send + Sync + Debug + 'static {
     /// Any I/O error.
     fn probe_read(&self) -> io::Result<()> {
         Ok(())
+    }
+
+    /// Overwrites the place for shards of the write probe, and syncs it.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    fn write_scratch(&self, content: &[u8]) -> io::Result<()> {
+        self.replace_file(PROBE_FILE, content)
+    }
+
+    /// Reads the `len` bytes of the last `write_scratch` from the medium.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    fn read_scratch(&self, _len: usize) -> io::Result<Vec<u8>> {
+        Ok(self.read_file(PROBE_FILE)?.unwrap_or_default())
     }
 
     /// Returns the directory of the index. If the index is lost, it can be rebuilt from the segments.

@@ -102,6 +102,7 @@ impl StorageService {
         };
         let shards = self.shards(&header.disk)?;
         let mut writer = begin(&shards, &header)?;
+        let is_client = !blob(&header.blob)?.is_probe();
         let mut assembler = CellAssembler::default();
         loop {
             let piece = match next(&mut messages).await? {
@@ -123,7 +124,9 @@ impl StorageService {
             let Some(cell) = assembler.add(piece)? else {
                 continue;
             };
-            shards.record_client_use();
+            if is_client {
+                shards.record_client_use();
+            }
             writer
                 .write_cell(cell.stripe, cell.data, cell.frame_hashes)
                 .await
@@ -186,24 +189,26 @@ impl proto::storage_server::Storage for StorageService {
         if request.slices.len() > SLICES_MAX {
             return Err(Status::invalid_argument("too many slices"));
         }
+        let slices = stream::iter(request.slices).map(|slice| CellSlice {
+            stripe: slice.stripe,
+            first_frame: slice.first_frame,
+            frame_count: slice.frame_count,
+        });
+        if blob.is_probe() {
+            let answers =
+                slices.map(move |slice| read_response(shards.read_probe((blob, shard), slice)));
+            return Ok(Response::new(Box::pin(answers)));
+        }
         let located = shards
             .locate(blob, shard)
             .await
             .map_err(|error| read_status(&error))?;
-        let answers = stream::iter(request.slices)
+        let answers = slices
             .map(move |slice| {
                 let (shards, located) = (Arc::clone(&shards), located.clone());
                 async move {
-                    let slice = CellSlice {
-                        stripe: slice.stripe,
-                        first_frame: slice.first_frame,
-                        frame_count: slice.frame_count,
-                    };
                     shards.record_client_use();
-                    let frames = shards.read(located, slice).await;
-                    frames
-                        .map(read_response)
-                        .map_err(|error| read_status(&error))
+                    read_response(shards.read(located, slice).await)
                 }
             })
             .buffered(READ_AHEAD);
@@ -317,14 +322,15 @@ fn begin(shards: &Arc<Shards>, header: &proto::ShardHeader) -> Result<ShardWrite
         .map_err(|error| write_status(&error))
 }
 
-fn read_response(frames: CellFrames) -> proto::ReadShardResponse {
-    proto::ReadShardResponse {
+fn read_response(read: Result<CellFrames, ReadError>) -> Result<proto::ReadShardResponse, Status> {
+    let frames = read.map_err(|error| read_status(&error))?;
+    Ok(proto::ReadShardResponse {
         stripe: frames.stripe,
         first_frame: frames.first_frame,
         data: frames.data,
         frame_hashes: frames.hashes,
         cell_len: frames.cell_len,
-    }
+    })
 }
 
 fn summary(shard: &ShardSummary) -> proto::ShardSummary {

@@ -33,6 +33,7 @@ mod ranges;
 mod reader;
 mod recent_reads;
 mod scrub;
+mod write_probe;
 mod writer;
 
 pub(crate) use health::CHECK_INTERVAL;
@@ -53,6 +54,7 @@ use probe::Probes;
 use ranges::RangeReaders;
 use recent_reads::RecentReads;
 use scrub::Scrub;
+use write_probe::{ProbeShard, ProbeShards};
 use writer::{CellRecord, Command, Failure, SegmentWriter};
 
 /// Number of segment writers per disk. Each has its own segment and thread, so that one can accept cells
@@ -140,6 +142,7 @@ pub(crate) struct Core {
     damaged: DamagedCells,
     faults: Faults,
     probes: Probes,
+    probe_shards: ProbeShards,
     recent_reads: RecentReads,
     scrub: Scrub,
     /// Time when the disk was opened, in milliseconds of the monotonic clock.
@@ -181,6 +184,7 @@ impl Shards {
             metrics: disk_metrics,
             faults: Faults::default(),
             probes: Probes::default(),
+            probe_shards: ProbeShards::default(),
             recent_reads: RecentReads::default(),
             opened_at,
             space: Mutex::new(space),
@@ -261,6 +265,7 @@ impl Shards {
             next_stripe: 0,
             root: ShardRoot::new(),
             held: None,
+            probe: None,
             failure: Failure::default(),
             is_open: true,
         })
@@ -558,6 +563,8 @@ pub struct ShardWriter {
     /// Most recently received cell. It is not written yet, because its record must state whether it is the
     /// shard's last cell.
     held: Option<CellRecord>,
+    /// All cells so far, if the blob belongs to the write probe.
+    probe: Option<ProbeShard>,
     failure: Failure,
     is_open: bool,
 }
@@ -595,6 +602,9 @@ impl ShardWriter {
             .map_err(|source| WriteError::Damaged { stripe, source })?;
         self.root.update(&hashes);
         self.next_stripe += 1;
+        if self.blob.is_probe() {
+            return self.probe.get_or_insert_default().push(&data, &hashes);
+        }
         let cell = CellRecord {
             blob: self.blob,
             shard: self.shard,
@@ -629,6 +639,13 @@ impl ShardWriter {
     /// # Errors
     /// No cell was written, the last cell was already queued by `send_held_cell`, or the write failed.
     pub async fn finish(mut self) -> Result<[u8; HASH_LEN], WriteError> {
+        if let Some(probe) = self.probe.take() {
+            // `drop` abandons the attempt, which has no cells in any segment.
+            self.shards
+                .write_probe((self.blob, self.shard), probe)
+                .await?;
+            return Ok(self.root.finish());
+        }
         let Some(last) = self.held.take() else {
             return Err(WriteError::Invalid(
                 "the write has no cells, or ended although another cell was announced",

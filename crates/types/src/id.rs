@@ -165,6 +165,9 @@ number_id!(
 impl GroupId {
     /// Root group: stores the topology, the bucket directory and the accounts.
     pub const ROOT: Self = Self(0);
+
+    /// Group in the ids of the write probe's blobs. No cluster has so many groups, so they are never committed.
+    pub const PROBE: Self = Self(u16::MAX);
 }
 
 /// Id of a blob: at most 1 GiB of one object's bytes, stored in one placement group.
@@ -223,6 +226,11 @@ impl BlobId {
     )]
     pub const fn group(self) -> GroupId {
         GroupId((self.0 >> 80) as u16)
+    }
+
+    /// Returns whether the blob belongs to the write probe. Disks do not keep the shards of such a blob.
+    pub const fn is_probe(self) -> bool {
+        self.group().0 == GroupId::PROBE.0
     }
 
     /// Returns the creation time in milliseconds since 1970, by the creator's clock.

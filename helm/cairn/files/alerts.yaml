@@ -16,13 +16,13 @@ groups:
         annotations:
           summary: No process of Cairn reports metrics. Check the pods, and networkPolicy.consoleFrom.
       - alert: CairnUnavailable
-        expr: max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind=~"no-leader|no-write-quorum|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
+        expr: max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind=~"no-leader|no-write-quorum|writes-refused|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "Requests fail or data is at risk: {{ $labels.kind }}. Run `cairn admin status`."
       - alert: CairnProblem
-        expr: max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind!~"no-leader|no-write-quorum|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
+        expr: max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind!~"no-leader|no-write-quorum|writes-refused|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -54,3 +54,4 @@ mod stale_reads;
 mod storage_classes;
 mod storm;
 mod tls;
+mod write_probe;

@@ -18,6 +18,7 @@ pub mod caller;
 pub mod checksum;
 pub mod client;
 pub mod connection;
+pub mod fake_time;
 pub mod inline;
 pub mod ledger;
 pub mod lifecycle;

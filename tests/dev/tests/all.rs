@@ -75,3 +75,4 @@ mod typed_settings;
 mod users;
 mod wire;
 mod write_checks;
+mod write_probe;

@@ -40,7 +40,7 @@ pub(super) struct KnownDisks {
 }
 
 /// Known health of one disk. All times are on the monotonic clock.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct DiskState {
     /// End of the quarantine after a failed request.
@@ -78,6 +78,16 @@ impl KnownDisks {
             clock,
             disks: Mutex::default(),
         }
+    }
+
+    /// Returns a state with the same clock and without any report.
+    pub(super) fn empty(&self) -> Self {
+        Self::new(self.clock.clone())
+    }
+
+    pub(super) fn adopt(&self, other: &Self) {
+        let disks = other.disks.lock().clone();
+        *self.disks.lock() = disks;
     }
 
     /// Records a failed request whose outcome is unknown.

@@ -81,6 +81,7 @@ guides! {
     UnreadableBlobs => unreadable_blobs, Outage, reads_fail, Resumes, "fsck";
     UnreadableVersions => unreadable_versions, Outage, reads_fail, Operator, "fsck";
     NoWriteQuorum => no_write_quorum, Outage, uploads_fail, Resumes, "disks";
+    WritesRefused => writes_refused, Outage, uploads_fail, Resumes, "status";
     MetaDiskFull => meta_disk_full, Outage, writes_fail, Resumes, "bucket list";
     MasterKey => master_key, Outage, keys_fail, Operator, "status --all";
     ReplicasDiffer => replicas_differ, Outage, results_differ, Operator, "groups";

@@ -107,6 +107,17 @@ pub(super) async fn write<S: Source>(
     }
 }
 
+/// Like `write`, for a short blob, in a single attempt with this placement.
+pub(super) async fn write_once<S: Source>(
+    placement: &Placement,
+    writer: &mut BodyWriter<'_, S>,
+    len: u64,
+) -> Result<Extent, StageError<S::Error>> {
+    let mut md5 = writer.digest.fork();
+    let written = write_to(placement, writer, BlobLength::Exactly(len), &mut md5).await;
+    written.map_err(|failed| failed.error)
+}
+
 /// Shortens `length` to `STRIPES_MAX` stripes of this placement.
 fn limit_stripes(length: BlobLength, placement: &Placement) -> BlobLength {
     let stripe_len = u64::from(placement.cell_len) * placement.profile.k() as u64;

@@ -21,3 +21,4 @@ mod recode;
 mod reductions;
 mod slow_clients;
 mod versions;
+mod write_probe;

@@ -94,6 +94,7 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::CreateUpload { .. }
         | DataMutation::PutPart { .. }
         | DataMutation::ReplaceBlob { .. }
+        | DataMutation::ProbeCommit(_)
         | DataMutation::Feed(FeedMutation::Append { .. })
         | DataMutation::ResealDataKeys(_) => Growth::Data,
         DataMutation::ChangeSettings { change, .. } => settings_growth(change),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use cairn_admin::status::Readiness;
+use cairn_engine::WriteProbe;
 use cairn_gateway::Gateway;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_identity::IdentityService;
@@ -137,6 +138,8 @@ async fn open(
     identities.watch(tasks);
     cairn_client::outages::watch_metadata_nodes(&clients.meta, &clients.topology, tasks);
     let engine = clients.engine(&process.config, tasks)?;
+    let probe = WriteProbe::new(&engine, process.write_health.clone());
+    tasks.spawn_essential("write probe", probe.run());
 
     let admin = process.start_admin(super::Role::Gateway, &services, tasks);
     if replaces_lost {

@@ -627,6 +627,7 @@ mod tests {
                 readiness,
                 transport,
                 stop,
+                write_health: tokio::sync::watch::Sender::default(),
                 incarnation: 1,
             };
             serve_grpc(&meta, incoming, &process, &tasks);

@@ -7,12 +7,13 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_admin::master_key::MasterKeys;
 use cairn_admin::status::Readiness;
-use cairn_client::reports::ProcessReport;
+use cairn_client::reports::{ProcessReport, WriteHealth};
 use cairn_client::{MetaClient, Reports};
 use cairn_config::Role;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_runtime::Tasks;
 use cairn_types::namespace::APPLY_VERSION;
+use tokio::sync::watch;
 
 use super::{Process, SharedProbe};
 use crate::monitoring::MonitoredProcess;
@@ -33,6 +34,7 @@ struct Reporter {
     /// Parts of the report that never change.
     report: ProcessReport,
     ring: Option<KeyRing>,
+    write_health: watch::Receiver<WriteHealth>,
 }
 
 /// Sends the first report, and starts the tasks that repeat it, reload the master keys and seal secrets
@@ -55,6 +57,7 @@ pub(super) async fn start(
         reports: Reports::new(client.clone()),
         report: describe(process, role).await?,
         ring: keys.map(|keys| keys.ring.clone()),
+        write_health: process.write_health.subscribe(),
     };
     reporter.start(process.readiness.clone(), tasks).await?;
     let Some(keys) = keys else {
@@ -96,6 +99,7 @@ impl Reporter {
         let ids = self.ring.iter().flat_map(KeyRing::ids);
         let report = ProcessReport {
             master_keys: ids.map(KeyId::to_u64).collect(),
+            write_failure: self.write_health.borrow().failure(),
             ..self.report.clone()
         };
         match self.reports.send(&report).await {
@@ -189,6 +193,7 @@ mod tests {
             reports: Reports::new(client),
             report: ProcessReport::default(),
             ring: None,
+            write_health: watch::Sender::default().subscribe(),
         }
     }
 

@@ -5,7 +5,7 @@
 //! epochs                 epochs below which writers are rejected
 //! damaged                cells that reads or the scrub have found damaged
 //! scrub                  position of the scrub
-//! probe                  block with which the latency is measured
+//! probe                  block with which the latency is measured, then the last shard of the write probe
 //! disks                  disks that were added to the node or removed; see `disk_list`
 //! segments/00000001.seg  shards; see `record`
 //! index/                 RocksDB; see `index`
@@ -26,12 +26,10 @@ use rustix::fs::{Advice, FallocateFlags, FlockOperation, StatVfsMountFlags};
 use rustix::io::Errno;
 
 use super::direct::{self, BLOCK_LEN, Buffers, DirectAppender};
-use super::{Disk, SegmentFile, Space, is_full};
+use super::{Disk, PROBE_FILE, SegmentFile, Space, is_full};
 
 /// Maximum number of segment files that are kept open, not counting the files that the segment writers hold.
 const OPEN_FILES_MAX: usize = 128;
-
-const PROBE_FILE: &str = "probe";
 
 /// Type number of tmpfs, from statfs(2).
 const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
@@ -141,6 +139,17 @@ impl PosixDisk {
             }
         }
         self.refuses_files.load(Ordering::Relaxed)
+    }
+
+    /// Overwrites a part of the probe file, and syncs it.
+    fn write_probe_file(&self, offset: u64, content: &[u8]) -> io::Result<()> {
+        let file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(self.dir.join(PROBE_FILE))?;
+        write_parts(&file, offset, &[content])?;
+        file.sync_data()
     }
 
     fn segment_file(&self, segment: u32, file: File) -> Box<dyn SegmentFile> {
@@ -342,19 +351,26 @@ impl Disk for PosixDisk {
     }
 
     fn probe_sync(&self) -> io::Result<()> {
-        let file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(self.dir.join(PROBE_FILE))?;
         // Some file systems skip a write that changes nothing.
         let pattern = cairn_runtime::random::u128().to_le_bytes();
-        write_parts(&file, 0, &[&pattern.repeat(BLOCK_LEN / pattern.len())])?;
-        file.sync_data()
+        self.write_probe_file(0, &pattern.repeat(BLOCK_LEN / pattern.len()))
     }
 
     fn probe_read(&self) -> io::Result<()> {
         direct::read(&self.buffers, &self.dir.join(PROBE_FILE), 0, BLOCK_LEN).map(drop)
+    }
+
+    fn write_scratch(&self, content: &[u8]) -> io::Result<()> {
+        self.write_probe_file(BLOCK_LEN as u64, content)
+    }
+
+    fn read_scratch(&self, len: usize) -> io::Result<Vec<u8>> {
+        direct::read(
+            &self.buffers,
+            &self.dir.join(PROBE_FILE),
+            BLOCK_LEN as u64,
+            len,
+        )
     }
 
     fn index_dir(&self) -> &Path {

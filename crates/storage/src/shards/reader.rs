@@ -204,7 +204,7 @@ fn read_as(
                 Cause::Missing,
             ));
         }
-        let range = DataRange::new(slice, location)?;
+        let range = DataRange::new(slice, location.data_len)?;
         let cause = match range.read(finder, core, &located, location) {
             Ok(Ok(frames)) => {
                 if to_u64(frames.data.len()) == u64::from(frames.cell_len) {
@@ -275,6 +275,23 @@ fn classify_mismatch(
     ReadError::Damaged { stripe }
 }
 
+/// Returns the requested frames of a cell in memory, without verifying them.
+pub(super) fn select_frames(
+    slice: CellSlice,
+    data: &Bytes,
+    table: &Bytes,
+) -> Result<CellFrames, ReadError> {
+    let cell_len = u32::try_from(data.len()).map_err(|_| ReadError::OutOfRange)?;
+    let range = DataRange::new(slice, cell_len)?;
+    Ok(CellFrames {
+        stripe: slice.stripe,
+        first_frame: slice.first_frame,
+        data: subslice(data, range.from, range.to),
+        hashes: range.hashes(table),
+        cell_len,
+    })
+}
+
 /// Requested byte range of a cell's data.
 struct DataRange {
     slice: CellSlice,
@@ -283,8 +300,8 @@ struct DataRange {
 }
 
 impl DataRange {
-    fn new(slice: CellSlice, location: CellLocation) -> Result<Self, ReadError> {
-        let cell_len = usize::try_from(location.data_len).map_err(|_| ReadError::OutOfRange)?;
+    fn new(slice: CellSlice, cell_len: u32) -> Result<Self, ReadError> {
+        let cell_len = usize::try_from(cell_len).map_err(|_| ReadError::OutOfRange)?;
         let frames = |count: u32| {
             usize::try_from(count)
                 .ok()
@@ -305,6 +322,15 @@ impl DataRange {
         } else {
             Err(ReadError::OutOfRange)
         }
+    }
+
+    /// Returns the hashes of the requested frames among those of the whole cell.
+    fn hashes(&self, table: &Bytes) -> Bytes {
+        subslice(
+            table,
+            self.from / FRAME_LEN * 16,
+            self.to.div_ceil(FRAME_LEN) * 16,
+        )
     }
 
     /// Reads and verifies the frames. The inner result is an error if the location holds a different record,
@@ -354,12 +380,7 @@ impl DataRange {
         if data.len() != self.to - self.from {
             return Ok(Err(Cause::Missing));
         }
-        let first_hash = self.from / FRAME_LEN * 16;
-        let hashes = subslice(
-            &table,
-            first_hash,
-            first_hash + data.len().div_ceil(FRAME_LEN) * 16,
-        );
+        let hashes = self.hashes(&table);
         let (blob, shard) = (located.blob, located.shard);
         let first_frame = self.slice.first_frame;
         if verify_frames(blob, stripe, shard, first_frame, &data, &hashes).is_err() {

@@ -196,6 +196,7 @@ fn blob_mutation() -> BoxedStrategy<DataMutation> {
             .prop_map(|(today, was_behind)| DataMutation::ConfirmClock { today, was_behind }),
         blobs().prop_map(|blobs| DataMutation::ForgetBlobs { blobs }),
         Just(DataMutation::RunCleanup),
+        extent().prop_map(DataMutation::ProbeCommit),
         blobs().prop_map(|blobs| DataMutation::MarkRepaired { blobs }),
         (blob_id(), vec(extent(), 0..3))
             .prop_map(|(old, new)| DataMutation::ReplaceBlob { old, new }),

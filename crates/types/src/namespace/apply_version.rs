@@ -35,6 +35,7 @@ use crate::storage_class::StorageClass;
 /// - a clock that does not follow steps of the system clock, and the confirmation of a step
 /// - sequence numbers of uploads, by which the uploads of a key are listed
 /// - retiring placement groups, which can be removed from any pool
+/// - the commit of the write probe
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -64,6 +65,9 @@ pub const UPLOAD_SEQUENCE_VERSION: u32 = 9;
 
 /// Apply version that introduced retiring placement groups.
 pub const RETIREMENT_VERSION: u32 = 9;
+
+/// Apply version that introduced the write probe. Once it is active, every storage node supports its blobs.
+pub const WRITE_PROBE_VERSION: u32 = 9;
 
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
@@ -103,6 +107,7 @@ impl Mutation {
             | Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
                 return MAINTENANCE_VERSION;
             }
+            Self::Data(DataMutation::ProbeCommit(_)) => return WRITE_PROBE_VERSION,
             Self::Root(_) => false,
             Self::Data(DataMutation::ConfirmClock { .. }) => return CLOCK_VERSION,
             Self::Data(

@@ -90,6 +90,8 @@ kinds! {
     PoolDegraded = "pool-degraded", PROBLEM;
     /// New blobs cannot be written.
     NoWriteQuorum = "no-write-quorum", PROBLEM;
+    /// The write probe of a gateway fails.
+    WritesRefused = "writes-refused", PROBLEM;
     /// The process cannot decrypt some access keys or cluster keys.
     MasterKey = "master-key", PROBLEM;
     /// A disk for shards or metadata will be full soon.

@@ -116,6 +116,7 @@ impl From<&DataMutation> for proto::DataMutation {
             DataMutation::ResealDataKeys(keys) => Kind::ResealDataKeys(ResealDataKeys {
                 keys: encode_all(keys),
             }),
+            DataMutation::ProbeCommit(extent) => Kind::ProbeCommit(extent.into()),
             DataMutation::SetAllowance(change) => Kind::SetAllowance(change.into()),
             DataMutation::Lifecycle(change) => Kind::Lifecycle(change.into()),
             DataMutation::Feed(change) => Kind::Feed(change.into()),
@@ -258,6 +259,10 @@ fn complete_upload_message(
 impl TryFrom<proto::DataMutation> for DataMutation {
     type Error = DecodeError;
 
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a flat match with one arm per mutation"
+    )]
     fn try_from(message: proto::DataMutation) -> Result<Self, DecodeError> {
         match Field::new("DataMutation", "kind").required(message.kind)? {
             Kind::OpenBucket(open) => Ok(Self::OpenBucket {
@@ -325,6 +330,7 @@ impl TryFrom<proto::DataMutation> for DataMutation {
             }),
             Kind::ReplaceBlob(replace) => replace_blob(replace),
             Kind::ResealDataKeys(reseal) => Ok(Self::ResealDataKeys(decode_all(reseal.keys)?)),
+            Kind::ProbeCommit(extent) => Ok(Self::ProbeCommit(extent.try_into()?)),
             Kind::SetAllowance(change) => Ok(Self::SetAllowance(change.try_into()?)),
             Kind::Lifecycle(change) => Ok(Self::Lifecycle(change.try_into()?)),
             Kind::Feed(change) => Ok(Self::Feed(change.try_into()?)),

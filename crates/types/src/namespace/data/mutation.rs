@@ -358,6 +358,8 @@ pub enum DataMutation {
         /// New blobs in the order of their bytes. None may have missing shards.
         new: Vec<Extent>,
     },
+    /// Has no effect, but is refused if the group would refuse any object with this new blob.
+    ProbeCommit(Extent),
     /// Replaces 1 to 1,000 sealed data keys. Skips those that no longer exist or have changed. Nothing that
     /// clients see changes, so object lock, quotas and fences do not apply.
     ResealDataKeys(Vec<ResealedDataKey>),

@@ -1,0 +1,37 @@
+//! Findings from the write probes of the gateways. Does no I/O.
+
+use cairn_client::reports::{ProcessList, ProcessReport};
+
+use crate::model::status::{Finding, FindingKind};
+
+/// Kinds of findings that already state why writes fail.
+const CAUSES: [FindingKind; 3] = [
+    FindingKind::NoLeader,
+    FindingKind::NoWriteQuorum,
+    FindingKind::MetaDiskFull,
+];
+
+/// Returns a finding for each process whose probe fails, unless one of the findings in `known` has the cause.
+/// `own` is the present state of this process, whose entry in `list` may be older.
+pub(super) fn check(
+    own: &ProcessReport,
+    list: Option<&ProcessList>,
+    known: &[Finding],
+) -> Vec<Finding> {
+    let mut kinds = known.iter().filter_map(FindingKind::of);
+    if kinds.any(|kind| CAUSES.contains(&kind)) {
+        return Vec::new();
+    }
+    let processes = list.iter().flat_map(|list| &list.processes);
+    let others = processes.filter(|process| !process.is_caller);
+    let reports = others.filter_map(|process| process.report.as_ref());
+    let failing = reports
+        .chain([own])
+        .filter(|report| !report.write_failure.is_empty());
+    let findings = failing.map(|report| {
+        let (name, failure) = (&report.name, &report.write_failure);
+        let message = format!("{name} cannot store objects above the inline limit: {failure}");
+        FindingKind::WritesRefused.about(name, message)
+    });
+    findings.collect()
+}

@@ -1,0 +1,281 @@
+//! Write probe: finds out whether this process can store objects, by taking the steps of a write itself.
+//!
+//! A probe places and writes one blob that is just too long to be inline, reads it back, and commits it in every
+//! data group. It leaves nothing behind: disks do not keep its shards, and its commit has no effect.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_client::reports::WriteHealth;
+use cairn_client::{Blobs, MutateError, QueryError};
+use cairn_runtime::{Metrics, error_chain, random};
+use cairn_types::id::{BlobId, GroupId};
+use cairn_types::namespace::{Refusal, WRITE_PROBE_VERSION};
+use cairn_types::object::Extent;
+use cairn_types::storage_class::StorageClass;
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::blob;
+use super::body::{BodyFormat, BodyWriter};
+use crate::engine::{Dependencies, Engine};
+use crate::error::{ReadError, StageError};
+use crate::fallback::choose_in;
+use crate::placement::{Choice, NoPlacement, Placement};
+use crate::source::{Body, BodyLength, DeclaredChecksums, Source};
+
+/// Further pause after a probe that has passed. A failed write of a client ends it.
+const PROBE_INTERVAL: Duration = Duration::from_secs(28);
+
+/// Pause after every probe.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Timeout for a whole probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Number of data groups that a probe commits in at the same time.
+const CONCURRENT_COMMITS: usize = 32;
+
+/// Maximum length in bytes of the cause in `WriteHealth::Failing`.
+const CAUSE_LEN_MAX: usize = 240;
+
+/// Periodic check of the write path of an engine.
+pub struct WriteProbe {
+    /// Engine of the clients' requests.
+    observed: Engine,
+    /// Engine of the probes. Its delays and failures affect neither the metrics nor the choice of disks for clients.
+    engine: Engine,
+    health: watch::Sender<WriteHealth>,
+}
+
+/// Outcome of a probe that has not failed.
+enum Outcome {
+    Passed,
+    /// The cluster is not ready for a probe. The status has its own findings for that.
+    Skipped,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ProbeError {
+    #[error("query the metadata")]
+    Query(#[from] QueryError),
+    #[error("place the shards")]
+    Place(#[from] NoPlacement),
+    #[error("write the shards")]
+    Write(#[from] StageError<Infallible>),
+    #[error("read the shards back")]
+    Read(#[from] ReadError),
+    #[error("the bytes that were read differ from those written")]
+    Mismatch,
+    #[error("group {0} refuses new blobs as overtaken by its collection horizon")]
+    Overtaken(GroupId),
+    #[error("commit in group {0}")]
+    Commit(GroupId, #[source] MutateError),
+    #[error("a write takes over {} s", PROBE_TIMEOUT.as_secs())]
+    Timeout,
+}
+
+struct ProbeBody(Option<Bytes>);
+
+impl WriteProbe {
+    /// Creates the probe of an engine, which publishes its results in `health` once `run` is called.
+    pub fn new(observed: &Engine, health: watch::Sender<WriteHealth>) -> Self {
+        let shared = &observed.shared;
+        let parts = Dependencies {
+            buckets: observed.buckets().clone(),
+            shards: shared.shards.detached(),
+            topology: shared.topology.clone(),
+            cpu: shared.cpu.clone(),
+            clock: Arc::clone(&shared.clock),
+            tasks: shared.tasks.clone(),
+            metrics: Metrics::new(),
+        };
+        health.send_replace(WriteHealth::Probing);
+        Self {
+            observed: observed.clone(),
+            engine: Engine::new(parts, shared.config.clone()),
+            health,
+        }
+    }
+
+    /// Probes now and then periodically, until the future is dropped.
+    ///
+    /// A failure is published once it has lasted for `Config::disk_timeout`, because the write of a client waits
+    /// that long too. A refusal by the collection horizon is published at once.
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let shared = &self.observed.shared;
+            let mut failing_since = None;
+            loop {
+                if *self.health.borrow() == WriteHealth::Unsuspected {
+                    self.publish(WriteHealth::Probing);
+                }
+                let mut result = self.probe().await;
+                if matches!(result, Err(ProbeError::Overtaken(_))) {
+                    // The process may have been paused between write and commit.
+                    result = self.probe().await;
+                }
+                let now = shared.clock.monotonic();
+                failing_since = result.is_err().then(|| failing_since.unwrap_or(now));
+                let has_lasted =
+                    failing_since.is_some_and(|since| now >= since + shared.config.disk_timeout);
+                let is_known = matches!(*self.health.borrow(), WriteHealth::Failing(_));
+                self.publish(match &result {
+                    Err(error)
+                        if is_known || has_lasted || matches!(error, ProbeError::Overtaken(_)) =>
+                    {
+                        WriteHealth::Failing(error.describe())
+                    }
+                    Err(_) | Ok(_) => WriteHealth::Unsuspected,
+                });
+                sleep(RETRY_INTERVAL).await;
+                if matches!(result, Ok(Outcome::Passed)) {
+                    // Both outcomes end the pause.
+                    let _ = timeout(PROBE_INTERVAL, shared.write_failed.notified()).await;
+                }
+            }
+        })
+    }
+
+    fn publish(&self, health: WriteHealth) {
+        match (self.health.send_replace(health.clone()), health) {
+            (WriteHealth::Probing, WriteHealth::Failing(reason)) => {
+                tracing::warn!(reason, "the write probe has failed");
+            }
+            (WriteHealth::Failing(_), WriteHealth::Unsuspected) => {
+                tracing::info!("the write probe no longer fails");
+            }
+            _ => {}
+        }
+    }
+
+    async fn probe(&self) -> Result<Outcome, ProbeError> {
+        let shared = &self.engine.shared;
+        let steps = async {
+            if shared.meta.apply_version().await? < WRITE_PROBE_VERSION {
+                return Ok(Outcome::Skipped);
+            }
+            shared.shards.adopt_states(&self.observed.shared.shards);
+            let layout = shared.topology.current();
+            let placement = match choose_in(shared, &layout, StorageClass::Standard) {
+                Ok(Choice::Placement(placement)) => placement,
+                // Only the write of a client may create a fallback group, because users see it.
+                Ok(Choice::Fallback(_)) | Err(NoPlacement::NoPool) => return Ok(Outcome::Skipped),
+                Err(error) => return Err(error.into()),
+            };
+            let extent = self.write_and_read(&placement).await?;
+            let groups = layout.topology().data_groups.clone();
+            let commits = stream::iter(groups).map(|group| self.commit(group, &extent));
+            // The results are in order, so that repeated failures name the same group.
+            commits
+                .buffered(CONCURRENT_COMMITS)
+                .try_collect::<()>()
+                .await?;
+            Ok(Outcome::Passed)
+        };
+        let ended = timeout(PROBE_TIMEOUT, Box::pin(steps)).await;
+        ended.unwrap_or(Err(ProbeError::Timeout))
+    }
+
+    async fn write_and_read(&self, placement: &Placement) -> Result<Extent, ProbeError> {
+        let shared = &self.engine.shared;
+        let pattern = random::bytes::<31>().into_iter().cycle();
+        let content: Bytes = pattern.take(shared.config.inline_len_max + 1).collect();
+        let len = content.len() as u64;
+        let body = Body::new(ProbeBody(Some(content.clone())), BodyLength::Known(len));
+        let (format, class) = (BodyFormat::Plain, StorageClass::Standard);
+        let mut writer = BodyWriter::new(shared, GroupId::PROBE, body, format, class);
+        let extent = blob::write_once(placement, &mut writer, len).await?;
+
+        let mut reader = self
+            .engine
+            .get_staged(std::slice::from_ref(&extent))
+            .await?;
+        let mut read = Vec::new();
+        loop {
+            reader.prepare(shared.config.budget_timeout).await?;
+            match reader.next().await? {
+                Some(bytes) => read.extend_from_slice(&bytes),
+                None if read == content => return Ok(extent),
+                None => return Err(ProbeError::Mismatch),
+            }
+        }
+    }
+
+    /// Commits the blob in a group, under the id that it would have there.
+    async fn commit(&self, group: GroupId, extent: &Extent) -> Result<(), ProbeError> {
+        let written = extent.blob;
+        let extent = Extent {
+            blob: BlobId::new(
+                written.placement_group(),
+                group,
+                written.time_ms(),
+                random::u32(),
+            ),
+            ..extent.clone()
+        };
+        let blobs = Blobs::new(self.engine.shared.meta.clone());
+        blobs
+            .probe_commit(extent)
+            .await
+            .map_err(|error| match error {
+                MutateError::Refused(Refusal::BlobCondemned { .. }) => ProbeError::Overtaken(group),
+                error => ProbeError::Commit(group, error),
+            })
+    }
+}
+
+impl Engine {
+    /// Brings the next probe forward, unless the error concerns only one request.
+    pub(super) fn report_failed_commit(&self, error: &MutateError) {
+        if matches!(
+            error,
+            MutateError::Refused(Refusal::BlobCondemned { .. } | Refusal::MetadataDiskFull)
+                | MutateError::Unavailable { .. }
+                | MutateError::Unknown { .. }
+        ) {
+            self.shared.write_failed.notify_one();
+        }
+    }
+}
+
+impl ProbeError {
+    /// Returns the cause and the remedy.
+    fn describe(&self) -> String {
+        let remedy = match self {
+            Self::Overtaken(_) => {
+                "its clock is behind, or that of the metadata is or was ahead; correct the clocks, and check \
+                 workers.collect_age_ms"
+            }
+            Self::Commit(_, MutateError::Refused(Refusal::MetadataDiskFull)) => {
+                "delete objects, or make room on the disks of the metadata"
+            }
+            Self::Query(_) | Self::Commit(..) => {
+                "check the logs of the metadata nodes, and the network to them"
+            }
+            Self::Place(_) | Self::Write(_) | Self::Read(_) | Self::Mismatch => {
+                "check the disks and logs of the storage nodes, and the network to them"
+            }
+            Self::Timeout => "check the load on the disks of all nodes, and the network to them",
+        };
+        let mut cause = error_chain(self);
+        cause.truncate(cause.floor_char_boundary(CAUSE_LEN_MAX));
+        format!("{cause}: {remedy}")
+    }
+}
+
+impl Source for ProbeBody {
+    type Error = Infallible;
+
+    async fn next(&mut self) -> Result<Option<Bytes>, Infallible> {
+        Ok(self.0.take())
+    }
+
+    fn declared(&self) -> DeclaredChecksums {
+        DeclaredChecksums::default()
+    }
+}
