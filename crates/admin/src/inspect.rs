@@ -180,7 +180,7 @@ impl Inspector {
             .extend(metadata.problems(&all_groups(layout).collect::<Vec<_>>(), chosen.as_ref()));
         findings.extend(meta_disks.iter().filter_map(space::check_meta_disk));
         findings.extend(meta_scrub::findings(&metadata));
-        findings.extend(backup::Backup::of(&metadata).findings);
+        findings.extend(backup::Backup::of(&metadata).into_status_findings());
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(layout));
         findings.extend(write_probes::check(&own, list.as_ref(), &findings));

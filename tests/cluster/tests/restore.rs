@@ -97,6 +97,30 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
 }
 
 #[test]
+fn status_warns_until_the_first_backup_exists() {
+    let scratch = Scratch::new("first-backup");
+    let place = scratch.path().join("place");
+    let url = format!("--set=backup.url={}", place.display());
+    let arguments = [
+        "--meta=1",
+        "--storage=1",
+        "--gateways=1",
+        "--profile=1+0",
+        &url,
+    ];
+    let cluster = start_cluster("first-backup", &arguments);
+    let warns = || {
+        let status = cluster.admin(&["status", "--json"]).stdout;
+        String::from_utf8_lossy(&status).contains("backup-missing")
+    };
+    assert!(wait::until(TIMEOUT, warns));
+    fs::create_dir(&place).unwrap();
+    cluster.admin(&["backup", "now", "--wait"]);
+    assert!(wait::until(TIMEOUT, || !warns()));
+    cluster.finish(&[]);
+}
+
+#[test]
 fn backup_in_a_bucket_outlasts_an_outage_longer_than_the_log() {
     let (runtime, scratch) = (runtime(), Scratch::new("backup-bucket"));
     let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();

@@ -85,6 +85,19 @@ impl Backup {
         }
     }
 
+    /// Returns the findings for the status of the cluster, which does not show `restorable_ms`.
+    pub(super) fn into_status_findings(mut self) -> Vec<Finding> {
+        let mut kinds = self.findings.iter().filter_map(FindingKind::of);
+        let is_stale = kinds.any(|kind| kind == FindingKind::BackupStale);
+        if self.location.is_some() && self.restorable_ms.is_none() && !is_stale {
+            let message =
+                "no backup of the metadata is known to be current: see `cairn admin backup`";
+            self.findings
+                .push(FindingKind::BackupMissing.about("", message));
+        }
+        self.findings
+    }
+
     /// Whether the backup can restore the metadata, and nothing is wrong with it.
     pub fn is_sound(&self) -> bool {
         self.restorable_ms.is_some() && self.findings.is_empty()
@@ -152,4 +165,23 @@ fn unconfigured(metadata: &MetadataReport) -> Vec<Finding> {
             FindingKind::BackupFailing.about(name, message)
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn configured_backup_causes_a_warning_until_it_can_be_restored() {
+        let warns = |location: Option<&str>, restorable_ms| {
+            let backup = Backup {
+                location: location.map(str::to_owned),
+                restorable_ms,
+                ..Backup::default()
+            };
+            !backup.into_status_findings().is_empty()
+        };
+        assert!(warns(Some("/backup"), None));
+        assert!(!warns(Some("/backup"), Some(1)) && !warns(None, None));
+    }
 }

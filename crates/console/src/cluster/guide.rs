@@ -111,6 +111,7 @@ guides! {
     ClockCatchingUp => clock_catching_up, Warning, expiry_held, Automatic, "clock status";
     CensusMissing => census_missing, Warning, unknown_losses, Operator, "census";
     BackupFailing => backup_failing, Warning, old_backup, Resumes, "backup";
+    BackupMissing => backup_missing, Warning, old_backup, Resumes, "backup";
     RootKeysDiffer => root_keys_differ, Warning, root_refused, Operator, "nodes";
     UpgradeWaiting => upgrade_waiting, Warning, old_format, Resumes, "nodes";
     MasterKeyLost => master_key_lost, Warning, keys_fail, Operator, "status --all";

@@ -68,6 +68,8 @@ kinds! {
     BackupStale = "backup-stale", PROBLEM;
     /// A metadata node cannot write or verify the backup.
     BackupFailing = "backup-failing", WARNING;
+    /// A backup is configured, but none is known from which the metadata can be restored.
+    BackupMissing = "backup-missing", WARNING;
     /// A storage node does not respond.
     StorageNodeUnreachable = "storage-node-unreachable", PROBLEM;
     /// A running node cannot find one of its disks.
