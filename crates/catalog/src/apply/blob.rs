@@ -79,7 +79,7 @@ pub(super) fn free<S: Store>(
     context: &mut CommandContext<'_, S>,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
-    let freed = context.clock();
+    let freed = context.date();
     for extent in extents {
         context.put(key::data::blob(extent.blob), &BlobRow::Freed { freed });
         context.put_index_row(key::data::freed(freed, extent.blob));

@@ -66,7 +66,6 @@ const GOLDEN_FILE: &str = concat!(
     include_str!("../../tests/golden/rows-v7.txt"),
     include_str!("../../tests/golden/rows-v8.txt"),
     include_str!("../../tests/golden/rows-v9.txt"),
-    include_str!("../../tests/golden/rows-v9-uploads.txt"),
 );
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);

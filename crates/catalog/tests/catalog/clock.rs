@@ -239,7 +239,10 @@ fn confirmation_repairs_a_group_that_an_earlier_release_left_in_the_future() {
         group.run(11 * MINUTE);
         group.mutate(lease(2)).unwrap();
     }
-    assert!(group.store.rows().count() < rows_before, "new request ids expire");
+    assert!(
+        group.store.rows().count() < rows_before,
+        "new request ids expire"
+    );
 }
 
 #[test]

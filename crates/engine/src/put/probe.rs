@@ -249,7 +249,7 @@ impl ProbeError {
         let remedy = match self {
             Self::Overtaken(_) => {
                 "its clock is behind, or that of the metadata is or was ahead; correct the clocks, and check \
-                 workers.collect_age_ms"
+                 `cairn admin clock status` and workers.collect_age_ms"
             }
             Self::Commit(_, MutateError::Refused(Refusal::MetadataDiskFull)) => {
                 "delete objects, or make room on the disks of the metadata"

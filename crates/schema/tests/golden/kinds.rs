@@ -2,7 +2,7 @@
 
 use cairn_types::namespace::{AccountMutation, DataMutation, Mutation, RootMutation};
 
-pub(super) const KINDS: [&str; 54] = [
+pub(super) const KINDS: [&str; 55] = [
     "genesis",
     "register_storage",
     "retire_storage",
