@@ -95,17 +95,23 @@ async fn replaced_blob_and_its_group_stay_until_the_backup_has_the_replacement()
             ..MetaBackup::default()
         });
     };
-    back_up(start_ms);
+    // While the backup is behind, the object stays, so it cannot move into a group that is about to be retired.
+    *cluster.metadata.backup.lock() = Some(MetaBackup {
+        now_ms: start_ms,
+        ..MetaBackup::default()
+    });
     cluster.replace_first_group(20).await;
     cluster.start_workers(0, Duration::from_hours(1));
     cluster.start_leader();
+    cluster.await_group_count(13).await;
+    assert_eq!(cluster.check(&engine, "kept").await, old);
+    back_up(start_ms);
     until("the object has moved", async || {
         cluster.check(&engine, "kept").await != old
     })
     .await;
 
     // Freed blobs are visited in order, so the old one has been passed over when a later one is gone.
-    cluster.await_group_count(13).await;
     let later = put("other").await;
     put("other").await;
     until("the later blob is removed", async || {
