@@ -31,8 +31,9 @@ pub(crate) struct ListingCursor<'a> {
     end: Vec<u8>,
     /// Key at which the last move began.
     position: Vec<u8>,
-    /// Number of deleted rows that count against the budget.
-    deleted: u64,
+    /// Number of deleted rows after the first row; `None` before the first move. That move has a limit of its own.
+    /// If it counted, a page that begins with many deleted rows would end after one entry.
+    deleted: Option<u64>,
     is_stopped: bool,
 }
 
@@ -105,7 +106,7 @@ impl Store for ListingView<'_> {
             rows: self.view.cursor_with(options),
             end: end.to_vec(),
             position: Vec::new(),
-            deleted: 0,
+            deleted: None,
             is_stopped: false,
         }
     }
@@ -117,13 +118,14 @@ impl<'a> ListingCursor<'a> {
         &mut self,
         movement: impl FnOnce(&mut TableCursor<'a>, &[u8]) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        if self.deleted < BUDGET {
+        let used = self.deleted.unwrap_or(0);
+        if used < BUDGET {
             let (result, deleted) = count_deleted_rows(|| movement(&mut self.rows, &self.position));
             self.listing.tables.reads().deleted_rows.inc_by(deleted);
-            if self.deleted % MANY_DELETED_ROWS + deleted >= MANY_DELETED_ROWS {
+            if used % MANY_DELETED_ROWS + deleted >= MANY_DELETED_ROWS {
                 self.listing.leave_hint(&self.position);
             }
-            self.deleted += deleted;
+            self.deleted = Some(self.deleted.map_or(0, |_| used + deleted));
             if !self.rows.has_skipped_too_much() {
                 return result;
             }

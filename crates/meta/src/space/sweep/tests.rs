@@ -145,3 +145,14 @@ fn scattered_deletions_cause_no_compaction() {
     sweep(&tables);
     assert_eq!(list(&tables).1, [10_000]);
 }
+
+#[test]
+fn deleted_rows_before_the_first_row_do_not_shorten_the_page() {
+    let dir = tempfile::tempdir().unwrap();
+    let tables = open(dir.path());
+    // These deletions hide no values, as after a flush, so one move passes more of them than the budget.
+    write(&tables, 0..30_000, None);
+    write(&tables, 30_000..30_010, Some(&Bytes::from_static(b"row")));
+    let (keys, counts) = list(&tables);
+    assert_eq!((keys.len(), counts), (10, vec![30_000]));
+}
