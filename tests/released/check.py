@@ -200,7 +200,10 @@ def check_recorded_replication(s3: BaseClient, buckets: Json) -> Iterator[str]:
             )
 
 
-def check_interface(server: Server, recorded: Json) -> Iterator[str]:
+def check_interface(server: Server, s3: BaseClient, recorded: Json) -> Iterator[str]:
+    # The recorded entries of a feed expire after a day.
+    for bucket in recorded["changes"]:
+        s3.put_object(Bucket=bucket, Key="change", Body=b"c")
     yield from interface.missing_flags(server.binary, recorded["flags"])
     # Some fields and metrics appear only after the first report of a background task.
     yield from lasting_differences([], lambda: interface.missing_output(server, recorded), "missing output")
@@ -232,8 +235,6 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
             yield from check_permissions(server, manifest)
             yield from differences(expected, by_version(describe_buckets(server, manifest), release), start)
             yield from differences(manifest.get("identities", {}), describe_identities(server, manifest), start)
-            if start == "first start" and "interface" in manifest:
-                yield from check_interface(server, manifest["interface"])
             yield from check_new_object(server.client(root))
             if start == "second start":
                 yield from check_completion_of_uploads(server.client(root), without(expected, EXPIRING_BUCKET))
@@ -245,6 +246,8 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
                 if HISTORY_BUCKET in expected:
                     yield from check_replication(server.client(root))
                 yield from check_recorded_replication(server.client(root), expected)
+                if "interface" in manifest:
+                    yield from check_interface(server, server.client(root), manifest["interface"])
                 yield from check_user_policies(server, manifest)
             yield from differences(0, server.stop(), f"exit code after the {start}")
 
