@@ -88,11 +88,12 @@ fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
         TcpSocket::new_v6()?
     };
     // With `SO_REUSEADDR`, Linux lets other sockets bind the same port until this one listens. So the option is
-    // used only if it is needed, which is the case while connections of an earlier run are in TIME_WAIT.
+    // set only for a call that needs it, which is the case while connections of an earlier run are in TIME_WAIT.
     match socket.bind(address) {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
             socket.set_reuseaddr(true)?;
             socket.bind(address)?;
+            socket.set_reuseaddr(false)?;
         }
         bound => bound?,
     }

@@ -72,6 +72,10 @@ fn buckets_and_users_exist_as_soon_as_the_port_is_open() {
 #[test]
 fn port_refuses_connections_while_the_store_is_opened() {
     let (_scratch, options) = one_disk();
+    // An earlier server has left a connection in TIME_WAIT.
+    let earlier = std::net::TcpListener::bind(options.s3).unwrap();
+    let client = TcpStream::connect(options.s3).unwrap();
+    drop((earlier.accept().unwrap(), client, earlier));
     // The server blocks when it reads its master key from this named pipe, after it has reserved its ports.
     fs::create_dir(&options.disks[0]).unwrap();
     let pipe = options.disks[0].join("master.key");
