@@ -381,7 +381,9 @@ impl Model {
             }
             let uploads = row.uploads.iter();
             let first = uploads
-                .min_by_key(|((key, id), upload)| (key.clone(), upload.initiated, *id))
+                .min_by_key(|((key, id), upload)| {
+                    (key.clone(), upload.sequence, upload.initiated, *id)
+                })
                 .map(|(name, _)| name.clone());
             let Some(name) = first else { break };
             let upload = row
