@@ -6,6 +6,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::key;
 use crate::record;
+use crate::record::blob::ReplacedBytes;
 use crate::store::{Store, StoreError, Writes};
 
 /// Returns the hash over all commands applied to these rows, 0 before the first command.
@@ -35,6 +36,24 @@ pub fn group_clock<S: Store>(store: &S) -> Result<Timestamp, StoreError> {
 /// The row cannot be read.
 pub fn controls<S: Store>(store: &S) -> Result<Controls, StoreError> {
     Ok(record::get(store, &key::root::controls())?.unwrap_or_default())
+}
+
+/// Returns the epoch of the topology from the root group's rows; 0 before the cluster exists.
+///
+/// # Errors
+/// The row cannot be read.
+pub fn topology_epoch<S: Store>(store: &S) -> Result<u64, StoreError> {
+    let row = record::get(store, &key::root::cluster())?;
+    Ok(row.map_or(0, |row| row.topology_epoch.get()))
+}
+
+/// Returns the counts of a group's replaced blobs; zeros for the root group.
+///
+/// # Errors
+/// The row cannot be read.
+pub fn replaced_bytes<S: Store>(store: &S) -> Result<ReplacedBytes, StoreError> {
+    let row = record::get(store, &key::data::collection())?;
+    Ok(row.unwrap_or_default().replaced)
 }
 
 /// Returns the hash after one more command, which wrote `writes`.

@@ -25,7 +25,8 @@ impl Blobs {
     }
 
     /// Condemns the blobs in `blobs` that no version or part refers to, and returns them. All of `blobs` must
-    /// belong to `group`. The group refuses to commit condemned blobs, so their shards may be removed.
+    /// belong to `group`. The group refuses to commit condemned blobs, so their shards may be removed. Replaced
+    /// blobs are left out until they are forgotten, because a backup may need them.
     ///
     /// # Errors
     /// When the group did not confirm the result for all blobs. Repeating the call is harmless.

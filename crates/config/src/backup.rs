@@ -20,6 +20,8 @@ pub struct BackupSection {
     pub snapshot_interval: Period,
     /// Age at which a snapshot is deleted, if a newer one is verified.
     pub retention: Period,
+    /// Size of the old copies that are kept for the backup, above which conversions and transitions wait.
+    pub max_held_bytes: u64,
     /// URL of the S3 server.
     pub endpoint: String,
     /// Region for the signatures of S3 requests.
@@ -48,6 +50,7 @@ impl Default for BackupSection {
             interval: Period::from_secs(10),
             snapshot_interval: Period::from_secs(86_400),
             retention: Period::from_secs(3 * 86_400),
+            max_held_bytes: 10 << 30,
             endpoint: String::new(),
             region: DEFAULT_REGION.to_owned(),
             access_key: String::new(),

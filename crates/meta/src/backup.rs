@@ -2,11 +2,13 @@
 //!
 //! The leader of the root group writes the backup from its own replicas, in two independent tasks, so that a
 //! long snapshot does not delay the segments (`segments`, `snapshots`). Its successor finds the position in the
-//! backup itself. A deposed leader may still be writing meanwhile. That is harmless, because names are unique
-//! and all files contain only committed changes.
+//! backup itself, and every node keeps its log from there on. A deposed leader finishes its snapshot, and may
+//! still be writing a segment. That is harmless, because names are unique and all files contain only committed
+//! changes.
 //!
 //! `files` defines the format, and `replay` turns the files into tables again.
 
+mod coverage;
 pub(crate) mod files;
 pub(crate) mod replay;
 mod segments;
@@ -19,7 +21,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, Tasks, millis};
-use cairn_types::id::GroupId;
+use cairn_types::id::{GroupId, NodeId};
 use futures::future::try_join_all;
 use openraft::LogIdOptionExt;
 
@@ -27,10 +29,14 @@ use crate::group::Group;
 use crate::node::Node;
 use crate::service::{BackupStatus, members};
 use crate::state::{StageError, applied_hash};
+use coverage::Coverage;
 use files::Folder;
 
 /// Interval at which both tasks check whether work is due.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Interval at which a node queries another one for its view of the backup.
+const PEER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout for this node's replicas to apply everything that was acknowledged.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,6 +85,8 @@ pub struct BackupConfig {
     pub snapshot_interval: Duration,
     /// Age at which a snapshot is deleted, if a newer one is verified.
     pub retention: Duration,
+    /// Size of the replaced shards that are kept for the backup, above which no more blobs are replaced.
+    pub max_held_bytes: u64,
 }
 
 /// Failure to write or to restore a backup.
@@ -130,7 +138,7 @@ impl From<StageError> for BackupError {
     }
 }
 
-/// Backup of one node, shared by its two tasks and the metadata service.
+/// Backup of one node, shared by its tasks and the metadata service.
 pub(crate) struct Backup {
     config: BackupConfig,
     metrics: Metrics,
@@ -146,6 +154,8 @@ struct BackupProgress {
     unbroken_from: Option<u64>,
     /// Time before which all acknowledged changes were shipped.
     shipped_ms: u64,
+    /// Coverage of the shipped changes.
+    shipped: Coverage,
     /// Cut of the newest snapshot that is not known to be damaged.
     snapshot_cut: Option<u64>,
     /// Whether an operator's request for a snapshot has not been started on yet.
@@ -159,6 +169,8 @@ struct Cut {
     time_ms: u64,
     /// Number of applied entries and state hash, indexed by group.
     groups: Vec<(u64, u128)>,
+    /// Read before `groups`, so that the entries include everything that it counts.
+    coverage: Coverage,
 }
 
 impl Cut {
@@ -168,33 +180,56 @@ impl Cut {
 }
 
 impl Backup {
-    /// Starts the tasks of the backup, which run until `tasks` stops. The node must belong to a cluster.
-    pub(crate) fn start(node: &Arc<Node>, config: BackupConfig, tasks: &Tasks, metrics: &Metrics) {
+    /// Creates a backup of which nothing is known yet, so that log entries and replaced blobs are kept for it.
+    pub(crate) fn new(config: BackupConfig, metrics: &Metrics) -> Arc<Self> {
         let status = BackupStatus {
             location: config.store.location(),
             interval_ms: millis(config.interval),
             ..BackupStatus::default()
         };
-        let backup = Arc::new(Self {
+        Arc::new(Self {
             config,
             metrics: metrics.clone(),
             progress: Mutex::new(BackupProgress {
                 status,
                 ..BackupProgress::default()
             }),
-        });
-        node.set_backup(Arc::clone(&backup));
-        let shipping = segments::run(Arc::clone(node), Arc::clone(&backup));
+        })
+    }
+
+    /// Starts the tasks of the backup, which run until `tasks` stops. The node must belong to a cluster.
+    pub(crate) fn start(self: &Arc<Self>, node: &Arc<Node>, tasks: &Tasks) {
+        let shipping = segments::run(Arc::clone(node), Arc::clone(self));
         tasks.spawn_essential("backup segments", shipping);
-        tasks.spawn_essential("backup snapshots", snapshots::run(Arc::clone(node), backup));
+        let snapshots = snapshots::run(Arc::clone(node), Arc::clone(self));
+        tasks.spawn_essential("backup snapshots", snapshots);
+        let following = follow_writer(Arc::clone(node), Arc::clone(self));
+        tasks.spawn_essential("backup position", following);
     }
 
     /// Returns the node's view of the backup.
-    pub(crate) fn status(&self, now_ms: u64) -> BackupStatus {
-        BackupStatus {
-            now_ms,
-            ..self.progress().status.clone()
-        }
+    pub(crate) fn status(&self, node: &Node) -> io::Result<BackupStatus> {
+        let status = self.progress().status.clone();
+        let held_bytes = Coverage::read(node)?.held_bytes(&status.saved_replaced_bytes);
+        let max_held_bytes = self.config.max_held_bytes;
+        Ok(BackupStatus {
+            now_ms: node.clock().now().as_millis(),
+            held_bytes,
+            max_held_bytes,
+            is_hold_full: held_bytes > max_held_bytes,
+            ..status
+        })
+    }
+
+    /// Whether this node ships the segments.
+    pub(crate) fn is_writer(&self) -> bool {
+        self.progress().status.writing_since_ms > 0
+    }
+
+    /// Returns the index of the first entry of a group that the backup is not known to have.
+    pub(crate) fn first_unshipped(&self, group: GroupId) -> u64 {
+        let lens = &self.progress().status.shipped_lens;
+        lens.get(usize::from(group.get())).copied().unwrap_or(0)
     }
 
     /// Requests a trial restore, after a new snapshot unless `is_verify_only`. Returns the time of the request,
@@ -211,12 +246,14 @@ impl Backup {
         self.progress.lock()
     }
 
-    /// Changes the progress, and derives the time up to which a restore is possible.
+    /// Changes the progress, and derives what a restore would contain.
     fn update<T>(&self, change: impl FnOnce(&mut BackupProgress) -> T) -> T {
         let mut progress = self.progress();
         let result = change(&mut progress);
         if progress.has_base() {
             progress.status.restorable_ms = progress.shipped_ms.max(progress.status.snapshot_ms);
+            progress.status.saved_topology_epoch = progress.shipped.topology_epoch;
+            progress.status.saved_replaced_bytes = progress.shipped.replaced_bytes();
         }
         let export = |name, ms: u64| self.metrics.gauge(name, &[]).set(gauge_value(ms / 1000));
         let status = &progress.status;
@@ -267,6 +304,26 @@ impl BackupProgress {
     }
 }
 
+/// Copies the position of the stream from the writer, forever. Any node may have to continue the stream.
+async fn follow_writer(node: Arc<Node>, backup: Arc<Backup>) {
+    loop {
+        let leader = node.root().and_then(|root| root.leader());
+        if let Some(leader) = leader.filter(|leader| *leader != node.id())
+            && let Some(status) = status_of(&node, leader).await
+            && !status.shipped_lens.is_empty()
+        {
+            backup.progress().status.shipped_lens = status.shipped_lens;
+        }
+        tokio::time::sleep(PEER_INTERVAL).await;
+    }
+}
+
+/// Returns another node's view of the backup; `None` if that node has none, or does not respond.
+async fn status_of(node: &Node, peer: NodeId) -> Option<BackupStatus> {
+    let connection = node.peers().connection(GroupId::ROOT.get(), peer.get());
+    members::request_status(connection).await.ok()?.backup
+}
+
 /// Waits until this node has applied all acknowledged changes, and returns its state.
 ///
 /// The root group is read last. Because this node leads it, the cut then has every bucket, placement group
@@ -274,14 +331,12 @@ impl BackupProgress {
 async fn take_cut(node: &Node) -> Result<Cut, BackupError> {
     let time_ms = node.clock().now().as_millis();
     let groups = node.groups();
-    let waits = groups.iter().map(|group| async move {
-        let waited = tokio::time::timeout(CATCH_UP_TIMEOUT, catch_up(node, group)).await;
-        let waited = waited
-            .unwrap_or_else(|_| Err("the group has no leader, or this node is behind".to_owned()));
-        let group = group.id();
-        waited.map_err(|reason| BackupError::Behind { group, reason })
-    });
-    try_join_all(waits).await?;
+    try_join_all(groups.iter().map(|group| catch_up(node, group))).await?;
+    if node.term_as_root_leader().is_none() {
+        let (group, reason) = (GroupId::ROOT, "this node no longer leads it".to_owned());
+        return Err(BackupError::Behind { group, reason });
+    }
+    let coverage = Coverage::read(node)?;
     let mut states = Vec::new();
     for group in groups.iter().rev() {
         let (applied, hash) = applied_hash(group.tables())?;
@@ -294,30 +349,33 @@ async fn take_cut(node: &Node) -> Result<Cut, BackupError> {
     Ok(Cut {
         time_ms,
         groups: states,
+        coverage,
     })
 }
 
-/// Waits until a group's tables have everything that was acknowledged before the call. Outlasts elections of
-/// data groups.
-async fn catch_up(node: &Node, group: &Group) -> Result<(), String> {
-    let index = loop {
-        if node.term_as_root_leader().is_none() {
-            return Err("this node no longer leads group 0".to_owned());
-        }
-        match group.leader() {
-            Some(leader) if leader != node.id() && group.id() != GroupId::ROOT => {
-                let connection = node.peers().connection(group.id().get(), leader.get());
-                if let Ok(index) = members::request_read_index(connection, group.id()).await {
-                    break index;
+/// Waits until a group's tables have everything that was acknowledged before the call. Outlasts elections.
+async fn catch_up(node: &Node, group: &Group) -> Result<(), BackupError> {
+    let waiting = async {
+        let index = loop {
+            match group.leader() {
+                Some(leader) if leader != node.id() => {
+                    let connection = node.peers().connection(group.id().get(), leader.get());
+                    if let Ok(index) = members::request_read_index(connection, group.id()).await {
+                        break index;
+                    }
                 }
+                Some(_) if group.read_barrier().await.is_ok() => return,
+                _ => {}
             }
-            Some(_) if group.read_barrier().await.is_ok() => return Ok(()),
-            _ => {}
+            tokio::time::sleep(POLL_INTERVAL).await;
+        };
+        while group.tables().applied_index() < index {
+            tokio::time::sleep(POLL_INTERVAL / 10).await;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     };
-    while group.tables().applied_index() < index {
-        tokio::time::sleep(POLL_INTERVAL / 10).await;
-    }
-    Ok(())
+    let waited = tokio::time::timeout(CATCH_UP_TIMEOUT, waiting).await;
+    waited.map_err(|_| BackupError::Behind {
+        group: group.id(),
+        reason: "the group has no leader, or this node is behind".to_owned(),
+    })
 }

@@ -8,6 +8,7 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::channel::{AddressError, connect};
 use cairn_types::id::NodeId;
 
+use crate::backup::BackupConfig;
 use crate::consensus::RaftSettings;
 use crate::frontier::Frontiers;
 
@@ -47,9 +48,11 @@ pub struct MetaConfig {
     /// Approximate limit on the total size of this node's Raft logs, in bytes. A follower that falls behind
     /// catches up from the log, or needs a snapshot if those entries were purged.
     ///
-    /// The limit is four times as high while a snapshot is being sent and shortly afterwards, so that the
-    /// receiver can then catch up from the log. It is lower while disk space is short.
+    /// Entries that the backup or a running follower needs are kept beyond the limit, up to a quarter of the space
+    /// that remains free. The limit is lower while disk space is short.
     pub log_bytes: u64,
+    /// Backup of the metadata, which `Meta::keep_backup` starts.
+    pub backup: Option<BackupConfig>,
     /// Number of nodes of the cluster that share the file system of `dir`, including this one.
     pub nodes_on_disk: u64,
     /// Time within which the node verifies all its files, unless the cluster's controls set another. Zero means
@@ -78,6 +81,7 @@ impl MetaConfig {
             data_groups: 8,
             snapshot_entries: 10_000,
             nodes_on_disk: 1,
+            backup: None,
             log_bytes: 256 * 1024 * 1024,
             scrub_period: Duration::from_hours(14 * 24),
             heartbeat: Duration::from_millis(100),

@@ -13,6 +13,7 @@
 mod compaction;
 mod deleted_rows;
 mod options;
+mod table_files;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -117,6 +118,9 @@ pub(crate) enum AccessError {
     /// The group has applied entries, but its tables do not exist.
     #[error("the tables of group {group} are missing")]
     TablesGone { group: u16 },
+    /// A table file that is not in use could not be removed.
+    #[error("remove the draft of a table file")]
+    Draft(#[source] std::io::Error),
     /// The watermark could not be lowered.
     #[error("lower the watermark")]
     Watermark(#[source] std::io::Error),
@@ -211,6 +215,7 @@ impl Database {
             AccessError::Rocks(error) => explain(error),
             AccessError::Row { .. }
             | AccessError::Entry { .. }
+            | AccessError::Draft(_)
             | AccessError::Watermark(_)
             | AccessError::TablesGone { .. } => DatabaseError::Damaged {
                 dir: dir.to_owned(),
@@ -238,6 +243,9 @@ impl Database {
             let prefix = format!("group-{group}-");
             for name in names {
                 if name.starts_with(&prefix) && *name != current {
+                    if let Err(error) = self.remove_draft(name) {
+                        tracing::warn!(%error, name, "failed to free the space of an incomplete snapshot");
+                    }
                     self.rocks.drop_cf(name)?;
                 }
             }

@@ -24,7 +24,7 @@ use self::quorum_loss::QuorumLoss;
 use crate::consensus::{Answer, Entry, GroupRaft, Proposal, TypeConfig, Vote};
 use crate::log::{GroupLog, LogSizes};
 use crate::service::GroupStatus;
-use crate::state::{self, Tables};
+use crate::state::{self, IncomingSnapshot, Tables};
 
 pub(crate) use members::{ChangeError, TransferError};
 pub(crate) use proposals::Proposals;
@@ -53,7 +53,7 @@ pub(crate) struct Group {
     /// Held during a change of members.
     changing: Mutex<()>,
     /// Held while a snapshot is received.
-    staging: Arc<Mutex<()>>,
+    incoming: Arc<Mutex<IncomingSnapshot>>,
 }
 
 /// Components of a group.
@@ -122,7 +122,7 @@ impl Group {
             last_leader_message: AtomicU64::new(0),
             quorum_loss: QuorumLoss::default(),
             changing: Mutex::default(),
-            staging: Arc::default(),
+            incoming: Arc::default(),
         }
     }
 
@@ -227,9 +227,9 @@ impl Group {
         }
     }
 
-    /// Returns a guard for receiving a snapshot, or `None` while another snapshot is being received.
-    pub(crate) fn begin_staging(&self) -> Option<OwnedMutexGuard<()>> {
-        Arc::clone(&self.staging).try_lock_owned().ok()
+    /// Locks the incoming snapshot; `None` while a stream is being received.
+    pub(crate) fn incoming_snapshot(&self) -> Option<OwnedMutexGuard<IncomingSnapshot>> {
+        Arc::clone(&self.incoming).try_lock_owned().ok()
     }
 
     /// Commits a command durably on a majority and applies it. Returns its log index and its result.

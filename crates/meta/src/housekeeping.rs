@@ -31,9 +31,6 @@ const EXPIRY_COMMANDS_MAX: u32 = 100;
 /// Interval at which log sizes are measured.
 const LOG_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Factor by which the size limit of the logs is raised while a follower catches up after a snapshot.
-const FOLLOW_UP_FACTOR: u64 = 4;
-
 /// Starts the housekeeping tasks of a node. They also cover groups that are started later.
 pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     let clock = Arc::clone(node);
@@ -62,6 +59,9 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
         loop {
             tokio::time::sleep(CHORE_INTERVAL).await;
             for group in expiry.groups() {
+                if let Some(mut incoming) = group.incoming_snapshot() {
+                    incoming.expire(expiry.clock().monotonic());
+                }
                 if let Err(error) = expire_records(&expiry, &group).await {
                     tracing::warn!(group = group.id().get(), error, "failed to expire records");
                 }
@@ -72,13 +72,7 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     tasks.spawn_essential("meta log", async move {
         loop {
             tokio::time::sleep(LOG_INTERVAL).await;
-            let factor = if logs.peers().has_snapshot_followers() {
-                FOLLOW_UP_FACTOR
-            } else {
-                1
-            };
-            let budget = logs.space().log_budget(log_bytes.saturating_mul(factor));
-            purge_logs(&logs.groups(), budget).await;
+            purge_logs(&logs, log_bytes).await;
             for group in logs.groups() {
                 if let Some(cause) = group.tables().take_snapshot_error() {
                     logs.report_unreadable(&group, &cause);
@@ -147,11 +141,31 @@ fn needs_command(node: &Node, group: &Group) -> Result<bool, StoreError> {
     Ok(next.is_stale || cairn_catalog::has_pending_cleanup(&rows, next.time)?)
 }
 
-/// Purges the oldest log entries until all logs together fit into `budget` bytes. Only entries that a
-/// snapshot covers can be purged, so a snapshot is taken first where necessary.
-async fn purge_logs(groups: &[Arc<Group>], budget: u64) {
-    let mut sizes: Vec<LogSizes> = groups.iter().map(|group| group.log_sizes()).collect();
-    for (group, upto) in groups.iter().zip(plan_purge(&mut sizes, budget)) {
+/// Returns the index of the first entry that the backup or a follower needs; `u64::MAX` if there is none.
+fn first_needed(node: &Node, group: &Group) -> u64 {
+    let for_backup = node
+        .backup()
+        .map(|backup| backup.first_unshipped(group.id()));
+    let for_snapshot = node
+        .peers()
+        .is_sending_snapshot(group.id().get())
+        .then_some(0);
+    let needs = [for_backup, for_snapshot, group.first_unreplicated()];
+    needs.into_iter().flatten().min().unwrap_or(u64::MAX)
+}
+
+/// Purges the oldest log entries until all logs together fit into `log_bytes`. Entries that are needed stay
+/// while the disk has room. Only entries that a snapshot covers can be purged, so a snapshot is taken first
+/// where necessary.
+async fn purge_logs(node: &Node, log_bytes: u64) {
+    let groups = node.groups();
+    let sizes: Vec<LogSizes> = groups.iter().map(|group| group.log_sizes()).collect();
+    let needed: Vec<u64> = groups
+        .iter()
+        .map(|group| first_needed(node, group))
+        .collect();
+    let [budget, limit] = [log_bytes, u64::MAX].map(|len| node.space().log_budget(len));
+    for (group, upto) in groups.iter().zip(plan_purge(sizes, &needed, budget, limit)) {
         let Some(upto) = upto else { continue };
         let snapshot = group.raft().metrics().borrow_watched().snapshot.index();
         let trigger = group.raft().trigger();

@@ -18,7 +18,7 @@ use cairn_types::namespace::{
 use futures::future::BoxFuture;
 use futures::future::join_all;
 
-use crate::backup::{Backup, BackupConfig};
+use crate::backup::Backup;
 use crate::config::MetaConfig;
 use crate::database::Database;
 use crate::failure::Failure;
@@ -107,7 +107,11 @@ impl Meta {
             let (dir, data_groups) = (config.dir.clone(), config.data_groups);
             let (tasks, log_bytes) = (tasks.child(), config.log_bytes);
             let scrub_period = config.scrub_period;
+            let backup = config.backup.clone();
             let opened = open(config, clock, tasks.clone(), metrics).await?;
+            if let Some(backup) = backup {
+                opened.node.set_backup(Backup::new(backup, metrics));
+            }
             space::start(&opened.node, &tasks, metrics);
             housekeeping::start(&opened.node, &tasks, log_bytes);
             scrub::start(&opened.node, scrub_period, &tasks, metrics);
@@ -316,10 +320,12 @@ impl Meta {
         self.start_keeper(MemberSource::Fixed(Members { voters, learners }));
     }
 
-    /// Starts the backup, which the node writes while it leads the root group. Call this once on every node of
-    /// a cluster, as soon as the node is registered.
-    pub fn keep_backup(&self, config: BackupConfig, metrics: &Metrics) {
-        Backup::start(&self.node, config, &self.tasks, metrics);
+    /// Starts the configured backup, which the node writes while it leads the root group. Call this once on every
+    /// node of a cluster, as soon as the node is registered.
+    pub fn keep_backup(&self) {
+        if let Some(backup) = self.node.backup() {
+            backup.start(&self.node, &self.tasks);
+        }
     }
 
     fn start_keeper(&self, source: MemberSource) {

@@ -225,7 +225,7 @@ impl Node {
         &self.parts.dir
     }
 
-    /// Returns the backup, if one is configured and started.
+    /// Returns the backup, if one is configured.
     pub(crate) fn backup(&self) -> Option<&Arc<Backup>> {
         self.backup.get()
     }

@@ -27,5 +27,6 @@ pub(crate) fn config(section: &BackupSection) -> Result<Option<BackupConfig>> {
         interval: section.interval.get(),
         snapshot_interval: section.snapshot_interval.get(),
         retention: section.retention.get(),
+        max_held_bytes: section.max_held_bytes,
     }))
 }

@@ -20,8 +20,8 @@ use crate::time::Timestamp;
 pub use account::{AccountMutation, AccountRefusal, ResealedKey};
 pub use apply_version::{
     APPLY_VERSION, CLOCK_VERSION, ENCRYPTION_VERSION, FEED_VERSION, IDENTITY_VERSION,
-    LIFECYCLE_VERSION, MAINTENANCE_VERSION, RETIREMENT_VERSION, UPLOAD_SEQUENCE_VERSION,
-    WRITE_PROBE_VERSION,
+    LIFECYCLE_VERSION, MAINTENANCE_VERSION, REPLACED_BYTES_VERSION, RETIREMENT_VERSION,
+    UPLOAD_SEQUENCE_VERSION, WRITE_PROBE_VERSION,
 };
 pub use data::{DataMutation, DataQuery, DataReply, DataView};
 pub use maintenance::{Control, MaintenanceMutation, WorkRecord};

@@ -1,87 +1,97 @@
-//! Keeps the blobs of retiring placement groups for as long as a restore of the metadata would need them.
+//! Keeps the shards that a restore of the metadata would need.
 //!
-//! The converter replaces these blobs although no client or operator has touched them. Until the backup has the
-//! replacement, a restored version would refer to the old blob. A group is removed only when its disks have no
-//! shard of it, so keeping the blobs also keeps the group.
+//! Background work relocates objects that no client has touched. Until the backup has such a change, restored
+//! metadata would refer to the old place. So:
+//!
+//! - A replaced blob is removed only when the backup has its replacement. If too many bytes are held for this,
+//!   conversions and transitions wait.
+//! - A move is closed only when the backup has its opening, from which on the topology names the new member.
+//!
+//! Both rules compare counters, so no clock can release anything early.
 
 use std::time::Duration;
 
-use cairn_client::Blobs;
-use cairn_client::meta::MetaBackup;
-use cairn_runtime::millis;
-use cairn_types::id::BlobId;
+use cairn_census::reports::Obstacle;
+use cairn_client::{Blobs, MetaClient};
+use cairn_runtime::Mutex;
+use cairn_types::id::{BlobId, Epoch, GroupId};
 use cairn_types::namespace::data::FreedBlob;
 
-use crate::Workers;
+/// Time for which a move waits for a backup that has not failed. A change of the topology is shipped at once.
+const SHIPMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Allowance for the duration of a commit, and for the difference between the clocks of metadata nodes.
-const COMMIT_GRACE: Duration = Duration::from_secs(10);
+/// Shortest interval between two queries of one task for the state of the backup.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Time by which a backup may miss its interval and still count as current.
-const LAG_GRACE: Duration = Duration::from_mins(1);
-
-/// Longest time for which a freed blob is kept, so that a backup that keeps failing does not fill the disks.
-const HOLD_TIMEOUT: Duration = Duration::from_hours(24);
-
-/// Interval of queries while waiting for the backup.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Returns whether the backup keeps up with the changes, or none is configured.
-pub(crate) async fn is_current(blobs: &Blobs) -> bool {
-    let backup = blobs.backup().await;
-    backup.is_ok_and(|backup| backup.as_ref().is_none_or(keeps_up))
+/// Recent result of `has_room`, for work that begins many times a second.
+#[derive(Default)]
+pub(crate) struct RoomCache {
+    /// Monotonic time until which the result holds, and the result.
+    last: Mutex<(Duration, bool)>,
 }
 
-/// Returns those of the freed blobs whose shards may be removed now.
-pub(crate) async fn releasable(workers: &Workers, page: &[FreedBlob]) -> Vec<BlobId> {
-    let layout = workers.topology.current();
-    let is_retiring = |freed: &FreedBlob| layout.is_retiring(freed.blob.placement_group());
-    let mut held_from_ms = u64::MAX;
-    if page.iter().any(is_retiring) {
-        held_from_ms = match workers.blobs.backup().await {
-            Ok(None) => u64::MAX,
-            Ok(Some(backup)) => {
-                let saved_ms = backup.restorable_ms.saturating_sub(millis(COMMIT_GRACE));
-                saved_ms.max(backup.now_ms.saturating_sub(millis(HOLD_TIMEOUT)))
-            }
-            Err(_) => 0,
-        };
-    }
-    let page = page.iter();
-    page.filter(|freed| !is_retiring(freed) || freed.freed.as_millis() < held_from_ms)
-        .map(|freed| freed.blob)
-        .collect()
-}
-
-/// Returns those of the unreferenced blobs whose shards may be removed. If some are in retiring groups, waits
-/// for the next shipment of the backup, because they may have been replaced just now.
-pub(crate) async fn await_release(workers: &Workers, mut unreferenced: Vec<BlobId>) -> Vec<BlobId> {
-    let layout = workers.topology.current();
-    let is_retiring = |blob: &BlobId| layout.is_retiring(blob.placement_group());
-    if unreferenced.iter().any(is_retiring) && !await_shipment(&workers.blobs).await {
-        unreferenced.retain(|blob| !is_retiring(blob));
-    }
-    unreferenced
-}
-
-/// Waits until the backup has all changes so far. Returns `false` as soon as the backup is not current.
-async fn await_shipment(blobs: &Blobs) -> bool {
-    let mut started_ms = None;
-    loop {
-        match blobs.backup().await {
-            Ok(None) => return true,
-            Ok(Some(backup)) if keeps_up(&backup) => {
-                if backup.restorable_ms > *started_ms.get_or_insert(backup.now_ms) {
-                    return true;
-                }
-            }
-            Ok(Some(_)) | Err(_) => return false,
+impl RoomCache {
+    pub(crate) async fn has_room(&self, meta: &MetaClient) -> bool {
+        let now = meta.clock().monotonic();
+        let (until, cached) = *self.last.lock();
+        if now < until {
+            return cached;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        let result = has_room(meta).await;
+        *self.last.lock() = (now + POLL_INTERVAL, result);
+        result
     }
 }
 
-fn keeps_up(backup: &MetaBackup) -> bool {
-    let lag_ms = backup.now_ms.saturating_sub(backup.restorable_ms);
-    lag_ms <= backup.interval_ms.saturating_add(millis(LAG_GRACE))
+/// Returns whether more blobs may be replaced: less than the limit is known to be held for the backup.
+pub(crate) async fn has_room(meta: &MetaClient) -> bool {
+    let backup = Blobs::new(meta.clone()).backup().await;
+    backup.is_ok_and(|backup| backup.is_none_or(|backup| !backup.is_hold_full))
+}
+
+/// Returns whether replaced blobs are held for a backup that is not about to release them.
+pub(crate) async fn is_holding_for_long(blobs: &Blobs) -> bool {
+    let backup = blobs.backup().await.ok().flatten();
+    backup.is_some_and(|backup| {
+        backup.held_bytes > 0 && (backup.restorable_ms == 0 || !backup.log_error.is_empty())
+    })
+}
+
+/// Returns those of a group's freed blobs whose shards may be removed now.
+pub(crate) async fn releasable(blobs: &Blobs, group: GroupId, page: &[FreedBlob]) -> Vec<BlobId> {
+    let mut saved = 0;
+    if page.iter().any(|freed| freed.replaced_at > 0)
+        && let Ok(backup) = blobs.backup().await
+    {
+        saved = backup.map_or(u64::MAX, |backup| {
+            let count = backup.saved_replaced_bytes.get(usize::from(group.get()));
+            count.copied().unwrap_or(0)
+        });
+    }
+    let released = page.iter().filter(|freed| freed.replaced_at <= saved);
+    released.map(|freed| freed.blob).collect()
+}
+
+/// Waits until the backup has the topology of `epoch`, if a backup is configured.
+///
+/// # Errors
+/// When the backup fails or is late.
+pub(crate) async fn await_topology(blobs: &Blobs, epoch: Epoch) -> Result<(), Obstacle> {
+    let shipping = async {
+        loop {
+            match blobs.backup().await {
+                Ok(None) => return true,
+                Ok(Some(backup)) if backup.saved_topology_epoch >= epoch.get() => return true,
+                Ok(Some(backup)) if !backup.log_error.is_empty() => return false,
+                Ok(Some(_)) | Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+            }
+        }
+    };
+    match tokio::time::timeout(SHIPMENT_TIMEOUT, shipping).await {
+        Ok(true) => Ok(()),
+        Ok(false) | Err(_) => Err(Obstacle {
+            reason: "a move cannot finish until the backup of the metadata has it".to_owned(),
+            advice: "see `cairn admin backup`, and keep the old disks until then".to_owned(),
+        }),
+    }
 }

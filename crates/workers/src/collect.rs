@@ -129,7 +129,6 @@ async fn remove_orphans(
     candidates: &[BlobId],
 ) -> Result<(), CollectError> {
     let unreferenced = workers.blobs.unreferenced(group, candidates).await?;
-    let unreferenced = crate::backup::await_release(workers, unreferenced).await;
     if unreferenced.is_empty() {
         return Ok(());
     }

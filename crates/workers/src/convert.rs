@@ -43,6 +43,9 @@ const PASS_RETRY_INTERVAL: Duration = Duration::from_mins(5);
 /// Maximum length of a note in characters, so that the journal fits into its record.
 const MAX_NOTE_LEN: usize = 300;
 
+/// Note of a conversion that may replace no more blobs for now.
+const BACKUP_NOTE: &str = "waiting for the backup of the metadata: see `cairn admin backup`";
+
 /// Position before all blobs.
 const START: BlobId = BlobId::from_bits(0);
 
@@ -138,7 +141,10 @@ impl Converter {
         let mut groups = layout.topology().placement_groups.iter();
         let has_fallback = groups.any(|group| is_fallback(&layout, group));
         let is_due = has_fallback && self.now() >= fallback.not_before;
-        if is_due && conversion::obstacle(&layout, &self.shards).is_none() {
+        if is_due
+            && conversion::obstacle(&layout, &self.shards).is_none()
+            && backup::has_room(&self.meta).await
+        {
             let is_source = |group: &PlacementGroup| is_fallback(&layout, group);
             let (result, done) = self.continue_pass(&layout, is_source, fallback).await?;
             if let Some(Amount { blobs, bytes }) = done {
@@ -178,7 +184,7 @@ impl Converter {
             && self.now() >= pass.not_before
             && retirement::is_allowed(layout.controls())
             && conversion::obstacle(layout, &self.shards).is_none();
-        if !is_due || !backup::is_current(&Blobs::new(self.meta.clone())).await {
+        if !is_due {
             return Ok(RoundResult::Idle);
         }
         let (result, done) = self.continue_pass(layout, is_source, pass).await?;
@@ -301,6 +307,10 @@ impl Converter {
         {
             let (mut entries, after) = conversion::page(&blobs, layout, &is_selected, from).await?;
             entries.retain(|entry| job.covers(entry) && destinations.is_due(entry));
+            if !entries.is_empty() && !backup::has_room(&self.meta).await {
+                BACKUP_NOTE.clone_into(&mut job.note);
+                return Ok((RoundResult::Idle, Some(from)));
+            }
             // The time starts after the first query, so that a round makes progress however slow that is.
             let end = *deadline.get_or_insert_with(|| self.now() + ROUND_INTERVAL);
             for entry in &entries {

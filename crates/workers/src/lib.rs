@@ -8,6 +8,7 @@
 //! - `convert` re-encodes blobs that are outside the pool of their storage class, or in a retiring group.
 //! - `lifecycle` applies lifecycle rules, and `transfers` moves the bytes for its transitions and restores.
 //! - `collect` removes orphans: blobs that are on a disk although the metadata does not refer to them.
+//! - `backup` keeps all of these from removing shards that a restore of the metadata would need.
 //! - `uploads` aborts multipart uploads that their clients have forgotten.
 //!
 //! Reclaiming and collecting can be interrupted at any point and repeated, because each step is idempotent.

@@ -76,7 +76,7 @@ async fn run_round(
 ) -> Result<Duration, ReclaimError> {
     let after = cursor.position(workers.clock.monotonic());
     let page = workers.blobs.freed(group, after, PAGE).await?;
-    let freed = backup::releasable(workers, &page).await;
+    let freed = backup::releasable(&workers.blobs, group, &page).await;
     let mut done = Vec::new();
     if !freed.is_empty() {
         done = remover.remove(workers, &freed, None).await;
@@ -139,6 +139,7 @@ mod tests {
         let blobs = (0..len).map(|number| FreedBlob {
             blob: blob(number),
             freed,
+            replaced_at: 0,
         });
         blobs.collect()
     }

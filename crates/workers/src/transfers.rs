@@ -27,6 +27,7 @@ use cairn_types::object::ObjectVersion;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::version::NamedVersion;
 
+use crate::backup::RoomCache;
 use tiers::{ActiveCopy, TierError, Tiers};
 
 /// Mover of bytes between pools and cold tiers. Clones share their state.
@@ -37,6 +38,7 @@ pub struct Transfers {
     schedule: Schedule,
     topology: TopologyCache,
     tiers: Arc<Tiers>,
+    backup: Arc<RoomCache>,
     metrics: Metrics,
 }
 
@@ -64,7 +66,7 @@ pub(crate) enum TransferError {
     #[error("the version was removed or changed")]
     Superseded,
     /// The transfer was not attempted, because of a problem that is reported elsewhere.
-    #[error("the pool or the tier is unavailable")]
+    #[error("the pool, the tier or the backup is unavailable")]
     Postponed,
     #[error(transparent)]
     Tier(#[from] TierError),
@@ -91,6 +93,7 @@ impl Transfers {
     ) -> Self {
         Self {
             tiers: Arc::new(Tiers::new(tiers, metrics.clone())),
+            backup: Arc::default(),
             schedule: Schedule::new(meta.clone()),
             engine,
             meta,

@@ -97,6 +97,72 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
 }
 
 #[test]
+fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_restore() {
+    let (runtime, scratch) = (runtime(), Scratch::new("backup-away"));
+    let (place, away) = (scratch.path().join("place"), scratch.path().join("away"));
+    fs::create_dir(&place).unwrap();
+    let url = format!("--set=backup.url={}", place.display());
+    let arguments = [
+        "--meta=1",
+        "--storage=3",
+        "--gateways=1",
+        "--profile=1+0",
+        &url,
+        "--set=meta.data_groups=2",
+        "--set=backup.interval=200ms",
+        "--set=backup.max_held_bytes=1",
+        "--set=storage.read_grace_ms=0",
+        "--set=workers.reclaim_interval_ms=100",
+    ];
+    let cluster = start_cluster("restore-converted", &arguments);
+    let kept = write(&runtime, &cluster, "kept");
+    cluster.run(&["down"]);
+    cluster.run(&["up", "--set=pool.profile=1+1"]);
+    let await_output = |command: &str, text: &str| {
+        let output = || String::from_utf8(cluster.admin(&[command]).stdout).unwrap();
+        assert!(
+            wait::until(TIMEOUT, || output().contains(text)),
+            "{}",
+            output()
+        );
+    };
+    await_output("placement-groups", "1+1");
+    json(&cluster, &["backup", "now", "--wait"], 0);
+    fs::rename(&place, &away).unwrap();
+
+    json(&cluster, &["convert", &kept[0], "--wait"], 0);
+    json(&cluster, &["convert", &kept[1]], 0);
+    await_output("status", "conversions and transitions are waiting");
+    json(&cluster, &["drain", "storage-1"], 0);
+    await_output("status", "a move cannot finish until the backup");
+    let held = json(&cluster, &["backup"], 2)["held_bytes"]
+        .as_u64()
+        .unwrap();
+    assert_eq!(held / LENS[1], 1, "only the first bucket is converted");
+    assert_refused(
+        &cluster.admin(&["remove-node", "storage-1"]),
+        "use the disks",
+    );
+
+    cluster.run(&["down"]);
+    fs::rename(&away, &place).unwrap();
+    take_directory(&cluster, "meta-1", "old");
+    let restored = restore(&cluster, "meta-1", &["--from-backup"]);
+    assert!(restored.status.success(), "{restored:?}");
+    cluster.run(&["up"]);
+    assert_readable(&runtime, &cluster, &kept);
+
+    json(&cluster, &["convert", "--all", "--wait"], 0);
+    json(&cluster, &["drain", "storage-1", "--wait"], 0);
+    assert_eq!(
+        json(&cluster, &["backup", "now", "--wait"], 0)["held_bytes"],
+        0
+    );
+    assert_readable(&runtime, &cluster, &kept);
+    cluster.finish(&[]);
+}
+
+#[test]
 fn status_warns_until_the_first_backup_exists() {
     let scratch = Scratch::new("first-backup");
     let place = scratch.path().join("place");
@@ -154,31 +220,19 @@ fn backup_in_a_bucket_outlasts_an_outage_longer_than_the_log() {
 
     target.kill();
     wait_for_finding(&cluster, "s3://backups/of/cairn");
-    let before = cluster.status();
     kept.extend(write(&runtime, &cluster, "meanwhile"));
     let client = first_client(&cluster);
-    cluster.wait_for_status("entries that were not shipped are purged", |status| {
-        for _ in 0..8 {
-            let filler = client.put(&kept[0], "filler", vec![7; 16_000].into());
-            runtime.block_on(filler).unwrap();
-        }
-        status
-            .groups
-            .iter()
-            .zip(&before.groups)
-            .any(|(now, before)| {
-                let last = before.replicas.iter().map(|one| one.last_log_index).max();
-                now.replicas.iter().all(|one| Some(one.purged_index) > last)
-            })
-    });
+    for _ in 0..200 {
+        let filler = client.put(&kept[0], "filler", vec![7; 16_000].into());
+        assert_eq!(runtime.block_on(filler).unwrap().status, 200);
+    }
     let _target = Server::start(&options);
-    let second = wait::poll(TIMEOUT, || {
-        let shown = cluster.admin(&["backup", "--json"]);
-        let backup: Value = serde_json::from_slice(&shown.stdout).ok()?;
-        let is_new = backup["snapshot_ms"].as_u64() > first["snapshot_ms"].as_u64();
-        (shown.status.success() && is_new && backup["verified_ms"].is_u64()).then_some(backup)
-    });
-    assert!(second.is_some(), "{}", json(&cluster, &["backup"], 0));
+    assert!(wait::until(TIMEOUT, || cluster
+        .admin(&["backup"])
+        .status
+        .success()));
+    let second = json(&cluster, &["backup", "verify", "--wait"], 0);
+    assert_eq!(second["snapshot_ms"], first["snapshot_ms"]);
 
     cluster.run(&["down"]);
     for name in METAS {

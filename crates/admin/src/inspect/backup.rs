@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::metadata::{MetaNodeReport, MetadataReport};
 use crate::model::status::{Finding, FindingKind};
-use crate::model::units::span;
+use crate::model::units::{Size, span};
 
 /// The backup is stale when it lags by this many milliseconds more than three intervals.
 const STALE_GRACE_MS: u64 = 60_000;
@@ -43,6 +43,12 @@ pub struct Backup {
     pub request_error: Option<String>,
     /// Failure of the last attempt to ship the log.
     pub log_error: Option<String>,
+    /// Size of the old copies that are kept until the backup has their replacements.
+    #[serde(default)]
+    pub held_bytes: u64,
+    /// Value of `held_bytes` above which conversions and transitions wait.
+    #[serde(default)]
+    pub max_held_bytes: u64,
     /// Problems and warnings, as in `cairn admin status`.
     pub findings: Vec<Finding>,
 }
@@ -81,6 +87,8 @@ impl Backup {
             is_requested,
             request_error: text(&view.served_error).filter(|_| !is_requested),
             log_error: text(&view.log_error),
+            held_bytes: view.held_bytes,
+            max_held_bytes: view.max_held_bytes,
             findings: findings(metadata, view),
         }
     }
@@ -150,7 +158,25 @@ fn findings(metadata: &MetadataReport, writer: &MetaBackup) -> Vec<Finding> {
         };
         findings.push(FindingKind::BackupFailing.about(name, message));
     }
+    if writer.held_bytes > 0 && (writer.restorable_ms == 0 || !findings.is_empty()) {
+        findings.push(holding(writer));
+    }
     findings
+}
+
+fn holding(writer: &MetaBackup) -> Finding {
+    let when = if writer.is_hold_full {
+        "are waiting, because that exceeds"
+    } else {
+        "will wait above"
+    };
+    let message = format!(
+        "{} of old copies are kept until the backup of the metadata has caught up; conversions and transitions \
+         {when} {} (backup.max_held_bytes)",
+        Size(writer.held_bytes),
+        Size(writer.max_held_bytes)
+    );
+    FindingKind::BackupHolding.about("", message)
 }
 
 /// Returns a finding for each running node that would not continue the backup as the leader.

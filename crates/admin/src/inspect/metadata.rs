@@ -9,6 +9,10 @@ use cairn_types::id::{GroupId, NodeId};
 use crate::model::status::{self, Finding, FindingKind, MetaDiskStatus};
 use crate::model::units::name_order;
 
+/// Number of entries by which a replica may lag. The nodes report at slightly different times, and a busy group
+/// commits this many within seconds.
+const LAG_ENTRIES_MAX: u64 = 10_000;
+
 /// Reports of all metadata nodes, collected at about the same time.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MetadataReport {
@@ -51,6 +55,15 @@ impl GroupView<'_> {
     pub(crate) fn possible_voters(&self) -> BTreeSet<NodeId> {
         let lists = self.replicas.iter().map(|(_, replica)| &replica.voters);
         lists.flatten().copied().collect()
+    }
+
+    /// Returns the number of entries that a running voter lacks, if they are many or it needs a snapshot.
+    fn lag_of(&self, voter: NodeId) -> Option<u64> {
+        let replica = |wanted| self.replicas.iter().find(|(node, _)| *node == wanted);
+        let ((_, leader), (_, own)) = (replica(self.leader?)?, replica(voter)?);
+        let lag = leader.applied_index.saturating_sub(own.applied_index);
+        let is_behind = lag > LAG_ENTRIES_MAX || own.last_log_index < leader.purged_index;
+        (is_behind && self.voters.contains(&voter) && own.state != "stopped").then_some(lag)
     }
 }
 
@@ -216,6 +229,7 @@ impl MetadataReport {
                 );
                 problems.push(FindingKind::NotVoter.about(&name, message));
             }
+            problems.extend(find_lag(report, &views));
         }
         problems.extend(self.find_former_voters(&views));
         for (group, view) in &views {
@@ -287,6 +301,21 @@ impl MetaNodeReport {
             .as_ref()
             .map_or_else(|| default_name(self.id), |row| row.name.clone())
     }
+}
+
+/// Reports a node that votes in groups whose changes it lacks.
+fn find_lag(report: &MetaNodeReport, views: &[(GroupId, GroupView<'_>)]) -> Option<Finding> {
+    let lags: Vec<u64> = views
+        .iter()
+        .filter_map(|(_, view)| view.lag_of(report.id))
+        .collect();
+    let (name, count, all) = (report.name(), lags.len(), views.len());
+    let changes = lags.into_iter().reduce(u64::saturating_add)?;
+    let message = format!(
+        "metadata node {name} lacks {changes} changes in {count} of {all} groups: stop no other metadata node until it \
+         has caught up"
+    );
+    Some(FindingKind::ReplicaBehind.about(name, message))
 }
 
 fn default_name(node: NodeId) -> String {
@@ -394,6 +423,29 @@ pub(crate) mod tests {
             assert!(found[0].message.contains(expected), "{found:?}");
         }
         assert_eq!(problems(done, done), []);
+    }
+
+    #[test]
+    fn voter_is_behind_if_it_lacks_many_entries_or_purged_ones() {
+        for (has, purged, is_behind) in [
+            (49_000, 49_000, false),
+            (49_000, 49_001, true),
+            (39_000, 0, true),
+        ] {
+            let mut leader = replica("leader", 3, 50_000, &[1, 2]);
+            leader.purged_index = purged;
+            let follower = replica("follower", 3, has, &[1, 2]);
+            let nodes = vec![report(1, Some(leader)), report(2, Some(follower))];
+            let found = MetadataReport::new(nodes).problems(&[GROUP], None);
+            let found: Vec<_> = found
+                .iter()
+                .map(|one| (&*one.kind, &*one.subject))
+                .collect();
+            assert_eq!(
+                found,
+                is_behind.then_some(("replica-behind", "m2")).as_slice()
+            );
+        }
     }
 
     #[test]

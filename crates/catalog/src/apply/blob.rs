@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use cairn_types::id::BlobId;
-use cairn_types::namespace::{DataReply, Refusal};
+use cairn_types::namespace::{DataReply, REPLACED_BYTES_VERSION, Refusal};
 use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 
@@ -79,15 +79,47 @@ pub(super) fn free<S: Store>(
     context: &mut CommandContext<'_, S>,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
-    let freed = context.date();
+    extents
+        .iter()
+        .try_for_each(|extent| mark_freed(context, extent, 0))
+}
+
+/// Marks blobs as freed whose version or part lives on with another copy of their bytes. Restored metadata may
+/// refer to them, so they are counted in `ReplacedBytes`.
+pub(super) fn free_replaced<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    extents: &[Extent],
+) -> Result<(), StoreError> {
+    if context.apply_version() < REPLACED_BYTES_VERSION {
+        return free(context, extents);
+    }
     for extent in extents {
-        context.put(key::data::blob(extent.blob), &BlobRow::Freed { freed });
-        context.put_index_row(key::data::freed(freed, extent.blob));
-        context.collection()?.freed += 1;
-        // Only blobs that were committed with missing shards can have a row in the table of degraded blobs.
-        if !extent.missing_shards.is_empty() {
-            forget_degraded(context, extent.blob)?;
-        }
+        let shard_len = extent.stored_len.div_ceil(extent.profile.k() as u64).max(1);
+        let replaced = &mut context.collection()?.replaced;
+        let replaced_at = replaced
+            .total
+            .saturating_add(shard_len.saturating_mul(extent.profile.width() as u64));
+        replaced.total = replaced_at;
+        mark_freed(context, extent, replaced_at)?;
+    }
+    Ok(())
+}
+
+fn mark_freed<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    extent: &Extent,
+    replaced_at: u64,
+) -> Result<(), StoreError> {
+    let freed = context.date();
+    context.put(
+        key::data::blob(extent.blob),
+        &BlobRow::Freed { freed, replaced_at },
+    );
+    context.put_index_row(key::data::freed(freed, extent.blob));
+    context.collection()?.freed += 1;
+    // Only blobs that were committed with missing shards can have a row in the table of degraded blobs.
+    if !extent.missing_shards.is_empty() {
+        forget_degraded(context, extent.blob)?;
     }
     Ok(())
 }
@@ -105,7 +137,8 @@ pub(super) fn forget_degraded<S: Store>(
     subtract(degraded, 1, "the degraded blob count is too low")
 }
 
-/// Condemns blobs so that they can no longer be committed. Skips referenced blobs and returns all others.
+/// Condemns blobs so that they can no longer be committed. Skips referenced and replaced blobs, and returns all
+/// others.
 ///
 /// Some blobs cannot be committed anyway: those that are freed, already condemned or older than the
 /// collection horizon. They are returned too, but nothing is written for them.
@@ -122,7 +155,12 @@ pub(super) fn condemn<S: Store>(
             return Err(limits::malformed("the blob belongs to another group").into());
         }
         match context.get(&key::data::blob(blob))? {
-            Some(BlobRow::Referenced(_)) => continue,
+            Some(
+                BlobRow::Referenced(_)
+                | BlobRow::Freed {
+                    replaced_at: 1.., ..
+                },
+            ) => continue,
             Some(BlobRow::Freed { .. } | BlobRow::Condemned { .. }) => {}
             None if is_before_horizon(blob, horizon) => {}
             None => {
@@ -149,11 +187,12 @@ pub(super) fn forget<S: Store>(
     let horizon = context.collection()?.horizon;
     for &blob in blobs {
         match context.get(&key::data::blob(blob))? {
-            Some(BlobRow::Freed { freed }) => {
+            Some(BlobRow::Freed { freed, replaced_at }) => {
                 context.delete(key::data::blob(blob));
                 context.delete(key::data::freed(freed, blob));
-                let count = &mut context.collection()?.freed;
-                subtract(count, 1, "the freed blob count is too low")?;
+                let collection = context.collection()?;
+                collection.replaced.released = collection.replaced.released.max(replaced_at);
+                subtract(&mut collection.freed, 1, "the freed blob count is too low")?;
             }
             Some(BlobRow::Condemned { .. }) if is_before_horizon(blob, horizon) => {
                 forget_condemned(context, blob)?;

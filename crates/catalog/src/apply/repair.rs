@@ -70,7 +70,7 @@ pub(super) fn replace<S: Store>(
             replaced
         }
     };
-    blob::free(context, &replaced)?;
+    blob::free_replaced(context, &replaced)?;
     blob::add_references(context, &referrer, new)?;
     Ok(DataReply::Done)
 }

@@ -61,6 +61,7 @@ impl DataTally {
             freed: self.freed,
             condemned: self.condemned,
             degraded: self.degraded,
+            replaced: stored.replaced,
         };
         let problem = "the blob counts differ from the number of rows";
         audit.require(stored == counted, problem, row_key.as_bytes());
@@ -118,7 +119,7 @@ pub(super) fn check<S: Store>(
         DataKey::Blob(blob) => check_blob(row, tally, *blob)?,
         DataKey::Freed(freed, blob) => {
             let stored = row.get(&key::data::blob(*blob))?;
-            let is_freed = stored == Some(BlobRow::Freed { freed: *freed });
+            let is_freed = matches!(stored, Some(BlobRow::Freed { freed: at, .. }) if at == *freed);
             row.require(is_freed, "a blob in the freed index is not in state freed");
         }
         DataKey::Condemned(begun, blob) => {
@@ -502,7 +503,7 @@ fn check_blob<S: Store>(
             );
             Ok(())
         }
-        BlobRow::Freed { freed } => {
+        BlobRow::Freed { freed, .. } => {
             tally.freed += 1;
             row.require_row(
                 &key::data::freed(freed, blob),

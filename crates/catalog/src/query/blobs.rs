@@ -8,7 +8,7 @@ use cairn_types::namespace::data::{FreedBlob, GroupStatus};
 use super::{check_limit, malformed};
 use crate::error::Error;
 use crate::record::blob::BlobRow;
-use crate::store::{Cursor, Store};
+use crate::store::{Cursor, Store, StoreError};
 use crate::{hash, key, record};
 
 /// Maximum number of blobs per query.
@@ -43,7 +43,16 @@ pub(super) fn freed<S: Store>(
         let Some((freed, blob)) = key::data::parse_freed(row_key)? else {
             break;
         };
-        blobs.push(FreedBlob { blob, freed });
+        let Some(BlobRow::Freed { replaced_at, .. }) = record::get(store, &key::data::blob(blob))?
+        else {
+            let reason = "a blob in the freed index is not in state freed";
+            return Err(StoreError::Inconsistent { reason }.into());
+        };
+        blobs.push(FreedBlob {
+            blob,
+            freed,
+            replaced_at,
+        });
         cursor.next()?;
     }
     Ok(DataView::FreedBlobs(blobs))

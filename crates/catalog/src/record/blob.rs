@@ -23,6 +23,17 @@ pub(crate) struct CollectionRow {
     pub(crate) condemned: u64,
     /// Number of degraded blobs.
     pub(crate) degraded: u64,
+    pub(crate) replaced: ReplacedBytes,
+}
+
+/// Size of the shards of all blobs of a group that were replaced by another copy of the same bytes. The counts
+/// only grow, so they order replacements and backups without a clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ReplacedBytes {
+    /// Count after the newest replacement.
+    pub total: u64,
+    /// Count after the newest replacement whose old blob is removed.
+    pub released: u64,
 }
 
 impl Record for CollectionRow {
@@ -35,6 +46,8 @@ impl Record for CollectionRow {
             freed_blobs: self.freed,
             condemned_blobs: self.condemned,
             degraded_blobs: self.degraded,
+            replaced_bytes: self.replaced.total,
+            released_bytes: self.replaced.released,
         }
     }
 
@@ -44,6 +57,10 @@ impl Record for CollectionRow {
             freed: message.freed_blobs,
             condemned: message.condemned_blobs,
             degraded: message.degraded_blobs,
+            replaced: ReplacedBytes {
+                total: message.replaced_bytes,
+                released: message.released_bytes,
+            },
         })
     }
 }
@@ -56,6 +73,8 @@ pub(crate) enum BlobRow {
     Freed {
         /// Time at which the last reference was removed.
         freed: Timestamp,
+        /// `ReplacedBytes::total` after the replacement of the blob; 0 if it was not replaced.
+        replaced_at: u64,
     },
     /// Nothing refers to the blob, and it can no longer be committed.
     Condemned {
@@ -104,8 +123,9 @@ impl Record for BlobRow {
                     number: (*number).into(),
                 })
             }
-            Self::Freed { freed } => blob_record::State::Freed(blob_record::Freed {
+            Self::Freed { freed, replaced_at } => blob_record::State::Freed(blob_record::Freed {
                 freed_ms: freed.as_millis(),
+                replaced_at: *replaced_at,
             }),
             Self::Condemned { condemned } => {
                 blob_record::State::Condemned(blob_record::Condemned {
@@ -130,6 +150,7 @@ impl Record for BlobRow {
             }),
             blob_record::State::Freed(freed) => Self::Freed {
                 freed: Timestamp::from_millis(freed.freed_ms),
+                replaced_at: freed.replaced_at,
             },
             blob_record::State::Condemned(condemned) => Self::Condemned {
                 condemned: Timestamp::from_millis(condemned.condemned_ms),

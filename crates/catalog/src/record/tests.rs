@@ -401,6 +401,7 @@ fn blob_rows(golden: &mut Golden) {
         freed: 1,
         condemned: 2,
         degraded: 3,
+        ..CollectionRow::default()
     };
     golden.row("collection", &key::data::collection(), &collection);
     let by_version = BlobRow::Referenced(BlobReferrer::Version {
@@ -414,7 +415,10 @@ fn blob_rows(golden: &mut Golden) {
         number: 3,
     });
     golden.row("blob-of-part", &key::data::blob(blob), &by_part);
-    let freed = BlobRow::Freed { freed: TIME };
+    let freed = BlobRow::Freed {
+        freed: TIME,
+        replaced_at: 0,
+    };
     golden.row("blob-freed", &key::data::blob(blob), &freed);
     let condemned = BlobRow::Condemned { condemned: TIME };
     golden.row("blob-condemned", &key::data::blob(blob), &condemned);

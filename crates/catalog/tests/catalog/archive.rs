@@ -50,7 +50,10 @@ fn archiving_frees_the_bodies_and_keeps_counters_and_attributes() {
         if key == "single" {
             expected.content = Content::Archived;
         }
+        let replaced = |group: &Group| cairn_catalog::replaced_bytes(&group.store).unwrap().total;
+        let before = replaced(&group);
         group.archive_newest(key, copy);
+        assert!(replaced(&group) > before, "a backup may need the bodies");
         let mut archived = group.newest(key);
         let state = archived.archive.take().unwrap();
         assert_eq!((state.copy.id, state.digest), (copy, [9; 32]));

@@ -49,10 +49,12 @@ fn overwritten_and_deleted_objects_free_their_blobs_once() {
         FreedBlob {
             blob: first,
             freed: overwritten,
+            replaced_at: 0,
         },
         FreedBlob {
             blob: second,
             freed: group.now,
+            replaced_at: 0,
         },
     ];
     let page = |limit| DataQuery::FreedBlobs { after: None, limit };

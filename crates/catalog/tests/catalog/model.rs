@@ -277,9 +277,10 @@ fn compare_blobs(store: &BTreeStore, model: &Model, script: &Script) {
         };
         let outcome = apply_data(&mut Overlay::new(store), &probe);
         let unreferenced = blobs.iter().filter(|blob| !referenced.contains_key(blob));
+        let condemned = unreferenced.filter(|blob| !model.is_replaced(**blob));
         assert_eq!(
             outcome,
-            Ok(DataReply::Condemned(unreferenced.copied().collect()))
+            Ok(DataReply::Condemned(condemned.copied().collect()))
         );
     }
 }

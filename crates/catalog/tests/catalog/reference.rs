@@ -78,7 +78,8 @@ pub(crate) struct Model {
     pub(crate) clock: Timestamp,
     pub(crate) horizon: Timestamp,
     pub(crate) buckets: BTreeMap<BucketId, Bucket>,
-    freed: BTreeMap<BlobId, Timestamp>,
+    freed: BTreeMap<BlobId, FreedBlob>,
+    replaced_bytes: u64,
     pub(crate) condemned: BTreeSet<BlobId>,
     /// Degraded blobs that were marked as repaired.
     repaired: BTreeSet<BlobId>,
@@ -121,9 +122,24 @@ impl Model {
         let outcome = outcome.and_then(|reply| self.check_quotas(&next).map(|()| reply));
         if outcome.is_ok() {
             let referenced = next.referenced();
-            for blob in self.referenced().into_keys() {
+            let counts =
+                command.apply_version >= 9 && matches!(mutation, DataMutation::ReplaceBlob { .. });
+            for (blob, extent) in self.referenced() {
                 if !referenced.contains_key(&blob) {
-                    next.freed.insert(blob, next.clock);
+                    let (freed, mut replaced_at) = (next.clock, 0);
+                    if counts {
+                        let shard_len = extent.stored_len.div_ceil(extent.profile.k() as u64);
+                        next.replaced_bytes += shard_len * extent.roots.len() as u64;
+                        replaced_at = next.replaced_bytes;
+                    }
+                    next.freed.insert(
+                        blob,
+                        FreedBlob {
+                            blob,
+                            freed,
+                            replaced_at,
+                        },
+                    );
                     next.repaired.remove(&blob);
                 }
             }
@@ -158,11 +174,12 @@ impl Model {
             .collect()
     }
 
+    pub(crate) fn is_replaced(&self, blob: BlobId) -> bool {
+        self.freed.get(&blob).is_some_and(|row| row.replaced_at > 0)
+    }
+
     pub(crate) fn freed(&self) -> Vec<FreedBlob> {
-        let rows = self.freed.iter();
-        let mut freed: Vec<_> = rows
-            .map(|(&blob, &freed)| FreedBlob { blob, freed })
-            .collect();
+        let mut freed: Vec<_> = self.freed.values().cloned().collect();
         freed.sort_by_key(|row| (row.freed, row.blob));
         freed
     }
@@ -663,7 +680,7 @@ impl Model {
             if blob.group() != group {
                 return Err(malformed());
             }
-            if referenced.contains_key(&blob) {
+            if self.is_replaced(blob) || referenced.contains_key(&blob) {
                 continue;
             }
             unreferenced.push(blob);

@@ -94,6 +94,10 @@ impl Text for Backup {
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
         }
+        if self.held_bytes > 0 {
+            let (held, limit) = (Size(self.held_bytes), Size(self.max_held_bytes));
+            writeln!(f, "old copies  {held}, limit {limit}")?;
+        }
         match activity_text(self) {
             Some(activity) => writeln!(f, "now         {activity}")?,
             None if self.is_requested => {

@@ -87,6 +87,7 @@ guides! {
     ReplicasDiffer => replicas_differ, Outage, results_differ, Operator, "groups";
     MetaNodeUnreachable => meta_node_unreachable, Cause, fewer_copies, Resumes, "nodes";
     NotVoter => not_voter, Cause, fewer_copies, Automatic, "groups";
+    ReplicaBehind => replica_behind, Cause, fewer_copies, Automatic, "groups";
     ReplicaStopped => replica_stopped, Cause, fewer_copies, Operator, "activity";
     MetadataDamaged => metadata_damaged, Cause, fewer_copies, Operator, "scrub";
     BackupStale => backup_stale, Cause, old_backup, Resumes, "backup";
@@ -112,6 +113,7 @@ guides! {
     CensusMissing => census_missing, Warning, unknown_losses, Operator, "census";
     BackupFailing => backup_failing, Warning, old_backup, Resumes, "backup";
     BackupMissing => backup_missing, Warning, old_backup, Resumes, "backup";
+    BackupHolding => backup_holding, Warning, old_copies, Resumes, "backup";
     RootKeysDiffer => root_keys_differ, Warning, root_refused, Operator, "nodes";
     UpgradeWaiting => upgrade_waiting, Warning, old_format, Resumes, "nodes";
     MasterKeyLost => master_key_lost, Warning, keys_fail, Operator, "status --all";

@@ -131,7 +131,7 @@ async fn load_tables(
     }
     let hash = |bytes| read_hash(bytes).map_err(|error| damaged(&name, error));
     let (rows_hash, state_hash) = (hash(&expected.rows_hash)?, hash(&expected.state_hash)?);
-    let checked = staging.check(expected.row_count, rows_hash, state_hash);
+    let checked = blocking(|| staging.finish(expected.row_count, rows_hash, state_hash));
     checked.map_err(classify)?;
     let log_id = expected.last_log_id.map(LogId::from_proto).transpose();
     let applied = Applied {

@@ -7,6 +7,7 @@ use cairn_rpc::bytes::from_u128;
 use cairn_runtime::random;
 use openraft::LogIdOptionExt;
 
+use super::coverage::Coverage;
 use super::files::{Folder, MESSAGE_LEN};
 use super::{Backup, BackupError, BackupProgress, Cut, POLL_INTERVAL, take_cut};
 use crate::group::Group;
@@ -15,7 +16,7 @@ use crate::service::messages::{Stored, entry_len};
 use crate::service::{BackupEntries, BackupPlace, BackupSegment, BackupStatus};
 
 /// Number of unshipped entries at which a segment is written before the interval has passed. That many entries
-/// with the largest inline objects fill a quarter of the default log, so they are shipped before their purge.
+/// with the largest inline objects fill a quarter of the default log, so the log need not grow for them.
 const EARLY_ENTRIES: u64 = 1_000;
 
 /// End of the stream of segments.
@@ -48,7 +49,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             shipper.change_role(is_leader);
             (was_leader, due) = (is_leader, clock.monotonic());
         }
-        let status = shipper.backup.status(0);
+        let status = shipper.backup.progress().status.clone();
         let had_failed = !status.log_error.is_empty();
         let is_early =
             status.requested_ms != seen_request || (!had_failed && shipper.has_backlog());
@@ -67,7 +68,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
 }
 
 impl Shipper {
-    /// Forgets everything that only the writer of the backup has.
+    /// Forgets everything that only the writer of the backup has. A snapshot that is under way continues.
     fn change_role(&mut self, is_leader: bool) {
         self.end = None;
         let now_ms = self.node.clock().now().as_millis();
@@ -75,10 +76,16 @@ impl Shipper {
             let old = std::mem::take(progress);
             *progress = BackupProgress {
                 stream_number: old.stream_number + 1,
+                snapshot_cut: old.snapshot_cut.filter(|_| !old.status.activity.is_empty()),
                 status: BackupStatus {
                     location: old.status.location,
                     interval_ms: old.status.interval_ms,
                     log_error: old.status.log_error,
+                    place: old.status.place,
+                    place_since_ms: old.status.place_since_ms,
+                    activity: old.status.activity,
+                    done_bytes: old.status.done_bytes,
+                    shipped_lens: old.status.shipped_lens,
                     writing_since_ms: if is_leader { now_ms } else { 0 },
                     ..BackupStatus::default()
                 },
@@ -87,12 +94,21 @@ impl Shipper {
         });
     }
 
+    /// Whether many entries are unshipped, or background work is about to wait for a shipment.
     fn has_backlog(&self) -> bool {
         self.end.as_ref().is_some_and(|end| {
             let groups = self.node.groups();
             let applied = groups.iter().map(|group| group.tables().applied().log_id);
             let applied: u64 = applied.map(|last| last.next_index()).sum();
-            applied >= end.lens.iter().sum::<u64>() + EARLY_ENTRIES
+            applied >= end.lens.iter().sum::<u64>() + EARLY_ENTRIES || self.is_awaited()
+        })
+    }
+
+    fn is_awaited(&self) -> bool {
+        let shipped = self.backup.progress().shipped.clone();
+        Coverage::read(&self.node).is_ok_and(|now| {
+            now.topology_epoch > shipped.topology_epoch
+                || now.held_bytes(&shipped.replaced_bytes()) > self.backup.config.max_held_bytes / 2
         })
     }
 
@@ -114,6 +130,8 @@ impl Shipper {
         self.backup.update(|progress| {
             progress.unbroken_from = unbroken_from;
             progress.shipped_ms = cut.time_ms;
+            progress.status.shipped_lens = cut.groups.iter().map(|(len, _)| *len).collect();
+            progress.shipped = cut.coverage;
         });
         Ok(())
     }

@@ -6,10 +6,14 @@ use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
 use cairn_runtime::Backoff;
+use cairn_types::id::{GroupId, NodeId};
+use futures::future::join_all;
 
 use super::files::{self, Folder, MESSAGE_LEN};
 use super::replay::{Replay, TRIAL_DIRECTORY};
-use super::{Backup, BackupError, POLL_INTERVAL, millis, take_cut};
+use super::{
+    Backup, BackupError, PEER_INTERVAL, POLL_INTERVAL, catch_up, millis, status_of, take_cut,
+};
 use crate::group::Group;
 use crate::node::Node;
 use crate::salvage::Scratch;
@@ -67,11 +71,13 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         }
         seen_stream = stream;
         let result = tokio::select! {
-            result = snapshotter.round(is_snapshot_requested, is_requested) => result,
-            () = until_deposed(&backup, stream) => {
-                backup.update(|progress| progress.status.activity.clear());
-                continue;
-            }
+            result = snapshotter.round(is_snapshot_requested, is_requested) => Some(result),
+            () = until_place_changes(&backup, status.place) => None,
+        };
+        // The present writer repeats what is missing, and reports the result.
+        let Some(result) = result.filter(|_| backup.is_writer()) else {
+            backup.update(|progress| progress.status.activity.clear());
+            continue;
         };
         let error = backup.report("snapshot", &result, !status.snapshot_error.is_empty());
         backup.update(|progress| {
@@ -91,9 +97,9 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     }
 }
 
-/// Waits until this node has lost the leadership or the place of the stream.
-async fn until_deposed(backup: &Backup, stream: Option<(u64, u64)>) {
-    while stream.is_some_and(|(number, _)| number == backup.progress().stream_number) {
+/// Waits until the marker of the place is no longer `place`, so that the files written so far may be gone.
+async fn until_place_changes(backup: &Backup, place: u64) {
+    while backup.progress().status.place == place {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -102,7 +108,18 @@ impl Snapshotter {
     /// Makes sure that the newest snapshot is recent, is continued by the stream, and is verified.
     async fn round(&mut self, must_write: bool, must_verify: bool) -> Result<(), BackupError> {
         let folder = self.backup.folder(&self.node)?;
-        let (name, mut snapshot) = match self.usable(&folder, must_verify && !must_write).await? {
+        let is_under_test = must_verify && !must_write;
+        while self.backup.is_writer() && self.is_another_node_busy().await {
+            // The lookup publishes the snapshot from which a restore is possible meanwhile.
+            if !self.backup.progress().has_base() {
+                self.usable(&folder, is_under_test).await?;
+            }
+            tokio::time::sleep(PEER_INTERVAL).await;
+        }
+        if !self.backup.is_writer() {
+            return Ok(());
+        }
+        let (name, mut snapshot) = match self.usable(&folder, is_under_test).await? {
             Some(newest) if !must_write => newest,
             _ => self.write(&folder).await?,
         };
@@ -123,6 +140,22 @@ impl Snapshotter {
             tracing::info!(snapshot = name, "verified the backup of the metadata");
         }
         self.expire(&folder, &name).await
+    }
+
+    /// Whether a former writer is still writing or verifying a snapshot.
+    async fn is_another_node_busy(&self) -> bool {
+        let Some(membership) = self.node.root().map(|root| root.membership()) else {
+            return false;
+        };
+        let mut queries = Vec::new();
+        for (&peer, _) in membership
+            .nodes()
+            .filter(|(id, _)| **id != self.node.id().get())
+        {
+            queries.push(status_of(&self.node, NodeId::new(peer)));
+        }
+        let mut views = join_all(queries).await.into_iter().flatten();
+        views.any(|view| !view.activity.is_empty())
     }
 
     /// Returns the newest snapshot, unless it must be replaced. With `is_under_test`, a damaged description is
@@ -153,6 +186,9 @@ impl Snapshotter {
     fn publish(&self, snapshot: &BackupSnapshot) {
         self.backup.update(|progress| {
             progress.snapshot_cut = Some(snapshot.cut);
+            if progress.status.writing_since_ms == 0 {
+                return;
+            }
             progress.status.snapshot_ms = snapshot.taken_ms;
             progress.status.snapshot_bytes = snapshot.len_bytes;
             progress.status.verified_ms = snapshot.verified_ms;
@@ -180,6 +216,10 @@ impl Snapshotter {
         let written = async {
             // The root group is last for the same reason as in a cut.
             for group in self.node.groups().iter().rev() {
+                if group.id() == GroupId::ROOT {
+                    // Another node may lead it by now.
+                    catch_up(&self.node, group).await?;
+                }
                 let len = &mut snapshot.len_bytes;
                 let tables = self.write_tables(folder, &name, group, len).await?;
                 snapshot.groups.push(tables);

@@ -25,6 +25,9 @@ use crate::consensus::{Membership, TypeConfig};
 /// Interval at which the progress of new voters is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Time without a response after which the log is no longer kept for a member.
+const FOLLOWER_GRACE: Duration = Duration::from_secs(5);
+
 /// Failure to change the members of a group. Some steps of the change may have succeeded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ChangeError {
@@ -107,6 +110,19 @@ impl Group {
         let responses = metrics.heartbeat.as_ref();
         let last = responses.and_then(|responses| responses.get(&node.get()).copied().flatten());
         last.is_some_and(|at| at.elapsed() < self.election_max * 2)
+    }
+
+    /// Returns the index of the first entry that a member lacks which has responded within `FOLLOWER_GRACE`;
+    /// `None` unless this node leads.
+    pub(crate) fn first_unreplicated(&self) -> Option<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let responses = metrics.heartbeat.as_ref()?;
+        let running = metrics.replication.as_ref()?.iter().filter(|(node, _)| {
+            let last = responses.get(node).copied().flatten();
+            last.is_some_and(|at| at.elapsed() < FOLLOWER_GRACE)
+        });
+        running.map(|(_, matched)| matched.next_index()).min()
     }
 
     /// Changes the members to `voters` and `learners`. `timeout` applies separately to each step and to the

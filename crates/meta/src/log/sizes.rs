@@ -96,9 +96,33 @@ impl LogSizes {
     }
 }
 
-/// Plans a purge that shrinks all logs together to about `budget` bytes. It repeatedly removes the oldest
-/// segment of the largest log until the total fits. Returns the last index to purge for each log.
-pub(crate) fn plan_purge(logs: &mut [LogSizes], budget: u64) -> Vec<Option<u64>> {
+/// Plans a purge that shrinks all logs together to about `budget` bytes, but keeps the entries of each log from
+/// its index in `needed` on, as long as the logs fit into `limit` bytes. Returns the last index to purge for each
+/// log.
+pub(crate) fn plan_purge(
+    mut logs: Vec<LogSizes>,
+    needed: &[u64],
+    budget: u64,
+    limit: u64,
+) -> Vec<Option<u64>> {
+    let mut plan = shrink(&mut logs.clone(), budget);
+    for ((upto, log), needed) in plan.iter_mut().zip(&mut logs).zip(needed) {
+        let first = log.segments.front().map(|segment| segment.indexes.start);
+        *upto = (*upto)
+            .min(needed.checked_sub(1))
+            .filter(|upto| Some(*upto) >= first);
+        log.purge(upto.map_or(0, |upto| upto + 1));
+    }
+    let forced = shrink(&mut logs, limit);
+    plan.into_iter()
+        .zip(forced)
+        .map(|(planned, forced)| planned.max(forced))
+        .collect()
+}
+
+/// Removes the oldest segment of the largest log until the total fits into `budget` bytes. Returns the last
+/// removed index of each log.
+fn shrink(logs: &mut [LogSizes], budget: u64) -> Vec<Option<u64>> {
     let mut upto = vec![None; logs.len()];
     let mut total: u64 = logs.iter().map(LogSizes::total).sum();
     while total > budget {
@@ -154,14 +178,32 @@ mod tests {
     }
 
     #[test]
+    fn needed_entries_stay_beyond_the_budget_but_not_beyond_the_limit() {
+        let plan = |needed, limit| {
+            let logs = vec![log(10..110, SEGMENT_LEN), log(0..20, SEGMENT_LEN)];
+            plan_purge(
+                logs,
+                &[needed, u64::MAX],
+                20 * SEGMENT_LEN,
+                limit * SEGMENT_LEN,
+            )
+        };
+        assert_eq!(plan(u64::MAX, 1_000), [Some(99), Some(9)]);
+        assert_eq!(plan(30, 1_000), [Some(29), Some(9)]);
+        assert_eq!(plan(10, 1_000), [None, Some(9)]);
+        assert_eq!(plan(0, 1_000), [None, Some(9)]);
+        assert_eq!(plan(30, 60), [Some(59), Some(9)]);
+    }
+
+    #[test]
     fn oldest_segment_of_the_longest_log_is_purged_first() {
         let mut logs = [log(0..100, 300_000), log(50..60, 300_000)];
-        let upto = plan_purge(&mut logs, 20_000_000);
+        let upto = shrink(&mut logs, 20_000_000);
         let (long, short) = (upto[0].unwrap(), upto[1]);
         assert!((30..=45).contains(&long), "{long}");
         assert_eq!(short, None);
-        assert_eq!(plan_purge(&mut logs, u64::MAX), [None, None]);
-        let all = plan_purge(&mut logs, 0);
+        assert_eq!(shrink(&mut logs, u64::MAX), [None, None]);
+        let all = shrink(&mut logs, 0);
         assert!(all[0].unwrap() < 99 && all[1].unwrap() < 59, "{all:?}");
     }
 }

@@ -10,7 +10,7 @@ use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_client::MetaClient;
 use cairn_rpc::status::{not_leader, refused, unknown};
 use cairn_types::id::{GroupId, NodeId};
-use cairn_types::namespace::{DataQuery, Query, View};
+use cairn_types::namespace::{DataQuery, Query, RootQuery, View};
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Status};
 
@@ -97,13 +97,24 @@ pub(crate) async fn request_transfer(
         .map(drop)
 }
 
-/// Requests from the leader of a data group an index up to which its log has every acknowledged change.
+/// Requests from the leader of a group an index up to which its log has every acknowledged change.
 pub(crate) async fn request_read_index(
     connection: Connection,
     group: GroupId,
 ) -> Result<u64, Status> {
-    let query = Query::Data(DataQuery::Status);
+    let query = if group == GroupId::ROOT {
+        Query::Root(RootQuery::Cluster)
+    } else {
+        Query::Data(DataQuery::Status)
+    };
     Ok(send_query(connection, group, &query).await?.index)
+}
+
+/// Requests a node's own view of its groups, its disk and the backup.
+pub(crate) async fn request_status(connection: Connection) -> Result<meta::StatusResponse, Status> {
+    let mut request = Request::new(meta::StatusRequest::default());
+    request.set_timeout(READ_TIMEOUT);
+    Ok(client(connection)?.status(request).await?.into_inner())
 }
 
 /// Runs a query at the leader of a group. Returns `None` if the group refuses it.

@@ -387,6 +387,7 @@ impl SnapshotHeader {
             group: u32::from(self.group),
             vote: Some(self.vote.to_proto()),
             snapshot_id: String::new(),
+            resume_after: Bytes::new(),
             last_log_id: self.meta.last_log_id.as_ref().map(Stored::to_proto),
             membership: Some(self.meta.last_membership.to_proto()),
             state_hash: cairn_rpc::bytes::from_u128(self.state_hash),

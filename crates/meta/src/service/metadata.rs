@@ -263,7 +263,7 @@ impl Meta for MetadataService {
             .collect::<Result<_, _>>()
             .map_err(|error| Status::internal(error.to_string()))?;
         let cluster = self.node.cluster();
-        let now_ms = self.node.clock().now().as_millis();
+        let backup = self.node.backup().map(|backup| backup.status(&self.node));
         Ok(Response::new(meta::StatusResponse {
             node: self.node.id().get(),
             cluster: cluster
@@ -271,7 +271,9 @@ impl Meta for MetadataService {
                 .unwrap_or_default(),
             groups: statuses,
             disk: Some(self.node.space().status()),
-            backup: self.node.backup().map(|backup| backup.status(now_ms)),
+            backup: backup
+                .transpose()
+                .map_err(|error| Status::internal(error.to_string()))?,
             scrub: self.node.scrub_status(),
         }))
     }
@@ -349,7 +351,7 @@ impl Meta for MetadataService {
         let (_, message) = admit(&self.node, META_CALLERS, request)?;
         let now_ms = self.node.clock().now().as_millis();
         let backup = self.node.backup();
-        let backup = backup.filter(|backup| backup.status(now_ms).writing_since_ms > 0);
+        let backup = backup.filter(|backup| backup.is_writer());
         let backup =
             backup.ok_or_else(|| Status::unavailable("this node does not write the backup"))?;
         let requested_ms = backup.request(message.is_verify_only, now_ms);

@@ -5,17 +5,18 @@
 //! channel, a node that receives a snapshot slowly would delay heartbeats, and unrelated groups would lose
 //! their leaders.
 
+mod snapshots;
+
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Arc, MutexGuard, OnceLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::proto::raft;
 use cairn_rpc::proto::raft::raft_client::RaftClient;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
-use cairn_runtime::{Mutex, RwLock};
+use cairn_runtime::RwLock;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
@@ -25,19 +26,18 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, RaftNetworkFactory};
 use openraft_multi::{GroupNetworkAdapter, GroupRouter};
-use tokio::sync::{Semaphore, mpsc};
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Code, Request, Response, Status};
 
 use super::bootstrap::{self, Identity};
 use super::heartbeats::HeartbeatBatches;
-use super::messages::{self, MessageError, SnapshotHeader, Stored};
+use super::messages::{self, MessageError, SnapshotHeader};
 use crate::config::Dial;
 use crate::consensus::{Snapshot, TypeConfig, Vote};
 use crate::skew::ClockSkew;
 use crate::space::PeerRooms;
-use crate::state::{SnapshotBatch, SnapshotData, SnapshotRows};
+use crate::state::SnapshotData;
+use snapshots::SnapshotTransfers;
 
 /// Timeout for appending entries on a peer, as a multiple of openraft's heartbeat timeout. By default this is
 /// about two seconds. Appends get longer than heartbeats because the peer syncs the entries before it
@@ -47,23 +47,8 @@ const APPEND_TIMEOUT_FACTOR: u32 = 7;
 /// Timeout for a peer to report its identity.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Timeout for sending each batch of a snapshot. After the last batch, the receiver has the same time to
-/// install the snapshot and respond.
-const BATCH_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Maximum number of snapshots sent concurrently. The limit bounds memory use. A node that lost its data
-/// needs snapshots of all groups at once, and each transfer keeps a few batches in memory on both sides.
-const CONCURRENT_SNAPSHOTS_MAX: usize = 2;
-
-/// Maximum number of batches of one snapshot that are queued for the socket.
-const BATCHES_IN_FLIGHT: usize = 2;
-
 /// Minimum age of a broken channel before it is replaced.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Time for which log entries are kept after a snapshot was sent, so that the receiver can catch up from the
-/// log.
-const FOLLOW_UP_GRACE: Duration = Duration::from_mins(1);
 
 type Client = RaftClient<InterceptedService<Channel, CallerIdentity>>;
 type RpcError = RPCError<TypeConfig>;
@@ -81,9 +66,7 @@ struct SharedPeers {
     caller: OnceLock<CallerIdentity>,
     channels: RwLock<Channels>,
     heartbeats: HeartbeatBatches,
-    transfers: Mutex<SnapshotTransfers>,
-    /// Permits that limit concurrent snapshot transfers. The semaphore is never closed.
-    transfer_permits: Semaphore,
+    transfers: SnapshotTransfers,
 }
 
 /// Addresses and open channels. Each group uses the addresses from its own membership, so the groups may
@@ -110,16 +93,6 @@ struct OpenChannel {
     is_broken: bool,
 }
 
-/// Snapshots that are being sent.
-#[derive(Default)]
-struct SnapshotTransfers {
-    count: usize,
-    last_ended_at: Option<Duration>,
-}
-
-/// Guard that counts a snapshot transfer as in progress until the guard is dropped.
-struct TransferGuard(Arc<SharedPeers>);
-
 impl Peers {
     /// Creates an empty set of connections. `dial` opens them on demand.
     pub(crate) fn new(dial: Dial, skew: Arc<ClockSkew>) -> Self {
@@ -131,8 +104,7 @@ impl Peers {
                 caller: OnceLock::new(),
                 channels: RwLock::default(),
                 heartbeats: HeartbeatBatches::default(),
-                transfers: Mutex::default(),
-                transfer_permits: Semaphore::new(CONCURRENT_SNAPSHOTS_MAX),
+                transfers: SnapshotTransfers::new(),
             }),
         }
     }
@@ -167,15 +139,6 @@ impl Peers {
             let mut used = addresses.iter();
             used.any(|((_, known), place)| known == node && place == address)
         });
-    }
-
-    /// Whether a snapshot is being sent or was sent recently. If so, its receiver still needs the log entries
-    /// that follow the snapshot.
-    pub(crate) fn has_snapshot_followers(&self) -> bool {
-        let now = self.shared.skew.monotonic();
-        let transfers = self.shared.transfers();
-        let is_recent = |ended_at: Duration| now.saturating_sub(ended_at) < FOLLOW_UP_GRACE;
-        transfers.count > 0 || transfers.last_ended_at.is_some_and(is_recent)
     }
 
     /// Returns a channel to a node, and the identity to send over the channel. The node's address comes from
@@ -265,10 +228,6 @@ impl SharedPeers {
         self.channels.write()
     }
 
-    fn transfers(&self) -> MutexGuard<'_, SnapshotTransfers> {
-        self.transfers.lock()
-    }
-
     /// Returns the channel to a node. Opens it if there is none yet, or if the existing one is broken.
     fn channel(&self, purpose: Purpose, group: u16, node: u64) -> Option<Channel> {
         let now = self.skew.monotonic();
@@ -348,22 +307,6 @@ impl SharedPeers {
                 "no response within {timeout:?}"
             )))),
         }
-    }
-}
-
-impl TransferGuard {
-    fn new(shared: &Arc<SharedPeers>) -> Self {
-        shared.transfers().count += 1;
-        Self(Arc::clone(shared))
-    }
-}
-
-impl Drop for TransferGuard {
-    fn drop(&mut self) {
-        let now = self.0.skew.monotonic();
-        let mut transfers = self.0.transfers();
-        transfers.count -= 1;
-        transfers.last_ended_at = Some(now);
     }
 }
 
@@ -458,13 +401,7 @@ impl GroupRouter<TypeConfig, u16> for Peers {
             meta: snapshot.meta,
             state_hash: rows.state_hash,
         };
-        let client = self.client(Purpose::Snapshots, group, target)?;
-        let _transfer = TransferGuard::new(&self.shared);
-        let sending = async {
-            let permits = &self.shared.transfer_permits;
-            let _permit = permits.acquire().await.expect("never closed");
-            send_snapshot(client, header, rows).await
-        };
+        let sending = self.transfer_snapshot(target, &header, rows);
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sending => sent,
@@ -486,84 +423,6 @@ impl GroupRouter<TypeConfig, u16> for Peers {
         self.shared.response((group, target), timeout, call).await?;
         Ok(Ok(()))
     }
-}
-
-/// Sends a snapshot batch by batch as its rows are read. Dropping the future stops the transfer.
-async fn send_snapshot(
-    mut client: Client,
-    header: SnapshotHeader,
-    mut rows: SnapshotRows,
-) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-    let (batches, outgoing) = mpsc::channel(BATCHES_IN_FLIGHT);
-    let header = raft::snapshot_piece::Piece::Header(header.to_proto());
-    let rows_sent = async move {
-        send_batch(&batches, header).await?;
-        loop {
-            let batch = match rows.next().await {
-                Some(Ok(batch)) => batch,
-                Some(Err(error)) => return Err(NetworkError::new(&error)),
-                None => return Err(NetworkError::from_string("the snapshot reader has stopped")),
-            };
-            let is_end = matches!(batch, SnapshotBatch::End { .. });
-            send_batch(&batches, batch_message(batch)).await?;
-            if is_end {
-                return Ok(());
-            }
-        }
-    };
-    let call = client.install_snapshot(ReceiverStream::new(outgoing));
-    let mut call = std::pin::pin!(call);
-    let sent = tokio::select! {
-        sent = rows_sent => sent,
-        // If the receiver responds before the snapshot is complete, it is reporting a higher vote or an
-        // error.
-        response = &mut call => return snapshot_response(response),
-    };
-    sent?;
-    let Ok(response) = tokio::time::timeout(BATCH_TIMEOUT, call).await else {
-        let reason = NetworkError::from_string("no response after the last batch of a snapshot");
-        return Err(StreamingError::Network(reason));
-    };
-    snapshot_response(response)
-}
-
-async fn send_batch(
-    batches: &mpsc::Sender<raft::SnapshotPiece>,
-    batch: raft::snapshot_piece::Piece,
-) -> Result<(), NetworkError<TypeConfig>> {
-    let message = raft::SnapshotPiece { piece: Some(batch) };
-    match tokio::time::timeout(BATCH_TIMEOUT, batches.send(message)).await {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => Err(NetworkError::from_string("the peer closed the stream")),
-        Err(_) => Err(NetworkError::from_string(
-            "the peer accepts no more batches",
-        )),
-    }
-}
-
-fn batch_message(batch: SnapshotBatch) -> raft::snapshot_piece::Piece {
-    match batch {
-        SnapshotBatch::Rows(rows) => raft::snapshot_piece::Piece::Rows(rows),
-        SnapshotBatch::End {
-            row_count,
-            rows_hash,
-        } => raft::snapshot_piece::Piece::End(raft::SnapshotEnd {
-            row_count,
-            rows_hash: cairn_rpc::bytes::from_u128(rows_hash),
-        }),
-    }
-}
-
-fn snapshot_response(
-    response: Result<Response<raft::SnapshotResponse>, Status>,
-) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-    let response = response.map_err(|status| failed(&status))?.into_inner();
-    let vote = response
-        .vote
-        .ok_or(MessageError::Missing("vote"))
-        .and_then(Vote::from_proto)
-        .map_err(|error| malformed(&error))?;
-    Ok(SnapshotResponse::new(vote))
 }
 
 /// Creates the connections of one group for openraft.

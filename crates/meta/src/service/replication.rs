@@ -8,6 +8,7 @@ use cairn_rpc::identity::RAFT_CALLERS;
 use cairn_rpc::proto::raft;
 use cairn_rpc::proto::raft::raft_server::Raft;
 use openraft::raft::{AppendEntriesResponse, TransferLeaderError};
+use tokio::sync::OwnedMutexGuard;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -17,7 +18,7 @@ use super::slow_appends::SlowAppends;
 use crate::consensus::{Snapshot, TypeConfig, Vote};
 use crate::group::Group;
 use crate::node::Node;
-use crate::state::{SnapshotData, StageError, Staging};
+use crate::state::{IncomingSnapshot, SnapshotData, StageError, Staging};
 
 /// Timeout for receiving the next batch of a snapshot. The sender has usually read that batch from disk
 /// already.
@@ -188,6 +189,7 @@ impl Raft for RaftService {
                 "a snapshot must begin with its header",
             ));
         };
+        let after = header.resume_after.clone();
         let header = SnapshotHeader::from_proto(header).map_err(malformed)?;
         let group = self.group(header.group)?;
         // Checked before the rows are received, so that a deposed leader learns of the newer vote at once.
@@ -195,10 +197,7 @@ impl Raft for RaftService {
         if vote > header.vote {
             return Ok(Response::new(snapshot_response(vote)));
         }
-        let _receiving = group
-            .begin_staging()
-            .ok_or_else(|| Status::resource_exhausted("another snapshot is being received"))?;
-        let staging = self.stage(&group, &header, &mut batches).await?;
+        let (_receiving, staging) = self.stage(&group, &header, after, &mut batches).await?;
         let snapshot = Snapshot {
             meta: header.meta,
             snapshot: SnapshotData::Received(staging),
@@ -206,6 +205,17 @@ impl Raft for RaftService {
         let installed = group.raft().install_full_snapshot(header.vote, snapshot);
         let response = installed.await.map_err(stopped)?;
         Ok(Response::new(snapshot_response(response.vote)))
+    }
+
+    async fn snapshot_position(
+        &self,
+        request: Request<raft::SnapshotHeader>,
+    ) -> Result<Response<raft::SnapshotPositionResponse>, Status> {
+        let (_, header) = self.admit(request)?;
+        let header = SnapshotHeader::from_proto(header).map_err(malformed)?;
+        let group = self.group(header.group)?;
+        let last_key = lock_incoming(&group)?.position(header.meta.last_log_id);
+        Ok(Response::new(raft::SnapshotPositionResponse { last_key }))
     }
 
     async fn transfer_leader(
@@ -224,29 +234,40 @@ impl Raft for RaftService {
 }
 
 impl RaftService {
-    /// Receives the rows of a snapshot into a new generation of tables.
+    /// Receives the rows after the key `after` into a new generation of tables. If the stream breaks, the group
+    /// keeps the rows so far. The lock travels with each job, because a job outlasts a cancelled call.
     async fn stage(
         &self,
         group: &Group,
         header: &SnapshotHeader,
+        after: Bytes,
         batches: &mut Streaming<raft::SnapshotPiece>,
-    ) -> Result<Staging, Status> {
-        let pool = self.node.pool();
-        let tables = Arc::clone(group.tables());
-        let begun = pool.run(move || Staging::begin(tables)).await;
-        let mut staging = begun.map_err(|error| not_staged(&error))?;
+    ) -> Result<(OwnedMutexGuard<IncomingSnapshot>, Staging), Status> {
+        let (pool, clock) = (self.node.pool(), self.node.clock());
+        let (tables, now) = (Arc::clone(group.tables()), clock.monotonic());
+        let (log_id, state_hash) = (header.meta.last_log_id, header.state_hash);
+        let mut incoming = lock_incoming(group)?;
+        let opening = pool.run(move || {
+            incoming
+                .open(tables, log_id, &after, now)
+                .map(|()| incoming)
+        });
+        incoming = opening.await.map_err(|error| not_staged(&error))?;
         loop {
             match next_batch(batches).await? {
                 raft::snapshot_piece::Piece::Rows(rows) => {
-                    let added = pool.run(move || add(staging, rows)).await;
-                    staging = added.map_err(|error| not_staged(&error))?;
+                    let now = clock.monotonic();
+                    let adding = pool.run(move || incoming.add(rows, now).map(|()| incoming));
+                    incoming = adding.await.map_err(|error| not_staged(&error))?;
                 }
                 raft::snapshot_piece::Piece::End(end) => {
                     let rows_hash = messages::read_hash(&end.rows_hash).map_err(malformed)?;
-                    staging
-                        .check(end.row_count, rows_hash, header.state_hash)
-                        .map_err(|error| not_staged(&error))?;
-                    return Ok(staging);
+                    let finishing = pool.run(move || {
+                        let mut staging = incoming.take()?;
+                        staging.finish(end.row_count, rows_hash, state_hash)?;
+                        Ok((incoming, staging))
+                    });
+                    return finishing.await.map_err(|error| not_staged(&error));
                 }
                 raft::snapshot_piece::Piece::Header(_) => {
                     return Err(Status::invalid_argument("the snapshot has a second header"));
@@ -256,9 +277,9 @@ impl RaftService {
     }
 }
 
-fn add(mut staging: Staging, rows: Bytes) -> Result<Staging, StageError> {
-    staging.add(rows)?;
-    Ok(staging)
+fn lock_incoming(group: &Group) -> Result<OwnedMutexGuard<IncomingSnapshot>, Status> {
+    let incoming = group.incoming_snapshot();
+    incoming.ok_or_else(|| Status::resource_exhausted("another snapshot is being received"))
 }
 
 fn not_staged(error: &StageError) -> Status {

@@ -3,8 +3,8 @@
 //! Creating a snapshot only pins the tables in RocksDB. The rows are read while they are sent, in batches of
 //! about `BATCH_LEN`.
 //!
-//! The receiver fills a new generation of tables beside the one in use (`Staging`). It then checks row count
-//! and hashes, and activates the new generation only if it is complete.
+//! The tables stay pinned until the snapshot is dropped, so an interrupted transfer can go back to the last row
+//! that has arrived. The receiver checks row count and hashes, and uses the rows only if they are complete.
 //!
 //! A batch is a sequence of rows. Each row consists of key length (u32), value length (u32), key and value.
 //! Numbers are big endian.
@@ -12,13 +12,13 @@
 use std::io;
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
-use cairn_catalog::{Cursor, Store, StoreError};
-use rocksdb::WriteBatch;
+use bytes::Bytes;
+use cairn_catalog::{Cursor, Store};
 use tokio::sync::{mpsc, oneshot};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::tables::{Applied, TableView, Tables};
+use super::staging::{StageError, Staging};
+use super::tables::{TableView, Tables};
 use crate::consensus::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 use crate::database::{AccessError, GroupRow, decode_generation, decode_row, row_key};
 
@@ -43,12 +43,29 @@ pub(crate) enum SnapshotBatch {
 }
 
 /// Stream of a snapshot's rows. Reading starts only at the first call of `next`, because most snapshots are
-/// never sent: openraft needs only their log position. Dropping the stream stops the reader.
+/// never sent: openraft needs only their log position. Dropping the stream releases the tables.
 pub(crate) struct SnapshotRows {
     /// Running hash over all commands that produced these rows.
     pub(crate) state_hash: u128,
-    start: Option<oneshot::Sender<()>>,
-    batches: mpsc::Receiver<io::Result<SnapshotBatch>>,
+    passes: mpsc::Sender<ReadPass>,
+    /// Key after which the next pass begins.
+    after: Bytes,
+    /// Batches of the current pass; `None` if the next call of `next` begins one.
+    batches: Option<mpsc::Receiver<io::Result<SnapshotBatch>>>,
+}
+
+/// Request to the reader for the rows after a key.
+struct ReadPass {
+    after: Bytes,
+    batches: mpsc::Sender<io::Result<SnapshotBatch>>,
+}
+
+/// Count and hash of all rows up to a key. A row that is sent again is not added again.
+#[derive(Default)]
+struct RowsDigest {
+    last_key: Vec<u8>,
+    count: u64,
+    hash: Xxh3,
 }
 
 impl SnapshotRows {
@@ -57,18 +74,26 @@ impl SnapshotRows {
     pub(crate) fn of(batches: mpsc::Receiver<io::Result<SnapshotBatch>>) -> Self {
         Self {
             state_hash: 0,
-            start: None,
-            batches,
+            passes: mpsc::channel(1).0,
+            after: Bytes::new(),
+            batches: Some(batches),
         }
     }
 
     /// Returns the next batch; `None` after `SnapshotBatch::End` or if the reader stopped early. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<io::Result<SnapshotBatch>> {
-        if let Some(start) = self.start.take() {
-            // Fails if the reader has stopped; then `recv` returns its error or `None`.
-            let _ = start.send(());
+        if self.batches.is_none() {
+            let (batches, receiver) = mpsc::channel(BATCHES_AHEAD);
+            let after = self.after.clone();
+            self.passes.send(ReadPass { after, batches }).await.ok()?;
+            self.batches = Some(receiver);
         }
-        self.batches.recv().await
+        self.batches.as_mut()?.recv().await
+    }
+
+    /// Makes the stream continue after a key that it has returned. Its end still describes all rows.
+    pub(crate) fn rewind(&mut self, after: Bytes) {
+        (self.after, self.batches) = (after, None);
     }
 }
 
@@ -96,143 +121,12 @@ impl SnapshotData {
                     row_count,
                     rows_hash,
                 } => {
-                    staging.check(row_count, rows_hash, rows.state_hash)?;
+                    staging.finish(row_count, rows_hash, rows.state_hash)?;
                     return Ok(staging);
                 }
             }
         }
     }
-}
-
-/// Failure to stage a snapshot. No part of the snapshot is in use.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum StageError {
-    /// The tables could not be written.
-    #[error("stage a snapshot")]
-    Access(#[from] AccessError),
-    /// The staged tables could not be read.
-    #[error("read a staged snapshot")]
-    Store(#[from] StoreError),
-    /// The sender's tables could not be read.
-    #[error("read the tables that a snapshot is made of")]
-    Source(#[from] io::Error),
-    /// The disk is exhausted.
-    #[error("the disk has no room for the snapshot")]
-    NoRoom,
-    /// A batch does not consist of complete rows.
-    #[error("a batch of the snapshot is malformed")]
-    Malformed,
-    /// The snapshot ended before `SnapshotBatch::End`.
-    #[error("the snapshot ended early")]
-    Incomplete,
-    /// The row count or a hash differs from the sender's.
-    #[error("the snapshot is damaged: its {0} does not match the sender's")]
-    Damaged(&'static str),
-}
-
-/// New generation of a group's tables, while it is being filled. Dropping this value also drops the tables,
-/// unless they were installed.
-pub(crate) struct Staging {
-    tables: Arc<Tables>,
-    generation: u64,
-    row_count: u64,
-    hash: Box<Xxh3>,
-    is_installed: bool,
-}
-
-impl Staging {
-    /// Creates an empty generation. Blocks for one or two syncs.
-    pub(crate) fn begin(tables: Arc<Tables>) -> Result<Self, StageError> {
-        check_room(&tables)?;
-        let generation = tables.begin_generation()?;
-        Ok(Self {
-            tables,
-            generation,
-            row_count: 0,
-            hash: Box::new(Xxh3::new()),
-            is_installed: false,
-        })
-    }
-
-    /// Adds the rows of a batch. Blocks on the write.
-    pub(crate) fn add(&mut self, mut batch: Bytes) -> Result<(), StageError> {
-        check_room(&self.tables)?;
-        self.hash.update(&batch);
-        let database = Arc::clone(self.tables.database());
-        let family = database
-            .tables_family(self.tables.group(), self.generation)
-            .ok_or(StageError::Incomplete)?;
-        let mut writes = WriteBatch::default();
-        while !batch.is_empty() {
-            let key_len = batch.try_get_u32().map_err(|_| StageError::Malformed)?;
-            let value_len = batch.try_get_u32().map_err(|_| StageError::Malformed)?;
-            let key = take(&mut batch, key_len)?;
-            let value = take(&mut batch, value_len)?;
-            writes.put_cf(&family, key, value);
-            self.row_count += 1;
-        }
-        Ok(database.write(writes)?)
-    }
-
-    /// Compares the added rows with the sender's count and hashes.
-    pub(crate) fn check(
-        &self,
-        row_count: u64,
-        rows_hash: u128,
-        state_hash: u128,
-    ) -> Result<(), StageError> {
-        if row_count != self.row_count {
-            return Err(StageError::Damaged("number of rows"));
-        }
-        if rows_hash != self.hash.digest128() {
-            return Err(StageError::Damaged("hash of rows"));
-        }
-        let database = self.tables.database();
-        let family = database
-            .tables_family(self.tables.group(), self.generation)
-            .ok_or(StageError::Incomplete)?;
-        let view = TableView::of(database.rocks(), family, None);
-        if cairn_catalog::state_hash(&view)? != state_hash {
-            return Err(StageError::Damaged("hash of the state"));
-        }
-        Ok(())
-    }
-
-    /// Activates the new generation in place of the current one. Durable when it returns. Blocks for a sync.
-    pub(crate) fn install(mut self, applied: Applied) -> Result<(), AccessError> {
-        // The flag is set before activating, because the new tables may be in use even if activation fails
-        // and so must not be dropped. If they are not in use, the next start drops them.
-        self.is_installed = true;
-        self.tables.activate(self.generation, applied)
-    }
-}
-
-impl Drop for Staging {
-    fn drop(&mut self) {
-        if self.is_installed {
-            return;
-        }
-        let group = self.tables.group();
-        if let Err(error) = self.tables.database().drop_tables(group, self.generation) {
-            // The next start drops the tables.
-            tracing::warn!(group, error = %error, "failed to drop an incomplete snapshot");
-        }
-    }
-}
-
-fn check_room(tables: &Tables) -> Result<(), StageError> {
-    if tables.database().space().measure().is_exhausted() {
-        return Err(StageError::NoRoom);
-    }
-    Ok(())
-}
-
-fn take(batch: &mut Bytes, len: u32) -> Result<Bytes, StageError> {
-    let len = usize::try_from(len).map_err(|_| StageError::Malformed)?;
-    if len > batch.len() {
-        return Err(StageError::Malformed);
-    }
-    Ok(batch.split_to(len))
 }
 
 /// Creates a snapshot of the current tables. The tables are pinned when this returns; a separate thread reads
@@ -246,43 +140,30 @@ pub(super) async fn create(tables: &Arc<Tables>) -> io::Result<Snapshot> {
 /// Pins the current tables like `create`, and returns their position and their rows.
 pub(crate) async fn read_rows(tables: &Arc<Tables>) -> io::Result<(SnapshotMeta, SnapshotRows)> {
     let (header_sender, header) = oneshot::channel();
-    let (batches_sender, batches) = mpsc::channel(BATCHES_AHEAD);
-    let (start_sender, start) = oneshot::channel();
+    let (passes, requests) = mpsc::channel(1);
     let tables = Arc::clone(tables);
-    let channels = ReaderChannels {
-        header: header_sender,
-        start,
-        batches: batches_sender,
-    };
     std::thread::Builder::new()
         .name("meta-snapshot".to_owned())
-        .spawn(move || read_tables(&tables, channels))?;
+        .spawn(move || read_tables(&tables, header_sender, requests))?;
     let (meta, state_hash) = header
         .await
         .map_err(|_| io::Error::other("the snapshot reader has stopped"))??;
     let rows = SnapshotRows {
         state_hash,
-        start: Some(start_sender),
-        batches,
+        passes,
+        after: Bytes::new(),
+        batches: None,
     };
     Ok((meta, rows))
 }
 
 type SnapshotHeader = (SnapshotMeta, u128);
 
-/// Channels between a snapshot and the thread that reads its tables.
-struct ReaderChannels {
+fn read_tables(
+    tables: &Tables,
     header: oneshot::Sender<io::Result<SnapshotHeader>>,
-    start: oneshot::Receiver<()>,
-    batches: mpsc::Sender<io::Result<SnapshotBatch>>,
-}
-
-fn read_tables(tables: &Tables, channels: ReaderChannels) {
-    let ReaderChannels {
-        header,
-        start,
-        batches,
-    } = channels;
+    mut passes: mpsc::Receiver<ReadPass>,
+) {
     let view = match freeze(tables) {
         Ok((frozen, view)) => {
             // The receiver may have been dropped.
@@ -296,12 +177,13 @@ fn read_tables(tables: &Tables, channels: ReaderChannels) {
             return;
         }
     };
-    if start.blocking_recv().is_err() {
-        return;
-    }
-    if let Err(error) = send_rows(&view, &batches) {
-        tables.set_snapshot_error(cairn_runtime::error_chain(&error));
-        let _ = batches.blocking_send(Err(error));
+    let mut digest = RowsDigest::default();
+    while let Some(pass) = passes.blocking_recv() {
+        if let Err(error) = send_rows(&view, &pass, &mut digest) {
+            tables.set_snapshot_error(cairn_runtime::error_chain(&error));
+            let _ = pass.batches.blocking_send(Err(error));
+            return;
+        }
     }
 }
 
@@ -338,45 +220,35 @@ fn freeze(tables: &Tables) -> io::Result<(SnapshotHeader, TableView<'_>)> {
     Ok(((meta, state_hash), view))
 }
 
-fn send_rows(
-    view: &TableView<'_>,
-    batches: &mpsc::Sender<io::Result<SnapshotBatch>>,
-) -> io::Result<()> {
+/// Sends the rows of a pass, until they end or their receiver is dropped.
+fn send_rows(view: &TableView<'_>, pass: &ReadPass, digest: &mut RowsDigest) -> io::Result<()> {
+    let send = |batch| pass.batches.blocking_send(Ok(batch)).is_ok();
     let mut cursor = view.cursor();
-    cursor.seek(&[]).map_err(io::Error::other)?;
+    let first = [&pass.after[..], &[0]].concat();
+    cursor.seek(&first).map_err(io::Error::other)?;
     let mut batch = Vec::new();
-    let mut row_count = 0;
-    let mut hash = Xxh3::new();
     while let Some((key, value)) = cursor.current() {
-        let row_len = 8 + key.len() + value.len();
-        if !batch.is_empty() && batch.len() + row_len > BATCH_LEN {
-            let full = Bytes::from(std::mem::take(&mut batch));
-            hash.update(&full);
-            if batches
-                .blocking_send(Ok(SnapshotBatch::Rows(full)))
-                .is_err()
-            {
-                return Ok(());
-            }
+        let is_full = !batch.is_empty() && batch.len() + 8 + key.len() + value.len() > BATCH_LEN;
+        if is_full && !send(SnapshotBatch::Rows(std::mem::take(&mut batch).into())) {
+            return Ok(());
         }
+        let row_at = batch.len();
         put_len(&mut batch, key)?;
         put_len(&mut batch, value)?;
         batch.extend_from_slice(key);
         batch.extend_from_slice(value);
-        row_count += 1;
+        if key > digest.last_key.as_slice() {
+            key.clone_into(&mut digest.last_key);
+            digest.count += 1;
+            digest.hash.update(batch.split_at(row_at).1);
+        }
         cursor.next().map_err(io::Error::other)?;
     }
-    hash.update(&batch);
-    let end = SnapshotBatch::End {
-        row_count,
-        rows_hash: hash.digest128(),
-    };
-    if batches
-        .blocking_send(Ok(SnapshotBatch::Rows(Bytes::from(batch))))
-        .is_ok()
-    {
-        // Fails if the receiver was dropped.
-        let _ = batches.blocking_send(Ok(end));
+    if send(SnapshotBatch::Rows(batch.into())) {
+        send(SnapshotBatch::End {
+            row_count: digest.count,
+            rows_hash: digest.hash.digest128(),
+        });
     }
     Ok(())
 }

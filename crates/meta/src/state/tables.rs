@@ -188,7 +188,6 @@ impl Tables {
         );
         self.add_applied(&applied, true, &mut batch);
         self.database.write(batch)?;
-        // This one sync makes both the activation and the previously written rows of the new tables durable.
         self.database.sync()?;
         let before = self.generation.swap(generation, Ordering::SeqCst);
         self.set_applied(applied);

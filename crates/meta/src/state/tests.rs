@@ -1,3 +1,6 @@
+use std::sync::Arc;
+use std::time::Duration;
+
 use bytes::Bytes;
 use cairn_catalog::{Cursor, Store};
 use cairn_schema::encode_command;
@@ -14,7 +17,10 @@ use openraft::impls::leader_id_adv::LeaderId;
 use openraft::storage::RaftStateMachine;
 
 use super::snapshot::create;
-use super::{SnapshotBatch, SnapshotData, StageError, Staging, Tables, applied_hash};
+use super::{
+    Applied, IncomingSnapshot, RESUME_TIMEOUT, SnapshotBatch, SnapshotData, StageError, Staging,
+    Tables, applied_hash, read_rows,
+};
 use crate::consensus::{Entry, LogId, Proposal};
 use crate::frontier::Frontiers;
 use crate::tests::Storage;
@@ -96,7 +102,7 @@ fn rows(tables: &Tables) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 /// Returns all batches of a snapshot, and its state hash.
-async fn batches(tables: &std::sync::Arc<Tables>) -> (Vec<SnapshotBatch>, u128) {
+async fn batches(tables: &Arc<Tables>) -> (Vec<SnapshotBatch>, u128) {
     let SnapshotData::Local(mut rows) = create(tables).await.unwrap().snapshot else {
         panic!("a new snapshot is local");
     };
@@ -142,6 +148,54 @@ async fn installed_snapshot_has_the_same_rows_and_hash_and_survives_a_restart() 
 }
 
 #[tokio::test]
+async fn interrupted_snapshot_resumes_after_its_last_row_and_bypasses_the_write_ahead_log() {
+    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (from, to) = (Storage::open(here.path()), Storage::open(there.path()));
+    // More rows than fit into one table file.
+    apply(&from, 0..2_500, 100).await;
+    let expected = rows(&from.tables);
+    let (meta, mut source) = read_rows(&from.tables).await.unwrap();
+    apply(&from, 2_500..2_510, 10).await;
+    let (mut incoming, id, now) = (
+        IncomingSnapshot::default(),
+        meta.last_log_id,
+        Duration::ZERO,
+    );
+    let (count, hash) = loop {
+        let after = incoming.position(id);
+        incoming
+            .open(Arc::clone(&to.tables), id, &after, now)
+            .unwrap();
+        source.rewind(after);
+        let Some(Ok(SnapshotBatch::Rows(batch))) = source.next().await else {
+            panic!("a pass begins with rows");
+        };
+        incoming.add(batch, now).unwrap();
+        // Every second batch is lost.
+        if let SnapshotBatch::End {
+            row_count,
+            rows_hash,
+        } = source.next().await.unwrap().unwrap()
+        {
+            break (row_count, rows_hash);
+        }
+    };
+    assert!(incoming.position(None).is_empty(), "of another snapshot");
+    let mut staging = incoming.take().unwrap();
+    staging.finish(count, hash, source.state_hash).unwrap();
+    staging.install(Applied::default()).unwrap();
+    assert!(rows(&to.tables) == expected);
+    assert!(to.database().write_ahead_len() < 10_000);
+
+    incoming.open(Arc::clone(&to.tables), id, &[], now).unwrap();
+    incoming.expire(2 * RESUME_TIMEOUT);
+    assert!(to.database().tables_family(to.tables.group(), 2).is_none());
+    drop(source);
+    from.close();
+    to.close();
+}
+
+#[tokio::test]
 async fn damaged_snapshot_is_refused_and_leaves_no_tables() {
     let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (from, to) = (Storage::open(here.path()), Storage::open(there.path()));
@@ -153,7 +207,7 @@ async fn damaged_snapshot_is_refused_and_leaves_no_tables() {
         batches.len()
     );
     let stage = |damage: fn(&mut Vec<u8>)| {
-        let mut staging = Staging::begin(std::sync::Arc::clone(&to.tables)).unwrap();
+        let mut staging = Staging::begin(Arc::clone(&to.tables)).unwrap();
         for batch in &batches {
             match batch {
                 SnapshotBatch::Rows(rows) => {
@@ -165,7 +219,7 @@ async fn damaged_snapshot_is_refused_and_leaves_no_tables() {
                     row_count,
                     rows_hash,
                 } => {
-                    staging.check(*row_count, *rows_hash, state_hash)?;
+                    staging.finish(*row_count, *rows_hash, state_hash)?;
                 }
             }
         }

@@ -17,8 +17,8 @@ use tempfile::TempDir;
 use tonic::Code;
 
 use crate::harness::{
-    CLUSTER, DATA, HourAhead, Net, RetryingClient, Running, Stopwatch, config, eventually, get,
-    members, mutate, now, put_request,
+    CLUSTER, DATA, HourAhead, Net, RetryingClient, Running, Stopwatch, WeakLink, config,
+    eventually, get, members, mutate, now, put_request,
 };
 
 pub(crate) struct Cluster {
@@ -195,6 +195,53 @@ async fn follower_behind_the_purged_log_catches_up_by_a_snapshot() {
     assert_eq!(client.get("key").await.as_deref(), Some("after"));
     let last = client.get("key-399").await;
     assert_eq!(last, Some("content ".repeat(500)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn log_is_kept_for_a_stalled_snapshot_which_resumes_after_each_broken_connection() {
+    let mut cluster = Cluster::start(40).await;
+    let (mut client, content) = (cluster.client(), "content ".repeat(2_000));
+    let leader = cluster.leader().await;
+    let (behind, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let status = |cluster: &Cluster, id| {
+        cluster
+            .node(id)
+            .meta
+            .status()
+            .unwrap()
+            .remove(usize::from(DATA))
+    };
+    cluster.take(behind).kill();
+    for n in 0..600 {
+        client.put(&format!("before-{n}"), &content).await;
+    }
+    eventually("the log is purged", async || {
+        status(&cluster, leader).purged_index > 500
+    })
+    .await;
+    let link = WeakLink::to(behind);
+    *cluster.net.weak_link.lock().unwrap() = Some(link.clone());
+    cluster.restart(behind).await;
+    link.stalled.notified().await;
+
+    let in_snapshot = status(&cluster, leader).applied_index;
+    for n in 0..300 {
+        client.put(&format!("meanwhile-{n}"), &content).await;
+        // After two rounds of purges on the other node, the leader has had one too.
+        if n % 150 == 149 {
+            let is_purged = async || status(&cluster, other).purged_index > in_snapshot + n - 100;
+            eventually("the log of a follower is purged", is_purged).await;
+        }
+    }
+    assert!(status(&cluster, leader).purged_index <= in_snapshot);
+
+    // No connection can carry the whole snapshot.
+    link.breaks.add_permits(100);
+    cluster.check_agreement().await;
+    eventually("the log shrinks again", async || {
+        status(&cluster, leader).purged_index > in_snapshot
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -25,9 +25,9 @@ use cairn_types::object::{Content, NewObject, ObjectHeaders};
 use cairn_types::settings::InitialSettings;
 use cairn_types::time::Timestamp;
 use hyper_util::rt::TokioIo;
-use tokio::io::DuplexStream;
+use tokio::io::{AsyncReadExt, DuplexStream};
 use tokio::runtime::Runtime;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 use tonic::service::interceptor::InterceptedService;
@@ -47,6 +47,50 @@ type Listener = mpsc::Sender<io::Result<DuplexStream>>;
 #[derive(Clone, Default)]
 pub(crate) struct Net {
     nodes: Arc<Mutex<BTreeMap<u64, Listener>>>,
+    pub(crate) weak_link: Arc<Mutex<Option<WeakLink>>>,
+}
+
+/// Fault of the new connections to one node: each stalls after 3 MiB, and breaks once it gets a permit.
+#[derive(Clone)]
+pub(crate) struct WeakLink {
+    node: u64,
+    pub(crate) stalled: Arc<Notify>,
+    pub(crate) breaks: Arc<Semaphore>,
+    tasks: Tasks,
+}
+
+impl WeakLink {
+    pub(crate) fn to(node: u64) -> Self {
+        Self {
+            node,
+            stalled: Arc::default(),
+            breaks: Arc::new(Semaphore::new(0)),
+            tasks: Tasks::new(),
+        }
+    }
+
+    /// Returns the end of a connection for the node.
+    fn relay(&self, caller: DuplexStream) -> DuplexStream {
+        let (node, far) = tokio::io::duplex(64 * 1024);
+        let link = self.clone();
+        self.tasks.spawn("weak link", async move {
+            let (requests, mut caller) = tokio::io::split(caller);
+            let (mut responses, mut node) = tokio::io::split(node);
+            let forwarding = async {
+                let mut requests = requests.take(3 << 20);
+                let _ = tokio::io::copy(&mut requests, &mut node).await;
+                if requests.limit() == 0 {
+                    link.stalled.notify_one();
+                    link.breaks.acquire().await.unwrap().forget();
+                }
+            };
+            tokio::select! {
+                () = forwarding => {}
+                _ = tokio::io::copy(&mut responses, &mut caller) => {}
+            }
+        });
+        far
+    }
 }
 
 impl Net {
@@ -63,13 +107,17 @@ impl Net {
 
     /// Returns a channel that reconnects after the node restarts.
     pub(crate) fn channel(&self, node: u64) -> Channel {
-        let nodes = Arc::clone(&self.nodes);
+        let net = self.clone();
         let connector = tower::service_fn(move |_: Uri| {
-            let listener = nodes.lock().unwrap().get(&node).cloned();
+            let listener = net.nodes.lock().unwrap().get(&node).cloned();
+            let link = net.weak_link.lock().unwrap().clone();
             async move {
                 let down = || io::Error::other("the node is down");
-                let (near, far) = tokio::io::duplex(1024 * 1024);
+                let (near, mut far) = tokio::io::duplex(1024 * 1024);
                 let listener = listener.ok_or_else(down)?;
+                if let Some(link) = link.filter(|link| link.node == node) {
+                    far = link.relay(far);
+                }
                 listener.send(Ok(far)).await.map_err(|_| down())?;
                 Ok::<_, io::Error>(TokioIo::new(near))
             }

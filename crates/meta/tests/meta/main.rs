@@ -5,6 +5,7 @@
     reason = "a test fails at the first broken assumption"
 )]
 
+mod backup;
 mod cluster;
 mod damage;
 mod feeds;

@@ -57,9 +57,11 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let (services, clients) = (context.tasks.child(), context.tasks.child());
     let dialer = process.transport.dialer();
     let (address, incoming) = process.transport.listen(&process.config).await?;
-    let backup = crate::backup::config(&process.config.backup)?;
     let addresses = Addresses::default();
-    let meta_config = meta_config(&process.config, dial(&addresses, &dialer));
+    let meta_config = MetaConfig {
+        backup: crate::backup::config(&process.config.backup)?,
+        ..meta_config(&process.config, dial(&addresses, &dialer))
+    };
     let opening = Box::pin(opening::open(&process, meta_config, &dialer, &services));
     let Some(meta) = unless_stopped(signals, opening).await?.map(Arc::new) else {
         return Ok(());
@@ -69,9 +71,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let joining = join(&process, &dialer, &meta, &addresses, turns, &clients);
     let serving = async {
         if unless_stopped(signals, joining).await?.is_some() {
-            if let Some(backup) = backup {
-                meta.keep_backup(backup, &context.metrics);
-            }
+            meta.keep_backup();
             let signal = signals.stop_requested().await?;
             tracing::info!(signal, "stopping");
         }

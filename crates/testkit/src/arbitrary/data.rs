@@ -458,7 +458,11 @@ pub fn data_view() -> impl Strategy<Value = DataView> {
 }
 
 fn freed_blob() -> impl Strategy<Value = FreedBlob> {
-    (blob_id(), timestamp()).prop_map(|(blob, freed)| FreedBlob { blob, freed })
+    (blob_id(), timestamp(), any::<u64>()).prop_map(|(blob, freed, replaced_at)| FreedBlob {
+        blob,
+        freed,
+        replaced_at,
+    })
 }
 
 fn listed_object() -> impl Strategy<Value = ListedObject> {

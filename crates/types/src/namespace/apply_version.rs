@@ -36,6 +36,7 @@ use crate::storage_class::StorageClass;
 /// - sequence numbers of uploads, by which the uploads of a key are listed
 /// - retiring placement groups, which can be removed from any pool
 /// - the commit of the write probe
+/// - the count of replaced bytes, by which old copies are kept for a backup
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -62,6 +63,9 @@ pub const CLOCK_VERSION: u32 = 9;
 
 /// Apply version that introduced the sequence numbers of uploads.
 pub const UPLOAD_SEQUENCE_VERSION: u32 = 9;
+
+/// Apply version that introduced the count of replaced bytes.
+pub const REPLACED_BYTES_VERSION: u32 = 9;
 
 /// Apply version that introduced retiring placement groups.
 pub const RETIREMENT_VERSION: u32 = 9;

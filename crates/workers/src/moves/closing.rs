@@ -6,12 +6,14 @@
 //! 1. The new member and the sources are fenced, and the sources have no older writes open. From then on, no
 //!    source gains a shard, and no request of a deposed coordinator removes one from the member.
 //! 2. A scan gives the member the shards of all referenced blobs, and copies all other shards of the sources.
-//! 3. The move is closed, if the group still has the epoch of the fences.
+//! 3. The backup of the metadata has the opening, so that a restore does not depend on the sources.
+//! 4. The move is closed, if the group still has the epoch of the fences.
 //!
 //! Only a source that is lost need not take part. If it returns, `stale` saves what the member lacks.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use cairn_census::reports::Obstacle;
 use cairn_client::shards::ShardSummary;
 use cairn_client::topology::Layout;
 use cairn_client::{ShardError, ShardErrorKind};
@@ -21,6 +23,7 @@ use cairn_types::namespace::MaintenanceMutation;
 use futures::future::join_all;
 
 use super::{is_given_up, is_lost};
+use crate::backup;
 use crate::coordinator::{StepError, Term};
 use crate::repair::{Transfer, transfer};
 
@@ -86,6 +89,29 @@ impl FencedMoves {
     pub(crate) fn require_lists(&mut self, unlisted: &BTreeSet<DiskId>) {
         self.0
             .retain(|_, fenced| !fenced.required.iter().any(|disk| unlisted.contains(disk)));
+    }
+
+    /// Keeps the moves open that the backup lacks, and returns the obstacle then. A move whose sources are all
+    /// given up does not wait, because they are of no use to a restore.
+    pub(crate) async fn require_backup(
+        &mut self,
+        term: &Term<'_>,
+        layout: &Layout,
+    ) -> Option<Obstacle> {
+        let is_exempt = |fenced: &FencedMove| {
+            fenced
+                .sources
+                .iter()
+                .all(|disk| is_given_up(term, layout, *disk))
+        };
+        if self.0.values().all(is_exempt) {
+            return None;
+        }
+        let obstacle = backup::await_topology(&term.blobs, layout.topology().epoch)
+            .await
+            .err()?;
+        self.0.retain(|_, fenced| is_exempt(fenced));
+        Some(obstacle)
     }
 
     /// Closes the moves, except those of the members `short`. Returns whether it has closed any.

@@ -16,6 +16,7 @@ use cairn_types::namespace::MaintenanceMutation;
 
 use super::is_given_up;
 use super::stale::{may_clear, next_page};
+use crate::backup;
 use crate::coordinator::{StepError, Term};
 use crate::repair::by_data_group;
 
@@ -54,6 +55,7 @@ pub(super) async fn remove(
     if !sees_all_writes
         || layout.controls().is_collector_off
         || has_blobs(term, layout, group.id).await?
+        || backup::is_holding_for_long(&term.blobs).await
     {
         return Ok(false);
     }
@@ -111,7 +113,7 @@ fn parse_fence(name: &str) -> Option<(PlacementGroupId, Epoch)> {
 }
 
 /// Fences `disks`, and condemns the unreferenced blobs that they have in the group. Returns `false` if a write
-/// is still open.
+/// is still open, or a blob is referenced or kept for the backup.
 async fn seal(
     term: &Term<'_>,
     group: PlacementGroupId,
@@ -134,7 +136,9 @@ async fn seal(
             let live = page.iter().filter(|listed| !listed.is_removed);
             let blobs: BTreeSet<BlobId> = live.map(|listed| listed.blob).collect();
             for (data_group, blobs) in by_data_group(blobs) {
-                term.blobs.condemn(data_group, &blobs).await?;
+                if term.blobs.condemn(data_group, &blobs).await?.len() < blobs.len() {
+                    return Ok(false);
+                }
             }
         }
     }

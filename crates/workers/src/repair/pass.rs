@@ -103,6 +103,7 @@ async fn work_on(
         return Ok(PassResult::unfinished(Sequel::At(term.now())));
     };
     let has_moves = !layout.moves_of(group.id).is_empty();
+    let backup_obstacle = fenced.require_backup(term, layout).await;
     let has_closed = fenced.close(term, group, &scan.short_members).await?;
     let mut is_unfinished = has_moves || scan.backlog.shards > 0;
     if is_noticed && !has_closed {
@@ -135,7 +136,7 @@ async fn work_on(
             advice: "bring back the disks that are down; if they are lost for good, delete the objects that \
                      `cairn admin fsck` lists"
                 .to_owned(),
-        }),
+        }).or(backup_obstacle),
         error: scan.error,
     })
 }

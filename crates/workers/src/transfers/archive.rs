@@ -27,7 +27,8 @@ impl Transfers {
         tier: &str,
     ) -> Result<Prepared, TransferError> {
         let clock = self.meta.clock();
-        if self.tiers.is_paused(tier, clock.monotonic()) {
+        if self.tiers.is_paused(tier, clock.monotonic()) || !self.backup.has_room(&self.meta).await
+        {
             return Err(TransferError::Postponed);
         }
         let copy = RemoteCopy {

@@ -59,7 +59,9 @@ impl Transfers {
             if layout.is_home(class, extent.blob.placement_group()) {
                 continue;
             }
-            if !has_whole_group(&layout, layout.pool_of(class)) {
+            if !has_whole_group(&layout, layout.pool_of(class))
+                || !self.backup.has_room(&self.meta).await
+            {
                 return Err(TransferError::Postponed);
             }
             if self.engine.recode(extent, class).await? == Recoded::Superseded {

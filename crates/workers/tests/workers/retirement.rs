@@ -86,18 +86,15 @@ async fn replaced_blob_and_its_group_stay_until_the_backup_has_the_replacement()
         blob_of(&version.unwrap())
     };
     let old = put("kept").await;
-    let status = Blobs::new(cluster.meta.clone()).status(old.group()).await;
-    let start_ms = status.unwrap().clock.as_millis();
-    let back_up = |time_ms| {
+    let back_up = |saved| {
         *cluster.metadata.backup.lock() = Some(MetaBackup {
-            now_ms: time_ms,
-            restorable_ms: time_ms,
+            saved_replaced_bytes: vec![saved; usize::from(old.group().get()) + 1],
             ..MetaBackup::default()
         });
     };
-    // While the backup is behind, the object stays, so it cannot move into a group that is about to be retired.
+    // While too much is held, the object stays, so it cannot move into a group that is about to be retired.
     *cluster.metadata.backup.lock() = Some(MetaBackup {
-        now_ms: start_ms,
+        is_hold_full: true,
         ..MetaBackup::default()
     });
     cluster.replace_first_group(20).await;
@@ -105,7 +102,7 @@ async fn replaced_blob_and_its_group_stay_until_the_backup_has_the_replacement()
     cluster.start_leader();
     cluster.await_group_count(13).await;
     assert_eq!(cluster.check(&engine, "kept").await, old);
-    back_up(start_ms);
+    back_up(LEN);
     until("the object has moved", async || {
         cluster.check(&engine, "kept").await != old
     })
@@ -120,32 +117,14 @@ async fn replaced_blob_and_its_group_stay_until_the_backup_has_the_replacement()
     .await;
     assert_eq!(cluster.shard_count(old).await, 3);
     assert!(cluster.topology.current().is_retiring(FIRST));
+    // The collector removes only the blobs that it has condemned.
+    let condemned = Blobs::new(cluster.meta.clone())
+        .condemn(old.group(), &[old])
+        .await;
+    assert_eq!(condemned.unwrap(), []);
 
-    back_up(start_ms + 3_600_000);
+    back_up(2 * LEN);
     cluster.await_group_count(12).await;
     assert_eq!(cluster.shard_count(old).await, 0);
     cluster.check(&engine, "kept").await;
-}
-
-#[tokio::test]
-async fn collector_leaves_a_retiring_group_alone_while_the_backup_is_behind() {
-    let cluster = Cluster::start(0).await;
-    // The blobs of this engine are old enough for the collector.
-    let (engine, body) = (cluster.engine(-1), Pattern::of("orphan", 0, LEN));
-    let _first = cluster.stage(&engine, &body, Duration::ZERO).await.unwrap();
-    cluster.replace_first_group(1).await;
-    let _second = cluster.stage(&engine, &body, Duration::ZERO).await.unwrap();
-    *cluster.metadata.backup.lock() = Some(MetaBackup {
-        now_ms: 3_600_000,
-        ..MetaBackup::default()
-    });
-    cluster.start_workers(0, Duration::from_mins(1));
-    let live = async || cluster.live_blobs(cluster.disks[0]).await;
-    until("an orphan is removed", async || live().await.len() < 2).await;
-    assert_eq!(
-        live().await.first().map(|blob| blob.placement_group()),
-        Some(FIRST)
-    );
-    *cluster.metadata.backup.lock() = None;
-    until("both are removed", async || live().await.is_empty()).await;
 }

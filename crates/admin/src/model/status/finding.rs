@@ -56,6 +56,8 @@ kinds! {
     MetaNodeUnreachable = "meta-node-unreachable", PROBLEM;
     /// A metadata node is still catching up.
     NotVoter = "not-voter", PROBLEM;
+    /// A voter lacks many changes, so that it could not take over.
+    ReplicaBehind = "replica-behind", PROBLEM;
     /// A replica has stopped after an error.
     ReplicaStopped = "replica-stopped", PROBLEM;
     /// Replicas have different contents at the same index.
@@ -70,6 +72,8 @@ kinds! {
     BackupFailing = "backup-failing", WARNING;
     /// A backup is configured, but none is known from which the metadata can be restored.
     BackupMissing = "backup-missing", WARNING;
+    /// Old copies of objects are kept for a backup that is behind.
+    BackupHolding = "backup-holding", WARNING;
     /// A storage node does not respond.
     StorageNodeUnreachable = "storage-node-unreachable", PROBLEM;
     /// A running node cannot find one of its disks.

@@ -181,7 +181,7 @@ impl<'a> StoredObject<'a> {
         // A repetition must succeed, because the caller removes the shards of blobs that are refused.
         if replaced != *body {
             blob::check_new(context, extents(body))?;
-            blob::free(context, extents(&replaced))?;
+            blob::free_replaced(context, extents(&replaced))?;
             blob::add_references(context, &referrer, extents(body))?;
         }
         Ok(())
@@ -260,11 +260,11 @@ impl<'a> StoredObject<'a> {
     ) -> Result<(), StoreError> {
         let Some(upload) = self.upload() else {
             let body = mem::replace(&mut self.row.content, Content::Archived);
-            return blob::free(context, extents(&body));
+            return blob::free_replaced(context, extents(&body));
         };
         for mut part in upload::stored_parts(context, &upload, self.part_count())? {
             let body = mem::replace(&mut part.row.content, Content::Archived);
-            blob::free(context, extents(&body))?;
+            blob::free_replaced(context, extents(&body))?;
             context.put(key::data::part(&upload, part.number), &part.row);
         }
         Ok(())

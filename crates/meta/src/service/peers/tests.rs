@@ -71,6 +71,13 @@ impl Raft for StalledReceiver {
         std::future::pending().await
     }
 
+    async fn snapshot_position(
+        &self,
+        _: Request<raft::SnapshotHeader>,
+    ) -> Result<Response<raft::SnapshotPositionResponse>, Status> {
+        Err(Status::unimplemented("as in an earlier release"))
+    }
+
     async fn transfer_leader(
         &self,
         _: Request<raft::TransferLeaderRequest>,

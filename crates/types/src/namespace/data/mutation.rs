@@ -309,7 +309,7 @@ pub enum DataMutation {
         upload: UploadKey,
     },
     /// Condemns blobs that no record refers to. Later commits of these blobs are refused, so their shards can
-    /// be removed. Referenced blobs are skipped.
+    /// be removed. Referenced blobs are skipped, and so are replaced ones, which a backup may need.
     CondemnBlobs {
         /// 1 to 1,000 blobs.
         blobs: Vec<BlobId>,

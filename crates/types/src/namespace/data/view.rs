@@ -197,6 +197,9 @@ pub struct FreedBlob {
     pub blob: BlobId,
     /// Time at which the last reference was removed.
     pub freed: Timestamp,
+    /// If another copy has replaced the blob, the bytes that its group has replaced up to and including this
+    /// blob; otherwise 0. A backup of the metadata with a lower count may still refer to the blob.
+    pub replaced_at: u64,
 }
 
 /// Referenced blob, with the version or part that refers to it.

@@ -263,6 +263,7 @@ impl From<&FreedBlob> for proto::FreedBlob {
         Self {
             blob: bits_128(row.blob.get()),
             freed_ms: row.freed.as_millis(),
+            replaced_at: row.replaced_at,
         }
     }
 }
@@ -274,6 +275,7 @@ impl TryFrom<proto::FreedBlob> for FreedBlob {
         Ok(Self {
             blob: BlobId::from_bits(Field::new("FreedBlob", "blob").bits_128(&message.blob)?),
             freed: Timestamp::from_millis(message.freed_ms),
+            replaced_at: message.replaced_at,
         })
     }
 }
