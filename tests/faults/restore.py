@@ -2,6 +2,8 @@
 
 import subprocess
 import tempfile
+import time
+from pathlib import Path
 
 from cluster import Cluster, Shape
 from history import History, Load, in_parallel
@@ -10,20 +12,34 @@ from s3 import KIB
 from scenario import Run, check_all
 
 WRITE_QUORUM = 5
+# Every object that is larger than 128 KiB moves to the pool of STANDARD_IA.
+TRANSITION = (
+    "<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status><Transition><Days>30</Days>"
+    "<StorageClass>STANDARD_IA</StorageClass></Transition></Rule></LifecycleConfiguration>"
+)
+# Shards that nothing holds are gone within a second.
+QUICK_REMOVAL = {"workers.reclaim_interval_ms": 100, "storage.read_grace_ms": 0}
+
+
+def restore_metadata(cluster: Cluster, source: str) -> subprocess.CompletedProcess[str]:
+    command = [BINARY, "admin", "restore-metadata", "--config", cluster.processes["meta-1"]["config"], source]
+    return subprocess.run(command, capture_output=True, text=True, check=False, env=cluster.environment())
 
 
 def restore(run: Run, cluster: Cluster, destroyed: list[str], source: str) -> None:
-    """Destroys metadata nodes, and restores the cluster on meta-1 as docs/operate/backup.md says."""
-    config = cluster.processes["meta-1"]["config"]
-    command = [BINARY, "admin", "restore-metadata", "--config", config, source]
+    """Checks that a running cluster is not restored, and then stops and rebuilds it."""
     cluster.kill(["meta-1"])
-    refused = subprocess.run(command, capture_output=True, check=False, env=cluster.environment())
-    assert refused.returncode == 1, "a cluster that is alive was not refused"
+    assert restore_metadata(cluster, source).returncode == 1, "a cluster that is alive was not refused"
     cluster.kill(cluster.names())
+    rebuild(run, cluster, destroyed, source)
+
+
+def rebuild(run: Run, cluster: Cluster, destroyed: list[str], source: str) -> None:
+    """Destroys metadata nodes of a stopped cluster, and restores it on meta-1 as docs/operate/backup.md says."""
     for name in destroyed:
         cluster.disks[name][0].replace()
     run.fire("destroy-metadata", " ".join(destroyed))
-    restored = subprocess.run(command, capture_output=True, text=True, check=False, env=cluster.environment())
+    restored = restore_metadata(cluster, source)
     assert restored.returncode == 0, restored.stderr
     cluster.start(cluster.names())
     cluster.wait_until_ready(cluster.names())
@@ -63,3 +79,58 @@ def restore_from_backup(run: Run) -> None:
         run.report(text, is_met=orphans >= lost * WRITE_QUORUM)
         history.store(10, 300 * KIB)
         check_all(cluster, history)
+
+
+def restores_during_work(run: Run) -> None:
+    """restores at 50 random moments during conversion, transitions, drains and deletions"""
+    with tempfile.TemporaryDirectory(prefix="cairn-backup-") as scratch:
+        place, away = Path(scratch, "place"), Path(scratch, "away")
+        place.mkdir()
+        settings = {"backup.url": place, "lifecycle.day": "100ms", "meta.data_groups": 2, **QUICK_REMOVAL}
+        with run.cluster(Shape(nodes=7, settings=settings)) as (cluster, history):
+            cluster.gateways()[0].configure("lifecycle", TRANSITION)
+            untouched, reads, lost = history.store(20, 200 * KIB), 0, set()
+            run.expect("converted", "transitioned", "moved")
+            for number, backup in enumerate(run.schedule(["backup-works", "backup-away"], run.scaled(50))):
+                cluster.admin("collector", "on")
+                cluster.admin("storage-class", "set", "STANDARD_IA", "--profile", ("2+1", "2+2")[number % 2])
+                untouched += history.store(3, 200 * KIB)
+                deleted = history.store(3, 200 * KIB)
+                cluster.admin("backup", "now", "--wait", exit_codes=(0, 2))
+                if backup == "backup-away":
+                    place.rename(away)
+                run.fire(backup)
+                drained = run.chance.choice(cluster.names("storage"))
+                in_parallel(lambda key: history.write(key, None), deleted)
+                relocate_for_a_while(run, cluster, drained)
+                cluster.kill(cluster.names())
+                if away.exists():
+                    away.rename(place)
+                rebuild(run, cluster, cluster.names("meta"), "--from-backup")
+                # A deletion after the restored time has to be repeated.
+                in_parallel(lambda key: history.write(key, None), deleted)
+                responses = in_parallel(history.read, untouched)
+                lost |= {key.name for key, read in zip(untouched, responses, strict=True) if read.status != 200}
+                reads += len(responses)
+                cluster.admin("drain", drained, "--cancel")
+            run.report(f"{len(lost)} of {len(untouched)} untouched objects lost in {reads:,} reads", is_met=not lost)
+            check_all(cluster, history)
+
+
+def relocate_for_a_while(run: Run, cluster: Cluster, drained: str) -> None:
+    """Starts a conversion and a drain, and returns at a random moment. Counts the kinds of work that took place."""
+
+    def progress() -> dict[str, float]:
+        nodes = cluster.names("meta")
+        return {
+            "converted": cluster.metric(nodes, "cairn_converted_bytes_total"),
+            "transitioned": cluster.metric(nodes, "cairn_transitioned_bytes_total"),
+            "moved": sum(cluster.log(name).read_text().count("opened a move") for name in nodes),
+        }
+
+    before = progress()
+    cluster.admin("convert", "--all")
+    time.sleep(run.chance.uniform(0, 6))
+    cluster.admin("drain", drained)
+    time.sleep(run.chance.uniform(0, 8))
+    run.fired.update(kind for kind, count in progress().items() if count > before[kind])
