@@ -9,6 +9,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         "cairn/storage/v1/storage.proto",
         "cairn/storage/v1/compute.proto",
         "cairn/storage/v1/repair.proto",
+        "cairn/backup/v1/pieces.proto",
         "cairn/disks/v1/disks.proto",
         "cairn/meta/v1/meta.proto",
         "cairn/meta/v1/reports.proto",

@@ -144,7 +144,7 @@ meta:
   # the default class. Both are fixed after the installation, but the volumes can be enlarged.
   size: 10Gi
   storageClass: ""
-  # For a backup of the metadata, set settings.backup here: see "Values for real data" in docs/operate/kubernetes.md.
+  # To back up the metadata elsewhere, set settings.backup here: see "Values for real data" in docs/operate/kubernetes.md.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 2Gi}

@@ -68,6 +68,8 @@ pub struct Inspector {
     write_health: watch::Receiver<WriteHealth>,
     /// Time at which this inspector was created, on the monotonic clock.
     created_at: Duration,
+    /// Whether all data ends with the process, so that no backup is expected.
+    pub is_in_memory: bool,
 }
 
 impl Inspector {
@@ -92,6 +94,7 @@ impl Inspector {
             keys,
             own,
             write_health,
+            is_in_memory: false,
         }
     }
 
@@ -181,6 +184,7 @@ impl Inspector {
         findings.extend(meta_disks.iter().filter_map(space::check_meta_disk));
         findings.extend(meta_scrub::findings(&metadata));
         findings.extend(backup::Backup::of(&metadata).into_status_findings());
+        findings.extend(backup::check_exists(&metadata).filter(|_| !self.is_in_memory));
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(layout));
         findings.extend(write_probes::check(&own, list.as_ref(), &findings));
@@ -218,6 +222,7 @@ impl Inspector {
             conversions: Vec::new(),
             hints: Vec::new(),
             feeds: None,
+            backup: backup::Backup::of(&metadata).summary(),
         };
         self.add_settings(&mut status, layout, list.as_ref());
         status

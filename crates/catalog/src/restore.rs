@@ -115,12 +115,16 @@ pub fn restore_root<T: Txn>(
         row.0.epoch = Epoch::new(raised(row.0.epoch.get()));
         put(txn, key::root::placement_group(row.0.id), &row);
     }
-    for (_, MetaNodeRow(old)) in all(txn, &key::root::meta_nodes())? {
+    let former = all::<_, MetaNodeRow>(txn, &key::root::meta_nodes())?;
+    for (_, MetaNodeRow(old)) in &former {
         txn.delete(key::root::meta_node(old.id).into_bytes());
         let retired = key::root::retired_meta_node(old.id);
         txn.put(retired.into_bytes(), bytes::Bytes::new());
     }
-    put(txn, key::root::meta_node(node.id), &MetaNodeRow(node));
+    // Replicas that share a process with the other roles have no address, and are not registered.
+    if !former.is_empty() || !node.address.is_empty() {
+        put(txn, key::root::meta_node(node.id), &MetaNodeRow(node));
+    }
     Ok(restored)
 }
 

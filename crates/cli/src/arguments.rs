@@ -306,11 +306,12 @@ pub(crate) enum AdminCommand {
     ///
     /// Exits with 2 if the backup is failing, out of date or not configured.
     Backup(operator::backup::BackupArguments),
-    /// Rebuild the metadata after most of its nodes are lost.
+    /// Rebuild the metadata after most of its copies are lost or damaged.
     ///
     /// Needs no server. Stop all processes of the cluster. Then run this once, on one metadata node, as the user of
     /// its server and with its configuration (--config). Files in its directory are kept. The other metadata nodes
     /// then start with empty directories. Changes that the backup or this node's copy lacks are lost.
+    /// For `cairn dev`, stop the server, and use --from-disks.
     RestoreMetadata(RestoreArguments),
     /// Create certificates for TLS inside a cluster.
     ///
@@ -496,6 +497,10 @@ pub(crate) fn parse_boolean(typed: &str) -> Result<bool, String> {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("source").required(true)))]
 pub struct RestoreArguments {
+    /// Restore the backup on the storage disks. For `cairn dev`, name all its directories. For a cluster, name none,
+    /// and start the storage nodes first.
+    #[arg(long, value_name = "DIR", group = "source", num_args = 0..)]
+    pub from_disks: Option<Vec<PathBuf>>,
     /// Restore the newest state in a backup: an absolute path or `s3://bucket/prefix` [default: backup.url].
     #[arg(long, value_name = "URL", group = "source", num_args = 0..=1, default_missing_value = "")]
     pub from_backup: Option<String>,

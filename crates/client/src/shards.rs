@@ -388,7 +388,10 @@ impl ShardClient {
     }
 
     /// Returns the channel through which a disk is reached, and the identity for calls to its node.
-    fn route_to(&self, disk: DiskId) -> Result<(Channel, CallerIdentity), ShardError> {
+    ///
+    /// # Errors
+    /// When the topology lacks the disk, or a valid address of its node.
+    pub fn route_to(&self, disk: DiskId) -> Result<(Channel, CallerIdentity), ShardError> {
         let layout = self.topology.current();
         let place = layout.node_of(disk).zip(layout.slot_of(disk));
         let route = place.and_then(|(node, slot)| self.route(node, slot));

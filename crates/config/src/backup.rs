@@ -12,8 +12,10 @@ use crate::{ConfigError, Period, RemoteBucket};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BackupSection {
-    /// Absolute path of a directory that all metadata nodes share, or `s3://bucket/prefix`; empty for no backup.
+    /// Absolute path of a directory that all metadata nodes share, or `s3://bucket/prefix`; may be empty.
     pub url: String,
+    /// Whether the backup is on the cluster's own disks while `url` is empty.
+    pub on_disks: bool,
     /// Time between two shipments of the log.
     pub interval: Period,
     /// Time between two snapshots.
@@ -47,6 +49,7 @@ impl Default for BackupSection {
     fn default() -> Self {
         Self {
             url: String::new(),
+            on_disks: true,
             interval: Period::from_secs(10),
             snapshot_interval: Period::from_secs(86_400),
             retention: Period::from_secs(3 * 86_400),
@@ -61,7 +64,7 @@ impl Default for BackupSection {
 }
 
 impl BackupSection {
-    /// Returns the place of the backup; `None` if there is none.
+    /// Returns the place that `url` names; `None` if it is empty.
     ///
     /// # Errors
     /// When a setting is invalid.
@@ -111,9 +114,6 @@ impl BackupSection {
 mod tests {
     use super::*;
 
-    ///
-    /// # Errors
-    /// When a setting is invalid.
     fn location(url: &str, endpoint: &str) -> Result<Option<BackupLocation>, ConfigError> {
         let section = BackupSection {
             url: url.to_owned(),

@@ -1,4 +1,4 @@
-//! AES-256-GCM for short secrets.
+//! AES-256-GCM for texts that are in memory as a whole.
 
 use cairn_runtime::{Secret, random};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -18,19 +18,22 @@ impl Cipher {
         Self(LessSafeKey::new(key))
     }
 
-    /// Returns a random nonce, followed by the ciphertext of `plain` and the tag.
-    pub(crate) fn seal(&self, associated: &[u8], plain: &[u8]) -> Vec<u8> {
+    /// Returns `head`, followed by a random nonce, the ciphertext of `plain` and the tag.
+    pub(crate) fn seal(&self, head: &[u8], associated: &[u8], plain: &[u8]) -> Vec<u8> {
         let nonce: [u8; NONCE_LEN] = random::bytes();
-        let mut text = plain.to_vec();
+        let mut sealed = [head, &nonce, plain, &[0; TAG_LEN]].concat();
+        let (_, rest) = sealed.split_at_mut(head.len() + NONCE_LEN);
+        let (text, tag_place) = rest.split_at_mut(plain.len());
         let unique = Nonce::assume_unique_for_key(nonce);
         let tag = self
             .0
-            .seal_in_place_separate_tag(unique, Aad::from(associated), &mut text)
+            .seal_in_place_separate_tag(unique, Aad::from(associated), text)
             .expect("AES-GCM seals anything below 64 GiB");
-        [&nonce, text.as_slice(), tag.as_ref()].concat()
+        tag_place.copy_from_slice(tag.as_ref());
+        sealed
     }
 
-    /// Decrypts the result of `seal`. Returns `None` if the key, the associated data or any byte differs.
+    /// Decrypts what follows the head in the result of `seal`. Returns `None` if the key, the associated data or any byte differs.
     pub(crate) fn open(&self, associated: &[u8], sealed: &[u8]) -> Option<Secret<Vec<u8>>> {
         let (nonce, text) = sealed.split_first_chunk()?;
         let (nonce, mut text) = (Nonce::assume_unique_for_key(*nonce), text.to_vec());

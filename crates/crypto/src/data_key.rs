@@ -4,6 +4,7 @@ use cairn_runtime::{Secret, random};
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
+use crate::MasterKey;
 use crate::aead::Cipher;
 
 /// Length of the random salt at the start of a sealed data key in bytes.
@@ -50,6 +51,11 @@ impl WrappingKey {
         Self(Secret::new(bytes))
     }
 
+    /// Derives the key that encrypts the files of the metadata's backup.
+    pub fn for_backup(master: &MasterKey) -> Self {
+        Self::from_bytes(derive(master.bytes(), "metadata backup", &[]))
+    }
+
     /// Encrypts a data key and binds it to `associated`. Returns 76 bytes: salt, nonce, ciphertext and tag.
     ///
     /// Each call derives its own AES key from the salt, so the limit of 2³² random nonces per key does not
@@ -61,8 +67,7 @@ impl WrappingKey {
     /// Like `seal`, for a secret of any length.
     pub fn seal_secret(&self, plain: &[u8], associated: &[u8]) -> Vec<u8> {
         let salt: [u8; SALT_LEN] = random::bytes();
-        let sealed = self.cipher(&salt).seal(associated, plain);
-        [&salt, sealed.as_slice()].concat()
+        self.cipher(&salt).seal(&salt, associated, plain)
     }
 
     /// Decrypts the result of `seal`. Returns `None` if this key, the associated data or any byte differs.

@@ -93,12 +93,8 @@ impl MasterKey {
     /// # Panics
     /// The system provides no randomness, or `plain` has 64 GiB or more.
     pub fn seal(&self, purpose: Purpose<'_>, plain: &[u8]) -> Vec<u8> {
-        let sealed = Cipher::new(self.bytes()).seal(&self.associated_data(purpose), plain);
-        let mut package = Vec::with_capacity(OVERHEAD + plain.len());
-        package.push(VERSION);
-        package.extend(self.id().as_bytes());
-        package.extend(sealed);
-        package
+        let head = [&[VERSION], self.id().as_bytes().as_slice()].concat();
+        Cipher::new(self.bytes()).seal(&head, &self.associated_data(purpose), plain)
     }
 
     /// Decrypts a package. `purpose` must be the one that it was sealed with. Success proves that the package

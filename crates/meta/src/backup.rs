@@ -6,13 +6,15 @@
 //! still be writing a segment. That is harmless, because names are unique and all files contain only committed
 //! changes.
 //!
-//! `files` defines the format, and `replay` turns the files into tables again.
+//! `files` defines the format, and `replay` turns the files into tables again. A backup on the cluster's own
+//! disks has a third task (`upkeep`).
 
 mod coverage;
 pub(crate) mod files;
 pub(crate) mod replay;
 mod segments;
 mod snapshots;
+mod upkeep;
 
 use std::io;
 use std::sync::{Arc, MutexGuard};
@@ -20,10 +22,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Mutex, Tasks, millis};
+use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis};
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::try_join_all;
 use openraft::LogIdOptionExt;
+use tokio::sync::oneshot;
 
 use crate::group::Group;
 use crate::node::Node;
@@ -31,9 +34,13 @@ use crate::service::{BackupStatus, members};
 use crate::state::{StageError, applied_hash};
 use coverage::Coverage;
 use files::Folder;
+pub use upkeep::{DiskUpkeep, UpkeepReport};
 
 /// Interval at which both tasks check whether work is due.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// First pause after a failure on the cluster's own disks, which are often away only for a restart.
+const DISK_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Interval at which a node queries another one for its view of the backup.
 const PEER_INTERVAL: Duration = Duration::from_secs(1);
@@ -72,6 +79,11 @@ pub trait BackupStore: Send + Sync {
     /// # Errors
     /// The file may or may not have been deleted.
     async fn delete(&self, name: &str) -> io::Result<()>;
+
+    /// Returns the upkeep of the place if it is the cluster's own disks.
+    fn disks(&self) -> Option<&dyn DiskUpkeep> {
+        None
+    }
 }
 
 /// Place and schedule of the backup.
@@ -124,6 +136,12 @@ pub enum BackupError {
         /// Cause, on one line.
         reason: String,
     },
+    /// The metadata was put back to an earlier state without a restore.
+    #[error(
+        "the backup has changes that the metadata has lost: restore it with `cairn admin restore-metadata \
+         --from-disks`, or discard it with `cairn admin backup now`"
+    )]
+    Diverged,
     /// The place has no complete snapshot, or those of several clusters.
     #[error("{0}")]
     NotFound(String),
@@ -143,6 +161,8 @@ pub(crate) struct Backup {
     config: BackupConfig,
     metrics: Metrics,
     progress: Mutex<BackupProgress>,
+    /// Callers of `flush`, whose senders are dropped after the next attempt to ship.
+    flushes: Mutex<Vec<oneshot::Sender<()>>>,
 }
 
 #[derive(Default)]
@@ -160,6 +180,10 @@ struct BackupProgress {
     snapshot_cut: Option<u64>,
     /// Whether an operator's request for a snapshot has not been started on yet.
     is_snapshot_requested: bool,
+    /// Result of the last upkeep of the disks.
+    upkeep: UpkeepReport,
+    /// Whether the disks were listed since the newest snapshot was last looked up.
+    is_look_up_due: bool,
 }
 
 /// State of all groups on this node at one moment. Its *sum*, the total length of all logs, orders the files
@@ -185,11 +209,13 @@ impl Backup {
         let status = BackupStatus {
             location: config.store.location(),
             interval_ms: millis(config.interval),
+            is_on_disks: config.store.disks().is_some(),
             ..BackupStatus::default()
         };
         Arc::new(Self {
             config,
             metrics: metrics.clone(),
+            flushes: Mutex::default(),
             progress: Mutex::new(BackupProgress {
                 status,
                 ..BackupProgress::default()
@@ -205,6 +231,33 @@ impl Backup {
         tasks.spawn_essential("backup snapshots", snapshots);
         let following = follow_writer(Arc::clone(node), Arc::clone(self));
         tasks.spawn_essential("backup position", following);
+        if self.is_on_disks() {
+            tasks.spawn_essential("backup upkeep", upkeep::run(Arc::clone(self)));
+        }
+    }
+
+    /// Makes one attempt to ship all acknowledged changes now, if this node is the writer.
+    pub(crate) async fn flush(&self) {
+        if self.is_writer() {
+            let (sender, attempted) = oneshot::channel();
+            self.flushes.lock().push(sender);
+            // The sender is only ever dropped.
+            let _ = attempted.await;
+        }
+    }
+
+    fn is_on_disks(&self) -> bool {
+        self.config.store.disks().is_some()
+    }
+
+    /// Returns the pauses after failures, which grow up to `longest`.
+    fn backoff(&self, longest: Duration) -> Backoff {
+        let first = if self.is_on_disks() {
+            DISK_RETRY_INTERVAL
+        } else {
+            self.config.interval
+        };
+        Backoff::new(first.min(longest), longest)
     }
 
     /// Returns the node's view of the backup.
@@ -237,6 +290,8 @@ impl Backup {
     pub(crate) fn request(&self, is_verify_only: bool, now_ms: u64) -> u64 {
         self.update(|progress| {
             progress.is_snapshot_requested |= !is_verify_only;
+            // The request causes a new attempt, and its sender waits for the result of that one.
+            progress.status.log_error.clear();
             progress.status.requested_ms = now_ms.max(progress.status.requested_ms + 1);
             progress.status.requested_ms
         })
@@ -249,16 +304,36 @@ impl Backup {
     /// Changes the progress, and derives what a restore would contain.
     fn update<T>(&self, change: impl FnOnce(&mut BackupProgress) -> T) -> T {
         let mut progress = self.progress();
+        let before = (progress.status.restorable_ms, progress.status.verified_ms);
         let result = change(&mut progress);
         if progress.has_base() {
             progress.status.restorable_ms = progress.shipped_ms.max(progress.status.snapshot_ms);
-            progress.status.saved_topology_epoch = progress.shipped.topology_epoch;
+            let mut epoch = progress.shipped.topology_epoch;
+            if self.is_on_disks() {
+                // A drain must also wait until the backup itself has left the disk.
+                epoch = epoch.min(progress.upkeep.topology_epoch);
+            }
+            progress.status.saved_topology_epoch = epoch;
             progress.status.saved_replaced_bytes = progress.shipped.replaced_bytes();
         }
-        let export = |name, ms: u64| self.metrics.gauge(name, &[]).set(gauge_value(ms / 1000));
+        let export = |name, old_ms, new_ms: u64| {
+            let gauge = self.metrics.gauge(name, &[]);
+            // Replicas in one process share the gauges, and those that do not write must leave them alone.
+            if old_ms > 0 || new_ms > 0 {
+                gauge.set(gauge_value(new_ms / 1000));
+            }
+        };
         let status = &progress.status;
-        export("cairn_backup_restorable_time_seconds", status.restorable_ms);
-        export("cairn_backup_verified_time_seconds", status.verified_ms);
+        export(
+            "cairn_backup_restorable_time_seconds",
+            before.0,
+            status.restorable_ms,
+        );
+        export(
+            "cairn_backup_verified_time_seconds",
+            before.1,
+            status.verified_ms,
+        );
         result
     }
 
@@ -276,7 +351,14 @@ impl Backup {
         };
         failures.inc();
         let error = cairn_runtime::error_chain(error);
-        if !had_failed {
+        if !had_failed && self.is_on_disks() {
+            // This is normal while a cluster starts. The status warns if it lasts.
+            tracing::info!(
+                kind,
+                reason = error,
+                "the backup of the metadata has to wait"
+            );
+        } else if !had_failed {
             tracing::warn!(kind, error, "failed to back up the metadata; retrying");
         }
         error

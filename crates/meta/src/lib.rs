@@ -52,7 +52,7 @@ mod state;
 mod upgrade;
 mod watermark;
 
-pub use backup::{BackupConfig, BackupError, BackupStore};
+pub use backup::{BackupConfig, BackupError, BackupStore, DiskUpkeep, UpkeepReport};
 pub use config::{Dial, MeasureMemory, MetaConfig};
 pub use damage::{recorded_damage, set_aside};
 pub use database::DatabaseError;

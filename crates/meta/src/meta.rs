@@ -328,6 +328,13 @@ impl Meta {
         }
     }
 
+    /// Makes one attempt to add all acknowledged changes to the backup, if this node writes it. Has no timeout.
+    pub async fn flush_backup(&self) {
+        if let Some(backup) = self.node.backup() {
+            backup.flush().await;
+        }
+    }
+
     fn start_keeper(&self, source: MemberSource) {
         let running = keeper::run(Arc::clone(&self.node), source);
         self.tasks.spawn_essential("meta members", running);

@@ -14,11 +14,11 @@ use bytes::Bytes;
 use cairn_catalog::{Overlay, RestoredRoot, StoredBucket};
 use cairn_runtime::{error_chain, random};
 use cairn_types::cluster::{MetaNode, Topology};
-use cairn_types::id::{BucketId, ClusterId, GroupId, NodeId, RequestId};
+use cairn_types::id::{BucketId, ClusterId, Epoch, GroupId, NodeId, RequestId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::{
     Command, Control, DataMutation, DataReply, MAINTENANCE_VERSION, MaintenanceMutation, Mutation,
-    MutationRequest, Reply, RootMutation,
+    MutationRequest, Query, Reply, RootMutation, RootQuery, RootView, View,
 };
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
@@ -52,7 +52,7 @@ pub struct RestoreTarget {
     pub dir: PathBuf,
     /// Name that operators give the node.
     pub name: String,
-    /// Address at which other nodes reach the node.
+    /// Address at which other nodes reach the node; empty if all roles run in one process.
     pub address: String,
     /// Function that returns the canonical id of a cluster's root user.
     pub root_user: fn(ClusterId) -> String,
@@ -83,6 +83,8 @@ pub struct RestoreReport {
     pub last_indexes: Vec<u64>,
     /// Metadata nodes that the restored metadata listed. Their ids are retired.
     pub former_nodes: Vec<MetaNode>,
+    /// Disks and placement groups that the restored metadata refers to.
+    pub topology: Topology,
     /// Damage by which changes are missing that the source once had, one line each.
     pub losses: Vec<String>,
     /// Damage that was worked around, one line each.
@@ -207,8 +209,12 @@ fn adapt(
         is_voter: true,
     };
     let former_nodes = crate::keeper::registered_in(root).map_err(io::Error::other)?;
-    if former_nodes.is_empty() {
-        return Err(io::Error::other("this is not the metadata of `cairn meta`"));
+    if former_nodes.is_empty() != target.address.is_empty() {
+        return Err(io::Error::other(if former_nodes.is_empty() {
+            "this is the metadata of `cairn dev`: name its directories after --from-disks"
+        } else {
+            "this is the metadata of a cluster: use --config, and name no directories"
+        }));
     }
     let restored = edit_rows(groups, node.clone(), &(target.root_user)(cluster), now)?;
     let mut durable = BTreeMap::new();
@@ -233,11 +239,22 @@ fn adapt(
         until,
         last_indexes: groups.iter().map(|tables| tables.applied_index()).collect(),
         former_nodes,
+        topology: read_topology(root)?,
         losses: Vec::new(),
         warnings: Vec::new(),
         dropped_buckets: restored.dropped,
         adopted_buckets: restored.adopted,
     })
+}
+
+fn read_topology(root: &Tables) -> io::Result<Topology> {
+    let query = Query::Root(RootQuery::Topology {
+        known: Epoch::new(0),
+    });
+    match cairn_catalog::query(&root.latest(), GroupId::ROOT, &query).map_err(io::Error::other)? {
+        Ok(View::Root(RootView::Topology(Some(topology)))) => Ok(topology),
+        Ok(_) | Err(_) => Err(io::Error::other("the metadata has no topology")),
+    }
 }
 
 /// Makes the groups agree on the buckets, and switches the collector off: shards that the restored metadata

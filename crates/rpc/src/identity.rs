@@ -42,7 +42,7 @@ pub const STORAGE_CALLERS: &[Role] = &[Role::Gateway, Role::Meta];
 /// Roles that may make a storage node reduce arrays.
 pub const COMPUTE_CALLERS: &[Role] = &[Role::Gateway];
 
-/// Roles that may make a storage node rebuild shards and drop placement groups.
+/// Roles that may make a storage node rebuild shards, drop placement groups and store the backup.
 pub const REPAIR_CALLERS: &[Role] = &[Role::Meta];
 
 /// Roles that may call the metadata service.

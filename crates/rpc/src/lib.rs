@@ -39,6 +39,10 @@ pub mod proto {
     pub mod meta {
         tonic::include_proto!("cairn.meta.v1");
     }
+    /// `proto/cairn/backup/v1/pieces.proto`
+    pub mod backup {
+        tonic::include_proto!("cairn.backup.v1");
+    }
     /// `proto/cairn/disks/v1/disks.proto`
     pub mod disks {
         tonic::include_proto!("cairn.disks.v1");

@@ -35,6 +35,9 @@ const MAX_STREAMS: u32 = 65_536;
 /// about 3 MiB.
 pub const MAX_MESSAGE_LEN: usize = 4 * 1024 * 1024;
 
+/// Like `MAX_MESSAGE_LEN`, for the pieces of the backup. Without erasure coding, a piece has up to about 12 MiB.
+pub const MAX_PIECE_MESSAGE_LEN: usize = 32 * 1024 * 1024;
+
 /// Interval and timeout of pings to clients. If a client's host disappears without closing the connection,
 /// the pings notice it, and the resources of its calls are released.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);

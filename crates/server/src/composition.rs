@@ -152,7 +152,7 @@ impl Roles {
     }
 
     /// Loads the access keys, and starts the tasks that keep them and the master keys up to date and that
-    /// monitor the cluster.
+    /// back up and monitor the cluster.
     pub(crate) async fn start_watching(
         &self,
         services: &Services,
@@ -169,6 +169,7 @@ impl Roles {
         if let Some(keys) = services.master_keys.clone() {
             tasks.spawn_essential("reseal secrets", keys.keep_resealing());
         }
+        self.replicas.keep_backup(clients, secrets.ring(), tasks);
         DEV.start_monitor(admin.monitor.clone(), clients, tasks);
         Ok(())
     }
@@ -176,6 +177,7 @@ impl Roles {
     /// Stops all roles in reverse order of their start, so that clients stop before the services they call.
     pub(crate) async fn stop(self) {
         clients::stop(&self.consumer_tasks).await;
+        self.replicas.flush_backup().await;
         clients::stop(&self.client_tasks).await;
         clients::stop(&self.server_tasks).await;
         self.storage.close().await;
@@ -220,6 +222,10 @@ fn serve_storage(
     let repair = InterceptedService::new(storage.repair_service(repair), check(STORAGE_CALLERS));
     let services = cairn_rpc::in_process::Services::new(&context.metrics)
         .add_service(repair)
+        .add_service(InterceptedService::new(
+            storage.pieces_service(),
+            check(STORAGE_CALLERS),
+        ))
         .add_service(InterceptedService::new(
             storage.service(),
             check(STORAGE_CALLERS),

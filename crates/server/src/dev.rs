@@ -1,7 +1,7 @@
 //! `cairn dev`: a complete cluster in one process.
 
 mod banner;
-mod ellipsis;
+pub(crate) mod ellipsis;
 mod init_directory;
 mod ports;
 mod reaper;
@@ -42,7 +42,7 @@ pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
     let mut config = configure::load(arguments, &environment, &aliases)?;
     anyhow::ensure!(
         config.backup.url.is_empty(),
-        "backup.url is for `cairn meta`: to back up `cairn dev`, stop it and copy its directories"
+        "backup.url is for `cairn meta`: `cairn dev` backs up its metadata onto its own disks; for a copy elsewhere, stop it and copy its directories"
     );
     config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
     check_disk_classes(&config)?;

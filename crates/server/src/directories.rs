@@ -86,7 +86,8 @@ impl Directories {
             let missing = Inventory::read(&paths).missing(&paths, &BTreeSet::new());
             let missing = missing.map(|missing| format!("or restore {missing}"));
             bail!(
-                "{} holds a disk of a cluster, but none of the directories holds the cluster's metadata: add {}",
+                "{} holds a disk of a cluster, but none of the directories holds the cluster's metadata: add {}. If the \
+                 metadata is lost, run `cairn admin restore-metadata --from-disks` with all directories",
                 disk.display(),
                 missing
                     .as_deref()

@@ -58,20 +58,7 @@ impl Secrets {
         config: &Config,
         environment: &Environment,
     ) -> Result<Self> {
-        let file = &config.cluster.master_key_file;
-        let master_key = match (environment.get(VARIABLE), file.as_os_str().is_empty()) {
-            (Some(_), false) => bail!(
-                "CAIRN_MASTER_KEY and cluster.master_key_file are both set: remove one of them"
-            ),
-            (Some(value), true) => {
-                let invalid =
-                    |error| anyhow!("invalid environment variable CAIRN_MASTER_KEY: {error}");
-                let keys = parse_keys(value).map_err(invalid)?;
-                Some(LoadedKeys::new(keys, Vec::new()))
-            }
-            (None, false) => Some(LoadedKeys::new(read(file)?, vec![file.clone()])),
-            (None, true) => None,
-        };
+        let master_key = configured_keys(config, environment)?;
         Ok(Self {
             root,
             master_key,
@@ -164,6 +151,38 @@ impl LoadedKeys {
         let ring = KeyRing::new(keys);
         Self { ring, files }
     }
+}
+
+/// Returns the configured keys together with those beside `disks`; `None` if there are none. Blocks.
+pub(crate) fn existing_keys(
+    config: &Config,
+    environment: &Environment,
+    disks: &[PathBuf],
+) -> Result<Option<KeyRing>> {
+    let files: Vec<_> = disks.iter().map(|disk| key_path(disk)).collect();
+    let configured = configured_keys(config, environment)?.map(|loaded| loaded.ring.keys());
+    let stored = read_copies(&files)?.map(|(_, keys)| keys);
+    let keys: Vec<_> = configured.into_iter().chain(stored).flatten().collect();
+    Ok((!keys.is_empty()).then(|| KeyRing::new(keys)))
+}
+
+fn configured_keys(config: &Config, environment: &Environment) -> Result<Option<LoadedKeys>> {
+    let file = &config.cluster.master_key_file;
+    Ok(
+        match (environment.get(VARIABLE), file.as_os_str().is_empty()) {
+            (Some(_), false) => bail!(
+                "CAIRN_MASTER_KEY and cluster.master_key_file are both set: remove one of them"
+            ),
+            (Some(value), true) => {
+                let invalid =
+                    |error| anyhow!("invalid environment variable CAIRN_MASTER_KEY: {error}");
+                let keys = parse_keys(value).map_err(invalid)?;
+                Some(LoadedKeys::new(keys, Vec::new()))
+            }
+            (None, false) => Some(LoadedKeys::new(read(file)?, vec![file.clone()])),
+            (None, true) => None,
+        },
+    )
 }
 
 /// Returns the path of the key in the directory that contains a disk or a replica.

@@ -102,7 +102,7 @@ impl<'a> MonitoredProcess<'a> {
             cluster_keys: clients.cluster_keys.clone(),
             root: secrets.root.primary.signer(config),
         };
-        let inspector = Inspector::new(
+        let mut inspector = Inspector::new(
             clients.meta.clone(),
             clients.topology.clone(),
             clients.shards.clone(),
@@ -110,6 +110,7 @@ impl<'a> MonitoredProcess<'a> {
             self.report(config),
             write_health,
         );
+        inspector.is_in_memory = self.role == DEV.role && config.dev.in_memory;
         Monitor::new(inspector, clients.context.metrics.clone())
     }
 

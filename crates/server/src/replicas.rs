@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_config::{Config, values};
+use cairn_crypto::KeyRing;
 use cairn_meta::{ClusterIdentity, Frontiers, GroupStatus, Meta};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::in_process::InProcess;
@@ -26,9 +27,11 @@ use cairn_types::id::{ClusterId, NodeId};
 use futures::StreamExt;
 use futures::future::join_all;
 
-use crate::clients::ProcessContext;
+use crate::backup::Backup;
+use crate::clients::{Clients, ProcessContext};
 use crate::directories::{Directories, Inventory};
 
+pub(crate) use opener::move_aside;
 use opener::{Connectors, Opener};
 use unusable::Unusable;
 
@@ -47,6 +50,9 @@ const REPLACEMENT_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of progress checks between two warnings that new replicas are not voters yet.
 const CHECKS_BETWEEN_WARNINGS: u32 = 60;
 
+/// Time for which a stop waits for the backup.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Number of data groups: one suffices on one machine.
 const DATA_GROUPS: u16 = 1;
 
@@ -57,6 +63,7 @@ pub(crate) struct Replicas {
     running: Vec<Replica>,
     /// Number of running replicas or number of voters, whichever is higher.
     voter_count: usize,
+    backup: Arc<Backup>,
 }
 
 #[derive(Clone)]
@@ -83,7 +90,9 @@ impl Replicas {
         let cluster = directories
             .cluster
             .unwrap_or_else(|| ClusterId::new(random::u128()));
+        let backup = Arc::new(Backup::new(&config.backup, directories.memory.is_none())?);
         let opener = Opener {
+            backup: backup.config.clone(),
             config,
             directories,
             connectors: Connectors::default(),
@@ -99,6 +108,7 @@ impl Replicas {
             cluster,
             running: Vec::new(),
             voter_count: 0,
+            backup,
         };
         let mut unusable: Vec<Unusable> = Vec::new();
         for ((_, dir), result) in locations.into_iter().zip(results) {
@@ -111,6 +121,7 @@ impl Replicas {
         unusable.extend(
             unlabelled.map(|dir| Unusable::damaged(dir, "the label NODE is invalid or missing")),
         );
+        unusable.extend(replicas.close_superseded().await);
         let present = replicas.nodes();
         unusable.extend(replicas.known_as_damaged());
         let inventory = Inventory::read(&directories.paths);
@@ -192,6 +203,28 @@ impl Replicas {
     /// Whether at least one replica is ready, which requires that every group has a leader.
     pub(crate) fn is_ready(&self) -> bool {
         self.running.iter().any(|replica| replica.meta.is_ready())
+    }
+
+    /// Starts the backup of the metadata.
+    pub(crate) fn keep_backup(&self, clients: &Clients, keys: Option<&KeyRing>, tasks: &Tasks) {
+        self.backup.connect(clients, keys, tasks);
+        for replica in &self.running {
+            replica.meta.keep_backup();
+        }
+    }
+
+    /// Tries for a moment to add the newest changes to the backup, so that a restore after a stop loses nothing.
+    pub(crate) async fn flush_backup(&self) {
+        let ready = self
+            .running
+            .iter()
+            .filter(|replica| replica.meta.is_ready());
+        let flushing = join_all(ready.map(|replica| replica.meta.flush_backup()));
+        if tokio::time::timeout(FLUSH_TIMEOUT, flushing).await.is_err() {
+            tracing::info!(
+                "the backup of the metadata lacks the last changes until the next start"
+            );
+        }
     }
 
     pub(crate) async fn close(&self) {

@@ -45,7 +45,7 @@ use crate::web_pages::WebPages;
 
 use discovery::DiscoveredCluster;
 pub(crate) use registration::wait_for_class_support;
-pub(crate) use restore::check_nobody_runs;
+pub(crate) use restore::{check_nobody_runs, offered_disks};
 use stopping::Stop;
 use transport::Transport;
 

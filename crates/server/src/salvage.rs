@@ -24,7 +24,8 @@ pub(crate) fn run(arguments: &SalvageArguments) -> Result<()> {
         && !arguments.accept_loss
     {
         bail!(
-            "nothing was changed: {loss}. A backup may have them. To continue without them, first copy all data \
+            "nothing was changed: {loss}. The backup may have them: see `cairn admin restore-metadata --help`. \
+             To continue without them, first copy all data \
              directories to a safe place, then add --accept-loss"
         );
     }
@@ -46,7 +47,8 @@ pub(crate) fn run(arguments: &SalvageArguments) -> Result<()> {
 pub(crate) fn with_advice(error: &anyhow::Error, dir: &Path) -> anyhow::Error {
     anyhow!(
         "{error:#}. Keep this directory: too few other copies are available to replace it. Start with the other \
-         copies if there are any; otherwise run `cairn salvage {}`, which keeps the original files",
+         copies if there are any; otherwise run `cairn salvage {}`, which keeps the original files. If that \
+         would lose changes or leave damage, see `cairn admin restore-metadata --help`",
         dir.display()
     )
 }
@@ -80,7 +82,7 @@ fn summary(report: &SalvageReport) -> String {
     }
     if !report.remaining_damage.is_empty() {
         lines.push(
-            "Requests for the damaged rows fail. Copy all other objects to a new server."
+            "Requests for the damaged rows fail. To get them back from the backup, see `cairn admin restore-metadata --help`."
                 .to_owned(),
         );
     }

@@ -5,6 +5,7 @@
 //! - [`Storage`]: all disks of a node, and their gRPC [`service`].
 //! - [`Compute`]: reduces arrays that are stored in the shards.
 //! - [`Repair`]: rebuilds shards from those on other disks.
+//! - `backup`: pieces of the metadata's backup, which an [`OfflineDisk`] reads without a cluster.
 //! - [`shards`]: one disk in service, with its writers, readers, garbage collector and scrub.
 //! - [`ledger`]: the [`index`] and the state that changes together with it. Defines the order of the steps in
 //!   writes and removals.
@@ -19,6 +20,7 @@
 //! - Every byte that is returned matches the hash that its writer computed.
 //! - If the index is lost, every intact shard can be recovered from the segments.
 
+mod backup;
 mod compute;
 pub mod config;
 pub mod disk;
@@ -39,6 +41,7 @@ pub mod shards;
 pub mod storage;
 pub mod threads;
 
+pub use backup::OfflineDisk;
 pub use compute::Compute;
 pub use config::StorageConfig;
 pub use disk_list::DiskList;

@@ -1,5 +1,6 @@
 //! gRPC service of the disks: converts messages to calls and errors to statuses.
 
+mod backup;
 mod compute;
 mod description;
 mod disks;
@@ -22,6 +23,7 @@ use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 
+pub use self::backup::PiecesService;
 pub use self::compute::ComputeService;
 pub use self::disks::DisksService;
 use self::pieces::CellAssembler;

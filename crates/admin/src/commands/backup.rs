@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-pub use crate::inspect::backup::Backup;
 use crate::inspect::backup::writer;
+pub use crate::inspect::backup::{Backup, NO_BACKUP};
 use crate::inspect::query_meta_nodes;
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
@@ -55,8 +55,7 @@ pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup
 async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Backup, ChangeError> {
     let metadata = query_meta_nodes(&manager.meta, &*manager.layout().await?).await;
     if metadata.nodes().iter().all(|node| node.backup.is_none()) {
-        let reason = "no backup is configured: set backup.url on all metadata nodes";
-        return Err(ChangeError::refused(reason));
+        return Err(ChangeError::refused(NO_BACKUP));
     }
     let node = writer(&metadata).and_then(|(index, _)| metadata.nodes().get(index));
     let reason = "no metadata node writes the backup at present: see `cairn admin backup`";

@@ -4,20 +4,35 @@ use cairn_client::meta::MetaBackup;
 use serde::{Deserialize, Serialize};
 
 use super::metadata::{MetaNodeReport, MetadataReport};
-use crate::model::status::{Finding, FindingKind};
+use crate::model::status::{BackupSummary, Finding, FindingKind};
 use crate::model::units::{Size, span};
 
 /// The backup is stale when it lags by this many milliseconds more than three intervals.
 const STALE_GRACE_MS: u64 = 60_000;
 
+/// Time in milliseconds for which a backup on the disks may be late without a warning, as while a cluster starts.
+const DISKS_GRACE_MS: u64 = 30_000;
+
 /// Time in milliseconds after which all nodes must find a new marker. Their clocks may differ by 5 s.
 const MARKER_GRACE_MS: u64 = 6_000;
+
+/// Explanation for a cluster without a backup.
+pub const NO_BACKUP: &str = "the metadata has no backup: give its nodes the master key and leave backup.on_disks on, or set backup.url";
 
 /// State of the backup, in the format of `cairn admin backup --json`. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     /// Path or URL; `None` if no reachable metadata node has one.
     pub location: Option<String>,
+    /// Whether the backup is on the cluster's own disks.
+    #[serde(default)]
+    pub is_on_disks: bool,
+    /// Space that it takes on these.
+    #[serde(default)]
+    pub stored_bytes: u64,
+    /// Number of its files that are not on all members of a placement group.
+    #[serde(default)]
+    pub weak_files: u64,
     /// Metadata node that writes the backup.
     pub node: Option<String>,
     /// Present time on that node.
@@ -58,6 +73,7 @@ impl Backup {
     pub(crate) fn of(metadata: &MetadataReport) -> Self {
         let nodes = metadata.nodes().iter();
         let mut views = nodes.filter_map(|node| node.backup.as_ref());
+        let is_on_disks = views.clone().any(|view| view.is_on_disks);
         let location = views.next().map(|view| view.location.clone());
         let Some((index, view)) = writer(metadata) else {
             let findings = location
@@ -66,6 +82,7 @@ impl Backup {
                 .collect();
             return Self {
                 location,
+                is_on_disks,
                 findings,
                 ..Self::default()
             };
@@ -76,6 +93,9 @@ impl Backup {
         Self {
             location: Some(view.location.clone()),
             node: metadata.nodes().get(index).map(MetaNodeReport::name),
+            is_on_disks: view.is_on_disks,
+            stored_bytes: view.stored_bytes,
+            weak_files: view.weak_files,
             now_ms: view.now_ms,
             restorable_ms: time(view.restorable_ms),
             snapshot_ms: time(view.snapshot_ms),
@@ -93,11 +113,22 @@ impl Backup {
         }
     }
 
-    /// Returns the findings for the status of the cluster, which does not show `restorable_ms`.
+    /// Returns the summary for the status of the cluster; `None` if there is no backup.
+    pub(super) fn summary(&self) -> Option<BackupSummary> {
+        Some(BackupSummary {
+            location: self.location.clone()?,
+            age_ms: self
+                .restorable_ms
+                .map(|time| self.now_ms.saturating_sub(time)),
+        })
+    }
+
+    /// Returns the findings for the status of the cluster.
     pub(super) fn into_status_findings(mut self) -> Vec<Finding> {
         let mut kinds = self.findings.iter().filter_map(FindingKind::of);
         let is_stale = kinds.any(|kind| kind == FindingKind::BackupStale);
-        if self.location.is_some() && self.restorable_ms.is_none() && !is_stale {
+        if self.location.is_some() && !self.is_on_disks && self.restorable_ms.is_none() && !is_stale
+        {
             let message =
                 "no backup of the metadata is known to be current: see `cairn admin backup`";
             self.findings
@@ -132,7 +163,9 @@ fn findings(metadata: &MetadataReport, writer: &MetaBackup) -> Vec<Finding> {
         0 => writer.writing_since_ms,
         restorable_ms => restorable_ms,
     });
-    if lag_ms > STALE_GRACE_MS + 3 * writer.interval_ms {
+    if writer.is_on_disks {
+        findings.extend(check_disks(writer, lag_ms));
+    } else if lag_ms > STALE_GRACE_MS + 3 * writer.interval_ms {
         let message = format!(
             "the backup of the metadata lacks the changes of at least the last {}: see `cairn admin backup`",
             span(lag_ms)
@@ -143,12 +176,18 @@ fn findings(metadata: &MetadataReport, writer: &MetaBackup) -> Vec<Finding> {
         let (Some(view), name) = (&node.backup, node.name()) else {
             continue;
         };
+        if writer.is_on_disks && view.is_on_disks {
+            continue;
+        }
         let is_elsewhere = writer.place != 0
             && view.place != writer.place
             && view.place_checked_ms > writer.place_since_ms + MARKER_GRACE_MS;
         let mut errors = [&view.log_error, &view.snapshot_error].into_iter();
         let message = match errors.find(|error| !error.is_empty()) {
             Some(error) => format!("the backup of the metadata fails on {name}: {error}"),
+            None if view.is_on_disks != writer.is_on_disks => {
+                "only some metadata nodes have backup.url: give all of them the same".to_owned()
+            }
             None if is_elsewhere => format!(
                 "{} is another place on {name} than on the node that writes the backup: share the directory \
                  between all metadata nodes, or use an S3 bucket",
@@ -162,6 +201,37 @@ fn findings(metadata: &MetadataReport, writer: &MetaBackup) -> Vec<Finding> {
         findings.push(holding(writer));
     }
     findings
+}
+
+/// Checks a backup on the disks. It causes only warnings, because it begins by itself during an upgrade, whose steps
+/// wait for a cluster without problems.
+fn check_disks(writer: &MetaBackup, lag_ms: u64) -> Option<Finding> {
+    let mut errors = [&writer.log_error, &writer.snapshot_error].into_iter();
+    let error = errors.find(|error| !error.is_empty());
+    let is_settled = writer.now_ms.abs_diff(writer.writing_since_ms) > DISKS_GRACE_MS;
+    let is_late = writer.restorable_ms == 0 || lag_ms > DISKS_GRACE_MS + writer.interval_ms;
+    let (kind, message) = match error {
+        _ if !is_settled => return None,
+        _ if is_late => (
+            FindingKind::BackupMissing,
+            format!("no backup of the metadata is current: {}", error.map_or("see `cairn admin backup`", String::as_str)),
+        ),
+        Some(error) => (FindingKind::BackupFailing, format!("the backup of the metadata fails: {error}")),
+        None if writer.weak_files > 0 => (
+            FindingKind::BackupFailing,
+            "the backup of the metadata lacks redundancy until all disks of a placement group take writes".to_owned(),
+        ),
+        None => return None,
+    };
+    Some(kind.about("", message))
+}
+
+/// Returns a warning if metadata nodes respond, and none of them has a backup.
+pub(super) fn check_exists(metadata: &MetadataReport) -> Option<Finding> {
+    let nodes = metadata.nodes();
+    let has_none = nodes.iter().any(|node| node.replicas.is_ok())
+        && nodes.iter().all(|node| node.backup.is_none());
+    has_none.then(|| FindingKind::BackupMissing.about("", NO_BACKUP))
 }
 
 fn holding(writer: &MetaBackup) -> Finding {
@@ -187,7 +257,7 @@ fn unconfigured(metadata: &MetadataReport) -> Vec<Finding> {
         .map(|node| {
             let name = node.name();
             let message =
-                format!("{name} has no backup.url, so there is no backup while it leads group 0");
+                format!("there is no backup while {name} leads group 0: give it the release, the master key and the [backup] of the others");
             FindingKind::BackupFailing.about(name, message)
         })
         .collect()
@@ -196,6 +266,26 @@ fn unconfigured(metadata: &MetadataReport) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn backup_on_the_disks_causes_a_warning_once_it_is_late_or_weak() {
+        let kind = |now_ms: u64, restorable_ms, weak_files| {
+            let writer = MetaBackup {
+                now_ms,
+                restorable_ms,
+                weak_files,
+                writing_since_ms: 1,
+                interval_ms: 10_000,
+                ..MetaBackup::default()
+            };
+            FindingKind::of(&check_disks(&writer, now_ms - restorable_ms)?)
+        };
+        assert_eq!(kind(20_000, 0, 0), None);
+        assert_eq!(kind(35_000, 0, 0), Some(FindingKind::BackupMissing));
+        assert_eq!(kind(90_000, 60_000, 0), None);
+        assert_eq!(kind(90_000, 60_000, 1), Some(FindingKind::BackupFailing));
+        assert_eq!(kind(90_000, 45_000, 0), Some(FindingKind::BackupMissing));
+    }
 
     #[test]
     fn configured_backup_causes_a_warning_until_it_can_be_restored() {

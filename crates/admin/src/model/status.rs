@@ -73,6 +73,18 @@ pub struct ClusterStatus {
     /// Backlog of notifications, replication and access logs; `None` if a group is unreachable.
     #[serde(default)]
     pub feeds: Option<FeedsSummary>,
+    /// Backup of the metadata; `None` if no reachable metadata node has one.
+    #[serde(default)]
+    pub backup: Option<BackupSummary>,
+}
+
+/// Place and age of the metadata's backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupSummary {
+    /// Path, URL, or `the storage disks`.
+    pub location: String,
+    /// Time in milliseconds for which a restore may lack changes; `None` if no restore is known to be possible.
+    pub age_ms: Option<u64>,
 }
 
 /// Totals of the last periodic census.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use cairn_admin::backup::{Backup, BackupRequest, REQUEST_PATH, STATUS_PATH};
+use cairn_admin::backup::{Backup, BackupRequest, NO_BACKUP, REQUEST_PATH, STATUS_PATH};
 use cairn_admin::units::{Size, span};
 use clap::{Args, Subcommand};
 
@@ -63,7 +63,8 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
     })?;
     let backup = &waited.last;
     cli.print(backup, || backup.text())?;
-    let has_failed = backup.request_error.is_some() || !backup.is_sound();
+    let has_failed =
+        backup.request_error.is_some() || backup.log_error.is_some() || !backup.is_sound();
     Ok(exit_code(
         !(waited.is_timed_out || (wait.wait && has_failed)),
     ))
@@ -72,7 +73,7 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
 impl Text for Backup {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(location) = &self.location else {
-            return writeln!(f, "no reachable metadata node has a backup: set backup.url");
+            return writeln!(f, "{NO_BACKUP}");
         };
         let age = |time: Option<u64>, otherwise: &str| match time {
             Some(time) => format!("{} ago", span(self.now_ms.saturating_sub(time))),
@@ -93,6 +94,12 @@ impl Text for Backup {
             let (taken, size) = (age(self.snapshot_ms, ""), Size(self.snapshot_bytes));
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
+        }
+        if self.stored_bytes > 0 {
+            writeln!(f, "space       {}", Size(self.stored_bytes))?;
+        }
+        if let Some(error) = self.log_error.as_ref().filter(|_| self.findings.is_empty()) {
+            writeln!(f, "waiting     {error}")?;
         }
         if self.held_bytes > 0 {
             let (held, limit) = (Size(self.held_bytes), Size(self.max_held_bytes));

@@ -188,6 +188,13 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
         )?,
         None => {}
     }
+    if let Some(backup) = &status.backup {
+        let age = backup
+            .age_ms
+            .map(|ms| format!("{} old", Seconds(ms / 1000)));
+        let age = age.as_deref().unwrap_or("not restorable yet");
+        writeln!(f, "backup of the metadata: on {}, {age}", backup.location)?;
+    }
     match &status.census {
         Some(census) => {
             let (counts, age) = (summary(&census.counts), Seconds(census.age_ms / 1000));

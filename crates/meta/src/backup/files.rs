@@ -4,12 +4,13 @@
 //! <cluster>/place                                    BackupPlace
 //! <cluster>/<restored>/snapshots/<time>-<random>     BackupSnapshot
 //! <cluster>/<restored>/rows/<time>-<random>/<group>-<part>   BackupRows
-//! <cluster>/<restored>/log/<cut>-<start>-<random>    BackupSegment
+//! <cluster>/<restored>/log/<cut>-<start>-<random>-<end>     BackupSegment
 //! ```
 //!
 //! `restored` is the time of the cluster's last restore, or 0: a restore begins a new history, whose log
 //! indexes repeat lost ones. `cut` is the sum of the log lengths that the writer was shipping up to, and `start`
-//! their sum before the segment. Numbers are decimal and padded, so that names sort in the order of writing.
+//! and `end` are their sums before and after the segment. Earlier releases wrote no `end`.
+//! Numbers are decimal and padded, so that names sort in the order of writing.
 //!
 //! A file consists of `cairnbk` and the format digit, the message as an LZ4 block after its length (u32, little
 //! endian), and the XXH3-128 (big endian) of the file's name and all preceding bytes.
@@ -24,6 +25,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::{BackupError, BackupStore};
 use crate::blocking::blocking;
+use crate::service::BackupSnapshot;
 
 /// Length of a message at which a segment or a part of a snapshot is closed.
 pub(super) const MESSAGE_LEN: usize = 8 * 1024 * 1024;
@@ -72,8 +74,8 @@ impl Folder {
         match found.as_slice() {
             [only] => Ok(only.clone()),
             [] => Err(BackupError::NotFound(match cluster {
-                Some(cluster) => format!("{location} has no backup of cluster {cluster}"),
-                None => format!("{location} has no backup"),
+                Some(cluster) => format!("found no backup of cluster {cluster} at {location}"),
+                None => format!("found no backup at {location}"),
             })),
             several => {
                 let ids: Vec<_> = several.iter().map(|one| one.cluster.to_string()).collect();
@@ -107,8 +109,11 @@ impl Folder {
         self.path(&format!("rows/{snapshot}/{group:04}-{part:08}"))
     }
 
-    pub(super) fn new_segment(&self, cut: u64, start: u64) -> String {
-        self.path(&format!("log/{cut:020}-{start:020}-{:08x}", random::u32()))
+    pub(super) fn new_segment(&self, cut: u64, start: u64, end: u64) -> String {
+        self.path(&format!(
+            "log/{cut:020}-{start:020}-{:08x}-{end}",
+            random::u32()
+        ))
     }
 
     /// Returns the complete snapshots, oldest first, each with its time.
@@ -122,6 +127,64 @@ impl Folder {
         Ok(segments
             .map(|(cut, name)| (cut, self.path(&format!("log/{name}"))))
             .collect())
+    }
+
+    /// Whether all parts of a snapshot exist, and segments that continue it up to the sum `shipped`. Reads only names.
+    pub(super) async fn is_complete(
+        &self,
+        name: &str,
+        snapshot: &BackupSnapshot,
+        shipped: u64,
+    ) -> Result<bool, BackupError> {
+        let parts = self.numbered(&format!("rows/{name}/")).await?.len() as u64;
+        let expected = snapshot
+            .groups
+            .iter()
+            .map(|group| u64::from(group.part_count));
+        let mut reached = snapshot.cut;
+        for (_, name) in self.numbered("log/").await? {
+            let number = |position| name.split('-').nth(position)?.parse::<u64>().ok();
+            if let (Some(start), Some(end)) = (number(1), number(3))
+                && start <= reached
+            {
+                reached = reached.max(end);
+            }
+        }
+        Ok(parts == expected.sum::<u64>() && reached >= shipped)
+    }
+
+    /// Returns the other histories of the cluster.
+    pub(super) async fn others(&self) -> Result<Vec<Self>, BackupError> {
+        let names = list(self.store.as_ref(), &format!("{}/", self.cluster)).await?;
+        let times = names.iter().filter_map(|name| name.parse::<u64>().ok());
+        let others = times.filter(|restored_ms| *restored_ms != self.restored_ms);
+        Ok(others
+            .map(|restored_ms| Self {
+                restored_ms,
+                ..self.clone()
+            })
+            .collect())
+    }
+
+    /// Deletes all files. The segments are last, so that no snapshot is left to pass for the newest state.
+    pub(super) async fn clear(&self) -> Result<(), BackupError> {
+        self.delete_all("snapshots/").await?;
+        for (_, snapshot) in self.numbered("rows/").await? {
+            self.delete_rows(&snapshot).await?;
+        }
+        self.delete_all("log/").await
+    }
+
+    pub(super) async fn delete_rows(&self, snapshot: &str) -> Result<(), BackupError> {
+        self.delete_all(&format!("rows/{snapshot}/")).await
+    }
+
+    async fn delete_all(&self, subfolder: &str) -> Result<(), BackupError> {
+        for (_, name) in self.numbered(subfolder).await? {
+            self.delete(&self.path(&format!("{subfolder}{name}")))
+                .await?;
+        }
+        Ok(())
     }
 
     /// Returns the entries of a subfolder whose names begin with a number, in order, each with that number.
@@ -188,15 +251,20 @@ fn failed(
 ) -> BackupError {
     BackupError::Store {
         action,
-        name: format!("{}/{name}", store.location()),
+        name: match store.disks() {
+            Some(_) => "the backup".to_owned(),
+            None => format!("{}/{name}", store.location()),
+        },
         source,
     }
 }
 
 fn encode(name: &str, message: &impl Message) -> Bytes {
-    let mut file = MAGIC.to_vec();
+    let block = lz4_flex::compress_prepend_size(&message.encode_to_vec());
+    let mut file = Vec::with_capacity(MAGIC.len() + 1 + block.len() + size_of::<u128>());
+    file.extend(MAGIC);
     file.push(FORMAT);
-    file.extend(lz4_flex::compress_prepend_size(&message.encode_to_vec()));
+    file.extend(block);
     file.extend(checksum(name, &file));
     file.into()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cairn_rpc::bytes::from_u128;
 use cairn_runtime::random;
 use openraft::LogIdOptionExt;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::coverage::Coverage;
 use super::files::{Folder, MESSAGE_LEN};
@@ -42,8 +43,10 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         end: None,
     };
     let (mut was_leader, mut due, mut seen_request) = (false, clock.monotonic(), 0);
+    let mut backoff = shipper.backup.backoff(shipper.backup.config.interval);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
+        let flushes = std::mem::take(&mut *shipper.backup.flushes.lock());
         let is_leader = shipper.node.term_as_root_leader().is_some();
         if is_leader != was_leader {
             shipper.change_role(is_leader);
@@ -53,12 +56,17 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         let had_failed = !status.log_error.is_empty();
         let is_early =
             status.requested_ms != seen_request || (!had_failed && shipper.has_backlog());
-        if clock.monotonic() < due && !is_early {
+        if clock.monotonic() < due && !is_early && flushes.is_empty() {
             continue;
         }
         seen_request = status.requested_ms;
         due = clock.monotonic() + shipper.backup.config.interval;
         let result = shipper.round(is_leader).await;
+        if result.is_ok() {
+            backoff.reset();
+        } else {
+            due = due.min(clock.monotonic() + backoff.next_delay());
+        }
         // The loss of the leadership is no failure of the backup.
         if is_leader == shipper.node.term_as_root_leader().is_some() {
             let error = shipper.backup.report("log", &result, had_failed);
@@ -80,6 +88,7 @@ impl Shipper {
                 status: BackupStatus {
                     location: old.status.location,
                     interval_ms: old.status.interval_ms,
+                    is_on_disks: old.status.is_on_disks,
                     log_error: old.status.log_error,
                     place: old.status.place,
                     place_since_ms: old.status.place_since_ms,
@@ -114,13 +123,14 @@ impl Shipper {
 
     async fn round(&mut self, is_leader: bool) -> Result<(), BackupError> {
         let folder = self.backup.folder(&self.node)?;
-        self.check_place(&folder, is_leader).await?;
+        if !self.backup.is_on_disks() {
+            self.check_place(&folder, is_leader).await?;
+        }
         if !is_leader {
             return Ok(());
         }
-        let is_resumed = self.end.is_none();
-        if is_resumed {
-            self.end = find_end(&folder).await?;
+        if self.end.is_none() {
+            self.end = self.find_end(&folder).await?;
         }
         let cut = take_cut(&self.node).await?;
         if !self.ship(&folder, &cut).await? {
@@ -134,6 +144,48 @@ impl Shipper {
             progress.shipped = cut.coverage;
         });
         Ok(())
+    }
+
+    /// Reads the end of the stream from its last segment; `None` if there is none, or it is damaged.
+    async fn find_end(&self, folder: &Folder) -> Result<Option<StreamEnd>, BackupError> {
+        if let Some(disks) = self.backup.config.store.disks() {
+            disks.forget().await;
+        }
+        let Some((_, name)) = folder.segments().await?.pop() else {
+            return Ok(None);
+        };
+        let last: BackupSegment = match folder.read(&name).await {
+            Ok((segment, _)) => segment,
+            Err(BackupError::Damaged { .. }) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        if self.backup.is_on_disks() && self.has_diverged_from(&last).await? {
+            if !self.backup.progress().is_snapshot_requested {
+                return Err(BackupError::Diverged);
+            }
+            folder.clear().await?;
+            return Ok(None);
+        }
+        Ok(Some(StreamEnd {
+            lens: lens_after(&last),
+            unbroken_from: last.unbroken_from,
+        }))
+    }
+
+    /// Whether a log lacks entries that the backup has, as after a salvage with losses or with an old copy of a
+    /// directory. Continuing the stream would then mix two histories.
+    async fn has_diverged_from(&self, last: &BackupSegment) -> Result<bool, BackupError> {
+        // This node then has every entry that was committed before the segment was read.
+        take_cut(&self.node).await?;
+        let groups = self.node.groups();
+        for ((group, shipped), len) in groups.iter().zip(&last.groups).zip(lens_after(last)) {
+            let (own, shipped) = (last_entry_hash(group, len)?, shipped.last_entry_hash);
+            let differs = own != 0 && shipped != 0 && own != shipped;
+            if differs || group.tables().applied().log_id.next_index() < len {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Reads the marker of the place. The leader creates a missing one. If the marker has changed, the files
@@ -198,7 +250,7 @@ impl Shipper {
             if lens.iter().sum::<u64>() == sum {
                 segment.complete_ms = cut.time_ms;
             }
-            let name = folder.new_segment(sum, end.lens.iter().sum());
+            let name = folder.new_segment(sum, end.lens.iter().sum(), lens.iter().sum());
             let len = folder.write(&name, &segment).await?;
             self.backup.count_written("log", len);
             end.lens = lens;
@@ -211,16 +263,16 @@ impl Shipper {
         if self.end.is_some() {
             tracing::info!("the log was purged before it was backed up; taking a new snapshot");
         }
-        let empty = |(len, _): &(u64, u128)| BackupEntries {
-            first_index: *len,
-            ..BackupEntries::default()
-        };
+        let mut groups = Vec::new();
+        for (group, state) in self.node.groups().iter().zip(&cut.groups) {
+            groups.extend(read_entries(group, state.0, *state, &mut 0)?);
+        }
         let segment = BackupSegment {
             complete_ms: cut.time_ms,
             unbroken_from: cut.sum(),
-            groups: cut.groups.iter().map(empty).collect(),
+            groups,
         };
-        let name = folder.new_segment(cut.sum(), cut.sum());
+        let name = folder.new_segment(cut.sum(), cut.sum(), cut.sum());
         let len = folder.write(&name, &segment).await?;
         self.backup.count_written("log", len);
         self.end = Some(StreamEnd {
@@ -231,19 +283,12 @@ impl Shipper {
     }
 }
 
-/// Reads the end of the stream from its last segment; `None` if there is none, or it is damaged.
-async fn find_end(folder: &Folder) -> Result<Option<StreamEnd>, BackupError> {
-    let Some((_, name)) = folder.segments().await?.pop() else {
-        return Ok(None);
-    };
-    match folder.read::<BackupSegment>(&name).await {
-        Ok((segment, _)) => Ok(Some(StreamEnd {
-            lens: lens_after(&segment),
-            unbroken_from: segment.unbroken_from,
-        })),
-        Err(BackupError::Damaged { .. }) => Ok(None),
-        Err(error) => Err(error),
-    }
+/// Returns the hash of the last of the first `len` entries; 0 if the log does not have that entry.
+fn last_entry_hash(group: &Group, len: u64) -> Result<u64, BackupError> {
+    let entries = group.read_log(len.saturating_sub(1), len, MESSAGE_LEN)?;
+    Ok(entries
+        .first()
+        .map_or(0, |entry| xxh3_64(&entry.to_stored())))
 }
 
 /// Reads entries from the index `from` until the log has the length of `goal`, or `room` bytes are used up.
@@ -273,6 +318,7 @@ fn read_entries(
     if next == goal && next > from {
         read.state_hash = from_u128(hash);
     }
+    read.last_entry_hash = last_entry_hash(group, next)?;
     Ok(Some(read))
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::Backoff;
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
 
@@ -24,9 +23,14 @@ use crate::state::{self, SnapshotBatch};
 /// Interval at which the newest snapshot is looked up again, in case somebody has deleted it.
 const LOOK_UP_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Longest pause after a failure. The pause begins at `backup.interval` and doubles, because each attempt may
+/// Longest pause after a failure. The pause doubles, because each attempt may
 /// transfer all metadata.
 const RETRY_INTERVAL: Duration = Duration::from_hours(1);
+
+/// A backup on the disks gets a new snapshot when it is larger than this many bytes plus `GROWTH_FACTOR` times the
+/// tables. Only overwritten and deleted rows bring it there, so a store that merely grows is not copied again.
+const GROWTH_BYTES: u64 = 64 * 1024 * 1024;
+const GROWTH_FACTOR: u64 = 4;
 
 struct Snapshotter {
     node: Arc<Node>,
@@ -41,8 +45,8 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     // A trial restore that a crash interrupted must not keep its space.
     drop(Scratch::create(node.dir().join(TRIAL_DIRECTORY)));
     let (config, mut seen_stream) = (backup.config.clone(), None);
-    let mut due = Duration::ZERO;
-    let mut backoff = Backoff::new(config.interval, RETRY_INTERVAL);
+    let (mut due, mut is_retry_costly) = (Duration::ZERO, false);
+    let mut backoff = backup.backoff(RETRY_INTERVAL);
     let mut snapshotter = Snapshotter {
         node,
         backup: Arc::clone(&backup),
@@ -66,6 +70,10 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             (stream, is_snapshot_requested, progress.status.clone())
         };
         let is_requested = status.requested_ms > status.served_ms;
+        let is_look_up_due = std::mem::take(&mut backup.progress().is_look_up_due);
+        if is_look_up_due && !is_retry_costly {
+            due = Duration::ZERO;
+        }
         if stream == seen_stream && !is_requested && clock.monotonic() < due {
             continue;
         }
@@ -79,6 +87,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             backup.update(|progress| progress.status.activity.clear());
             continue;
         };
+        is_retry_costly = result.is_err() && !backup.progress().status.activity.is_empty();
         let error = backup.report("snapshot", &result, !status.snapshot_error.is_empty());
         backup.update(|progress| {
             if is_requested {
@@ -86,6 +95,10 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
                 progress.status.served_error.clone_from(&error);
             }
             progress.status.snapshot_error = error;
+            if !progress.status.activity.is_empty() {
+                // The size is from before the old files were deleted.
+                progress.upkeep.content_bytes = 0;
+            }
             progress.status.activity.clear();
         });
         if result.is_ok() {
@@ -109,12 +122,17 @@ impl Snapshotter {
     async fn round(&mut self, must_write: bool, must_verify: bool) -> Result<(), BackupError> {
         let folder = self.backup.folder(&self.node)?;
         let is_under_test = must_verify && !must_write;
+        let mut has_waited = false;
         while self.backup.is_writer() && self.is_another_node_busy().await {
             // The lookup publishes the snapshot from which a restore is possible meanwhile.
             if !self.backup.progress().has_base() {
                 self.usable(&folder, is_under_test).await?;
             }
             tokio::time::sleep(PEER_INTERVAL).await;
+            has_waited = true;
+        }
+        if let Some(disks) = self.backup.config.store.disks().filter(|_| has_waited) {
+            disks.forget().await;
         }
         if !self.backup.is_writer() {
             return Ok(());
@@ -124,14 +142,19 @@ impl Snapshotter {
             _ => self.write(&folder).await?,
         };
         self.publish(&snapshot);
-        if snapshot.verified_ms == 0 || must_verify {
+        let mut earlier = folder.snapshots().await?.into_iter().map(|(_, name)| name);
+        let previous = earlier.rfind(|earlier| *earlier < name);
+        // The first snapshot on the disks replaces none, and a trial would slow down the start of each new server.
+        let may_skip_trial = self.backup.is_on_disks() && previous.is_none();
+        if must_verify || (snapshot.verified_ms == 0 && !may_skip_trial) {
             let verified = self.verify(&folder, &name).await;
-            if let Err(BackupError::Damaged { .. }) = verified {
-                self.rejected = Some(name.clone());
-                self.backup.update(|progress| {
-                    progress.snapshot_cut = None;
-                    (progress.status.restorable_ms, progress.status.verified_ms) = (0, 0);
-                });
+            match (&verified, previous) {
+                (Err(BackupError::Damaged { .. }), _) => self.reject(&name),
+                // Snapshots must not fill the disks, so two unverified ones have to be enough.
+                (Err(BackupError::NoRoom), Some(previous)) if self.backup.is_on_disks() => {
+                    self.expire(&folder, &previous).await?;
+                }
+                _ => {}
             }
             verified?;
             snapshot.verified_ms = self.node.clock().now().as_millis();
@@ -139,7 +162,31 @@ impl Snapshotter {
             self.publish(&snapshot);
             tracing::info!(snapshot = name, "verified the backup of the metadata");
         }
+        if self.backup.is_on_disks() && snapshot.verified_ms > 0 {
+            for other in folder.others().await? {
+                other.clear().await?;
+            }
+        }
         self.expire(&folder, &name).await
+    }
+
+    fn reject(&mut self, snapshot: &str) {
+        self.rejected = Some(snapshot.to_owned());
+        self.withdraw();
+    }
+
+    /// Records that there is no snapshot from which the present state can be restored.
+    fn withdraw(&self) {
+        self.backup.update(|progress| {
+            progress.snapshot_cut = None;
+            (progress.status.restorable_ms, progress.status.verified_ms) = (0, 0);
+        });
+    }
+
+    /// Returns the approximate size of the rows of all groups.
+    fn tables_bytes(&self) -> u64 {
+        let groups = self.node.groups();
+        groups.iter().map(|group| group.tables().len_bytes()).sum()
     }
 
     /// Whether a former writer is still writing or verifying a snapshot.
@@ -165,9 +212,11 @@ impl Snapshotter {
         folder: &Folder,
         is_under_test: bool,
     ) -> Result<Option<(String, BackupSnapshot)>, BackupError> {
+        let shipped = self.backup.progress().status.shipped_lens.iter().sum();
         let newest = folder.snapshots().await?.pop();
         let Some((_, name)) = newest.filter(|(_, name)| Some(name) != self.rejected.as_ref())
         else {
+            self.withdraw();
             return Ok(None);
         };
         let snapshot: BackupSnapshot = match folder.read(&folder.snapshot(&name)).await {
@@ -175,11 +224,17 @@ impl Snapshotter {
             Err(BackupError::Damaged { .. }) if !is_under_test => return Ok(None),
             Err(error) => return Err(error),
         };
+        if self.backup.is_on_disks() && !folder.is_complete(&name, &snapshot, shipped).await? {
+            self.withdraw();
+            return Ok(None);
+        }
         self.publish(&snapshot);
+        let content_bytes = self.backup.progress().upkeep.content_bytes;
+        let is_outgrown = content_bytes > GROWTH_BYTES + GROWTH_FACTOR * self.tables_bytes();
         let now_ms = self.node.clock().now().as_millis();
         let is_recent =
             now_ms.abs_diff(snapshot.taken_ms) < millis(self.backup.config.snapshot_interval);
-        let is_usable = is_recent && self.backup.progress().has_base();
+        let is_usable = is_recent && !is_outgrown && self.backup.progress().has_base();
         Ok(is_usable.then_some((name, snapshot)))
     }
 
@@ -231,7 +286,7 @@ impl Snapshotter {
         };
         if let Err(error) = written.await {
             // If this fails too, the parts are deleted after the next complete snapshot.
-            let _ = delete_rows(folder, &name).await;
+            let _ = folder.delete_rows(&name).await;
             return Err(error);
         }
         snapshot.groups.reverse();
@@ -290,6 +345,10 @@ impl Snapshotter {
     /// Restores a snapshot and all later segments into a directory that is removed afterwards.
     async fn verify(&self, folder: &Folder, snapshot: &str) -> Result<(), BackupError> {
         self.begin("verify");
+        let room = self.node.space().measure();
+        if room.available < 2 * room.reserve + self.backup.progress().status.snapshot_bytes {
+            return Err(BackupError::NoRoom);
+        }
         let scratch = Scratch::create(self.node.dir().join(TRIAL_DIRECTORY))?;
         let after_file = |len| {
             self.backup.progress().status.done_bytes += len;
@@ -311,7 +370,7 @@ impl Snapshotter {
         let horizon = now_ms.saturating_sub(millis(self.backup.config.retention));
         let mut kept = Vec::new();
         for (time, name) in folder.snapshots().await? {
-            if time < horizon && name.as_str() < verified {
+            if (time < horizon || self.backup.is_on_disks()) && name.as_str() < verified {
                 folder.delete(&folder.snapshot(&name)).await?;
             } else {
                 kept.push(name);
@@ -324,7 +383,7 @@ impl Snapshotter {
                     delete_segments(folder, &kept).await?;
                     has_deleted = true;
                 }
-                delete_rows(folder, &name).await?;
+                folder.delete_rows(&name).await?;
             }
         }
         Ok(())
@@ -346,16 +405,6 @@ async fn delete_segments(folder: &Folder, kept: &[String]) -> Result<(), BackupE
             folder.delete(name).await?;
         }
         break;
-    }
-    Ok(())
-}
-
-async fn delete_rows(folder: &Folder, snapshot: &str) -> Result<(), BackupError> {
-    let rows = format!("rows/{snapshot}/");
-    for (_, name) in folder.numbered(&rows).await? {
-        folder
-            .delete(&folder.path(&format!("{rows}{name}")))
-            .await?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_config::Config;
-use cairn_meta::{Dial, Frontiers, Meta, MetaConfig, OpenError};
+use cairn_meta::{BackupConfig, Dial, Frontiers, Meta, MetaConfig, OpenError};
 use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_runtime::{RwLock, Tasks};
 use cairn_types::id::NodeId;
@@ -27,6 +27,7 @@ pub(super) type Connectors = Arc<RwLock<BTreeMap<NodeId, InProcess>>>;
 pub(super) struct Opener<'a> {
     pub(super) config: &'a Config,
     pub(super) directories: &'a Directories,
+    pub(super) backup: Option<BackupConfig>,
     pub(super) connectors: Connectors,
     pub(super) frontiers: Frontiers,
     pub(super) context: &'a ProcessContext,
@@ -57,6 +58,7 @@ impl Opener<'_> {
         meta_config
             .set_election_timeout(Duration::from_millis(self.config.meta.election_timeout_ms));
         meta_config.scrub_period = self.config.meta.scrub_period.get();
+        meta_config.backup.clone_from(&self.backup);
         meta_config.allows_purge = true;
         meta_config.frontiers = Some(self.frontiers.clone());
         if let Some(memory) = self.directories.memory.clone() {
@@ -123,7 +125,7 @@ fn dial(connectors: &Connectors) -> Dial {
     clippy::disallowed_methods,
     reason = "followed by a sync of the directory"
 )]
-fn move_aside(dir: &Path) -> std::io::Result<PathBuf> {
+pub(crate) fn move_aside(dir: &Path) -> std::io::Result<PathBuf> {
     let parent = dir.parent().unwrap_or(dir);
     let aside = (1..1000)
         .map(|number| parent.join(format!("meta.damaged-{number}")))

@@ -108,6 +108,7 @@ async fn no_empty_cluster_is_created_over_used_disks() {
     let root = tempfile::tempdir().unwrap();
     let (config, context) = (Config::default(), context());
     let opener = Opener {
+        backup: None,
         config: &config,
         directories: &Directories::prepare(&[]).unwrap(),
         connectors: Connectors::default(),
@@ -118,6 +119,7 @@ async fn no_empty_cluster_is_created_over_used_disks() {
     // A new replica without a log: the cluster's metadata is elsewhere.
     let replica = opener.open(new_node(), root.path()).await.unwrap();
     let replicas = Replicas {
+        backup: Arc::new(Backup::new(&Config::default().backup, false).unwrap()),
         cluster: ClusterId::new(7),
         running: vec![replica],
         voter_count: 1,

@@ -7,8 +7,8 @@ use cairn_meta::{DatabaseError, Failure, LabelError, OpenError};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-use super::Replicas;
 use super::opener::Opener;
+use super::{Replica, Replicas};
 use crate::salvage;
 
 /// Directory whose replica cannot be used.
@@ -90,6 +90,33 @@ impl Replicas {
             salvage::warn_of_damage(dir, &reason);
         }
         Vec::new()
+    }
+
+    /// Closes and returns the replicas from before the last restore, whose directories were away during it.
+    pub(super) async fn close_superseded(&mut self) -> Vec<Unusable> {
+        let last_ms = self
+            .running
+            .iter()
+            .filter_map(|replica| replica.meta.restored_ms())
+            .max();
+        let is_superseded = |replica: &mut Replica| {
+            // A new replica has no tables yet, and so no region.
+            replica.meta.region().is_some()
+                && replica
+                    .meta
+                    .restored_ms()
+                    .is_some_and(|own_ms| Some(own_ms) < last_ms)
+        };
+        let superseded: Vec<_> = self.running.extract_if(.., is_superseded).collect();
+        let mut unusable = Vec::new();
+        for replica in superseded {
+            replica.meta.close().await;
+            unusable.push(Unusable::damaged(
+                &replica.dir,
+                "it is from before the last restore",
+            ));
+        }
+        unusable
     }
 
     /// Replaces damaged replicas and leaves out inaccessible ones, if the others are a majority.

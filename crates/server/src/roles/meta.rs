@@ -26,6 +26,7 @@ use tonic::service::interceptor::InterceptedService;
 use super::discovery::{self, Attempts, DiscoveredCluster, MemberResponse};
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, registration, reporting, unless_stopped};
+use crate::backup::Backup;
 use crate::clients::{self, Clients};
 use crate::open_files::{self, ReservedFiles};
 use crate::signals::Signals;
@@ -58,8 +59,10 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let dialer = process.transport.dialer();
     let (address, incoming) = process.transport.listen(&process.config).await?;
     let addresses = Addresses::default();
+    let master_keys = process.secrets.ring();
+    let backup = Backup::new(&process.config.backup, master_keys.is_some())?;
     let meta_config = MetaConfig {
-        backup: crate::backup::config(&process.config.backup)?,
+        backup: backup.config.clone(),
         ..meta_config(&process.config, dial(&addresses, &dialer))
     };
     let opening = Box::pin(opening::open(&process, meta_config, &dialer, &services));
@@ -70,7 +73,8 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     tracing::info!(%address, node = %meta.node(), "the metadata node is listening");
     let joining = join(&process, &dialer, &meta, &addresses, turns, &clients);
     let serving = async {
-        if unless_stopped(signals, joining).await?.is_some() {
+        if let Some(joined) = unless_stopped(signals, joining).await? {
+            backup.connect(&joined, master_keys, &clients);
             meta.keep_backup();
             let signal = signals.stop_requested().await?;
             tracing::info!(signal, "stopping");
@@ -101,7 +105,7 @@ async fn join(
     addresses: &Addresses,
     (turns, served_cluster): (TurnsService, ClusterCell),
     tasks: &Tasks,
-) -> Result<()> {
+) -> Result<Clients> {
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
     let joining = JoiningNode::new(process, dialer, meta, addresses)?;
     let discovered = joining.join_cluster().await?;
@@ -137,11 +141,11 @@ async fn join(
     let admin = process.start_admin(super::Role::Meta, &services, tasks);
     process.console.open(admin);
     turns.set_in_service();
-    let voters = Neighborhood::Voters(clients.meta);
+    let voters = Neighborhood::Voters(clients.meta.clone());
     let neighbors = Neighbors::new(
         meta.node(),
         voters,
-        clients.topology,
+        clients.topology.clone(),
         dialer.clone(),
         caller,
         turns,
@@ -156,7 +160,7 @@ async fn join(
         Some(_) => Readiness::NotReady("no-metadata-leader"),
         None => Readiness::NotReady("stopping"),
     });
-    Ok(())
+    Ok(clients)
 }
 
 /// Starts all background work that follows the leaderships of this node.

@@ -6,6 +6,8 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use cairn_client::TopologyCache;
 use cairn_config::{Config, Member, Role};
+use cairn_crypto::KeyRing;
+use cairn_disk_backup::FoundDisks;
 use cairn_rpc::identity::{self, CallerCheck, claimed_node, claimed_role};
 use cairn_rpc::status::refused;
 use cairn_runtime::{Metrics, Tasks};
@@ -39,6 +41,17 @@ pub(crate) async fn check_nobody_runs(config: &Config, members: Vec<Member>) -> 
         );
     }
     Ok(())
+}
+
+/// Listens in place of the stopped metadata node, and returns the disks that the waiting storage nodes offer.
+pub(crate) async fn offered_disks(
+    config: &Config,
+    keys: KeyRing,
+    tasks: &Tasks,
+) -> Result<FoundDisks> {
+    let transport = Transport::load(config, Role::Meta, &Metrics::new(), tasks).await?;
+    let (_, incoming) = transport.listen(config).await?;
+    Ok(cairn_disk_backup::collect_offers(incoming, keys, tasks).await)
 }
 
 /// Extends the check of a storage node's callers: in a restored cluster, metadata nodes must be registered.

@@ -9,17 +9,18 @@ use self::directories::{DirectoryContents, RegisteredDisks};
 use anyhow::{Context, Result, bail};
 use cairn_admin::status::Readiness;
 use cairn_client::{MetaClient, Peers, ShardClient, TopologyCache};
-use cairn_config::DiskClasses;
+use cairn_config::{DiskClasses, Member};
 use cairn_rpc::identity::{
     COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
 };
-use cairn_rpc::socket::Incoming;
+use cairn_rpc::socket::{Dialer, Incoming};
 use cairn_runtime::{LowPriorityPool, Tasks, random};
 use cairn_storage::{Compute, DiskInfo, Repair, Storage, identify_all};
 use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use tonic::service::interceptor::InterceptedService;
 
+use super::discovery::DiscoveredCluster;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::clients;
@@ -33,6 +34,9 @@ const LABEL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time that gateways get to notice a node after its start, before another node may stop. They refresh the
 /// node's address every two seconds, and its state twice per second.
 const NOTICE_GRACE: Duration = Duration::from_secs(3);
+
+/// Time without a cluster after which the disks are offered to a restore.
+const OFFER_DELAY: Duration = Duration::from_secs(2);
 
 /// Interval at which the start of the disks is checked.
 const OPENING_INTERVAL: Duration = Duration::from_millis(100);
@@ -102,14 +106,15 @@ async fn start(
     let paths = process.config.storage.directories.clone();
     let labelled = blocking(move || identify_all(&paths, LABEL_TIMEOUT)).await??;
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
-    let discovered = discovery::find_cluster(&process.config.members()?, &dialer).await?;
+    let discovered = find_cluster(process, &dialer).await?;
     let cluster = discovered.identity.id;
     if let Some((labelled_cluster, _)) = labelled
         && labelled_cluster != cluster
     {
         bail!(
             "the disks belong to cluster {labelled_cluster}, but the nodes in cluster.members belong to cluster \
-             {cluster}: correct storage.directories or cluster.members"
+             {cluster}: correct storage.directories or cluster.members. If the metadata was lost, keep the disks, stop \
+             the metadata nodes, start this node again, and run `cairn admin restore-metadata --from-disks`"
         );
     }
     let node = labelled.map_or_else(|| NodeId::new(random::u64()), |(_, node)| node);
@@ -161,6 +166,29 @@ async fn start(
     let neighborhood = Neighborhood::PlacementGroups;
     let neighbors = Neighbors::new(node, neighborhood, topology, dialer, caller, turns.clone());
     Ok((running, neighbors))
+}
+
+/// Waits for the metadata nodes. If that takes a while, offers the disks to a restore at their addresses.
+async fn find_cluster(process: &Process, dialer: &Dialer) -> Result<DiscoveredCluster> {
+    let members = process.config.members()?;
+    let offering = async {
+        tokio::time::sleep(OFFER_DELAY).await;
+        let contents =
+            DirectoryContents::read(&process.config.storage.directories, LABEL_TIMEOUT).await;
+        let mut offers = Vec::new();
+        for disk in blocking(move || contents.offline_disks()).await? {
+            for Member { name, address } in &members {
+                let channel = dialer.connect_named(Role::Meta, name, address)?;
+                offers.push(cairn_disk_backup::offer(channel, Arc::clone(&disk)));
+            }
+        }
+        futures::future::join_all(offers).await;
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        found = discovery::find_cluster(&members, dialer) => found,
+        Err(error) = offering => Err(error),
+    }
 }
 
 /// Lets other nodes take their turns to stop, once the disks are open and the gateways use them.
@@ -315,6 +343,10 @@ fn serve_grpc(
     let repair = InterceptedService::new(storage.repair_service(repair), repair_check);
     let router = cairn_rpc::server::builder(&process.context.metrics)
         .add_service(repair)
+        .add_service(InterceptedService::new(
+            storage.pieces_service(),
+            check_of(REPAIR_CALLERS),
+        ))
         .add_service(InterceptedService::new(
             storage.disks_service(),
             check.clone(),

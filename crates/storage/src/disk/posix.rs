@@ -8,6 +8,7 @@
 //! probe                  block with which the latency is measured, then the last shard of the write probe
 //! disks                  disks that were added to the node or removed; see `disk_list`
 //! segments/00000001.seg  shards; see `record`
+//! meta-backup/           pieces of the metadata's backup; see `backup`
 //! index/                 RocksDB; see `index`
 //! ```
 
@@ -39,8 +40,15 @@ const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 /// - `lost+found`, which a new file system contains
 /// - the directory of the metadata role, if both roles share a disk
 /// - temporary files that an interrupted write left behind
-/// - the probe file, which a running node may create again while the directory is being emptied
-const ALLOWED_ENTRIES: [&str; 5] = ["lost+found", "meta", "label.tmp", "epochs.tmp", PROBE_FILE];
+/// - the probe file and the backup's directory, which a running node may create again while the directory is being emptied
+const ALLOWED_ENTRIES: [&str; 6] = [
+    "lost+found",
+    "meta",
+    "label.tmp",
+    "epochs.tmp",
+    PROBE_FILE,
+    crate::backup::DIRECTORY,
+];
 
 /// Disk in a directory.
 #[derive(Debug)]
@@ -92,7 +100,16 @@ impl PosixDisk {
                 other => DirectoryError::Io(other.into()),
             }
         })?;
-        Ok(Self {
+        Ok(Self::with_handle(dir, lock))
+    }
+
+    /// Like `open`, without the lock, for a caller that only reads.
+    pub(crate) fn open_unlocked(dir: &Path) -> io::Result<Self> {
+        Ok(Self::with_handle(dir, File::open(dir)?))
+    }
+
+    fn with_handle(dir: &Path, lock: File) -> Self {
+        Self {
             dir: dir.to_owned(),
             segments_dir: dir.join("segments"),
             index_dir: dir.join("index"),
@@ -102,7 +119,7 @@ impl PosixDisk {
             open_files: Mutex::default(),
             refuses_files: AtomicBool::default(),
             _lock: lock,
-        })
+        }
     }
 
     /// Creates the directory for segments durably, if it does not exist.
@@ -163,7 +180,7 @@ impl PosixDisk {
         })
     }
 
-    fn path(&self, segment: u32) -> PathBuf {
+    pub(crate) fn path(&self, segment: u32) -> PathBuf {
         self.segments_dir.join(format!("{segment:08}.seg"))
     }
 
@@ -480,7 +497,7 @@ pub(crate) fn is_on_tmpfs(path: &Path) -> bool {
     rustix::fs::statfs(path).is_ok_and(|stats| stats.f_type == TMPFS_MAGIC)
 }
 
-fn sync_dir(dir: &Path) -> io::Result<()> {
+pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 

@@ -19,6 +19,8 @@ pub(crate) struct DiskSlot {
     pub(crate) path: PathBuf,
     /// Last verdict on whether the disk is much slower than the node's other disks.
     pub(crate) is_slow: AtomicBool,
+    /// Held during each access to the pieces of the backup, so that a disk that hangs blocks only one thread.
+    pub(crate) backup_turn: Arc<tokio::sync::Mutex<()>>,
     content: RwLock<SlotContent>,
 }
 
@@ -48,6 +50,7 @@ impl DiskSlot {
         Arc::new(Self {
             path,
             is_slow: AtomicBool::new(false),
+            backup_turn: Arc::default(),
             content: RwLock::new(SlotContent {
                 info: None,
                 state,

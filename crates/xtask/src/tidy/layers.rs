@@ -279,6 +279,13 @@ const LAYERS: &[Crate] = &[
         ],
     },
     Crate {
+        folder: "disk-backup",
+        layer: 9,
+        may_use: &[
+            "client", "crypto", "erasure", "meta", "rpc", "runtime", "storage", "types",
+        ],
+    },
+    Crate {
         folder: "server",
         layer: 10,
         may_use: &[
@@ -289,6 +296,7 @@ const LAYERS: &[Crate] = &[
             "config",
             "console",
             "crypto",
+            "disk-backup",
             "engine",
             "erasure",
             "events",

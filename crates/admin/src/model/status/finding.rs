@@ -70,7 +70,7 @@ kinds! {
     BackupStale = "backup-stale", PROBLEM;
     /// A metadata node cannot write or verify the backup.
     BackupFailing = "backup-failing", WARNING;
-    /// A backup is configured, but none is known from which the metadata can be restored.
+    /// No backup is known from which the present metadata can be restored.
     BackupMissing = "backup-missing", WARNING;
     /// Old copies of objects are kept for a backup that is behind.
     BackupHolding = "backup-holding", WARNING;

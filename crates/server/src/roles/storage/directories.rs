@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::topology::Layout;
-use cairn_storage::{DiskList, StorageConfig, identify};
+use cairn_storage::{DiskList, OfflineDisk, StorageConfig, identify};
 use cairn_types::id::{DiskId, NodeId};
 use futures::future::join_all;
 
@@ -51,6 +52,12 @@ impl DirectoryContents {
         let added: Vec<_> = listed.filter(|path| !configured.contains(path)).collect();
         contents.add(&added, timeout).await;
         contents
+    }
+
+    /// Opens the labelled directories for reading. Blocks.
+    pub(super) fn offline_disks(&self) -> Vec<Arc<OfflineDisk>> {
+        let opened = self.labels.keys().map(|path| OfflineDisk::open(path));
+        opened.flatten().map(Arc::new).collect()
     }
 
     /// Returns the configuration of the storage, with the directories to use and those that may be labelled.

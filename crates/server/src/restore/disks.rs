@@ -1,0 +1,219 @@
+//! `--from-disks`: restores the backup that a cluster or `cairn dev` keeps on its own storage disks.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use cairn_cli::arguments::RestoreArguments;
+use cairn_config::{Config, Environment};
+use cairn_disk_backup::FoundDisks;
+use cairn_meta::{BackupError, BackupStore, Restore, RestoreTarget};
+use cairn_runtime::Tasks;
+use cairn_storage::disk::posix::PosixDisk;
+use cairn_storage::{OfflineDisk, identify, label};
+use cairn_types::cluster::Topology;
+use cairn_types::id::DiskId;
+
+use super::report::{NewerBlob, Restored};
+use super::{new_target, unchanged};
+use crate::master_key::existing_keys;
+use crate::{clients, dev, replicas, roles};
+
+const NO_KEY: &str = "the backup is encrypted, but there is no master key: put master.key back, or set \
+                      cluster.master_key_file or CAIRN_MASTER_KEY";
+
+/// Directories of a `cairn dev` that does not run.
+pub(super) struct StoppedServer {
+    /// Paths at which the directories have, or once had, their disks.
+    places: Vec<PathBuf>,
+    /// Disks that exist, each with the lock that keeps a server from starting.
+    disks: Vec<(PathBuf, PosixDisk)>,
+    /// Directory of the restored replica.
+    meta: PathBuf,
+}
+
+impl StoppedServer {
+    /// Locks the server's directories; `None` if the arguments are for a cluster.
+    pub(super) fn named_by(
+        arguments: &RestoreArguments,
+        config: &Config,
+        has_file: bool,
+    ) -> Result<Option<Self>> {
+        let typed = match &arguments.from_disks {
+            Some(typed) if !typed.is_empty() => typed,
+            Some(_) if config.cluster.members.is_empty() => {
+                ensure!(
+                    has_file && !config.dev.directories.is_empty(),
+                    "name all directories of `cairn dev` after --from-disks, or a metadata node's configuration with --config"
+                );
+                &config.dev.directories
+            }
+            _ => return Ok(None),
+        };
+        let directories = dev::ellipsis::expand_all(typed, false)?;
+        let places: Vec<_> = directories.iter().map(|path| path.join("disk")).collect();
+        let (mut disks, mut clusters) = (Vec::new(), BTreeSet::new());
+        for path in &places {
+            // The restore reports how many disks are missing, whatever the reason.
+            let Ok(Some((cluster, ..))) = identify(path) else {
+                continue;
+            };
+            let owner = fs::metadata(path.join(label::FILE_NAME))?.uid();
+            ensure!(
+                owner == rustix::process::geteuid().as_raw(),
+                "{} belongs to user {owner}: run this command as that user, so that the server can use the new files",
+                path.display()
+            );
+            let locked = PosixDisk::open(path)
+                .with_context(|| format!("stop the server first: {}", path.display()))?;
+            disks.push((path.clone(), locked));
+            clusters.insert(cluster);
+        }
+        ensure!(
+            clusters.len() <= 1,
+            "the directories belong to different servers: name those of one"
+        );
+        let (first, _) = disks.first().context(
+            "none of the directories has a readable file disk/label: name the same ones as for `cairn dev`, or none for a cluster",
+        )?;
+        let meta = first.with_file_name("meta");
+        Ok(Some(Self {
+            places,
+            disks,
+            meta,
+        }))
+    }
+
+    /// Builds the restored replica beside the present files.
+    pub(super) async fn prepare(
+        &self,
+        config: &Config,
+        environment: &Environment,
+        arguments: &RestoreArguments,
+    ) -> Result<(Restore, Restored)> {
+        let keys = existing_keys(config, environment, &self.places)?.context(NO_KEY)?;
+        let disks = self.disks.iter().map(|(path, _)| OfflineDisk::open(path));
+        let found = FoundDisks::local(disks.collect::<Result<_, _>>()?, keys).await;
+        let target = new_target(&self.meta, String::new(), String::new());
+        let built = build(
+            found,
+            &target,
+            arguments,
+            "name all directories of the server",
+        )
+        .await;
+        built.with_context(|| unchanged(&self.meta))
+    }
+
+    /// Makes room for new replicas, which the next start creates.
+    pub(super) fn set_other_replicas_aside(&self) -> Result<()> {
+        for meta in self.places.iter().map(|disk| disk.with_file_name("meta")) {
+            if meta != self.meta && meta.join("db").exists() {
+                replicas::move_aside(&meta).with_context(|| {
+                    format!(
+                        "restored the metadata, but cannot move {} aside",
+                        meta.display()
+                    )
+                })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Builds a metadata node from the disks that the storage nodes offer.
+pub(super) async fn prepare_node(
+    config: &Config,
+    environment: &Environment,
+    target: &RestoreTarget,
+    arguments: &RestoreArguments,
+) -> Result<(Restore, Restored)> {
+    let keys = existing_keys(config, environment, &[])?.context(NO_KEY)?;
+    let tasks = Tasks::new();
+    let found = roles::offered_disks(config, keys, &tasks).await?;
+    let advice = "start all storage nodes, restart those that kept running, and use a metadata node that their \
+                  cluster.members lists";
+    let built = build(found, target, arguments, advice).await;
+    clients::stop(&tasks).await;
+    built
+}
+
+/// `advice` says how to make more disks available.
+async fn build(
+    found: FoundDisks,
+    target: &RestoreTarget,
+    arguments: &RestoreArguments,
+    advice: &str,
+) -> Result<(Restore, Restored)> {
+    let (count, found) = (found.ids().len(), Arc::new(found));
+    ensure!(count > 0, "found no disk: {advice}");
+    let unknown_key = found.unknown_keys().first().map(|key| {
+        format!("files of the backup need master key {key}, which is not configured: add it to the file of master keys")
+    });
+    fs::create_dir_all(&target.dir)?;
+    let store: Arc<dyn BackupStore> = Arc::<FoundDisks>::clone(&found);
+    let restore = match Restore::from_backup(&store, arguments.cluster_id, target).await {
+        Ok(restore) => restore,
+        Err(error @ (BackupError::NotFound(_) | BackupError::Damaged { .. })) => {
+            match unknown_key {
+                Some(reason) => bail!(reason),
+                None => bail!("{error} (disks found: {count}): {advice}"),
+            }
+        }
+        Err(error) => return Err(anyhow!(error)),
+    };
+    let report = restore.report();
+    let mut restored = Restored::new(report, arguments.dry_run);
+    restored.source = "disks";
+    restored.losses.extend(unknown_key);
+    match found.missing(&report.topology) {
+        (missing, true) => {
+            let missing = describe_missing(&report.topology, &missing);
+            restored
+                .losses
+                .push(format!("{missing}, which may hide newer changes: {advice}"));
+        }
+        (missing, false) if missing.is_empty() => {}
+        (missing, false) => restored
+            .warnings
+            .push(describe_missing(&report.topology, &missing)),
+    }
+    let (blobs, are_all) = found.blobs_since(report.until).await;
+    let newer = blobs.iter().map(|blob| NewerBlob {
+        blob: blob.to_string(),
+        written_ms: blob.time_ms(),
+    });
+    restored
+        .newer_blobs
+        .insert(newer.collect())
+        .sort_by_key(|newer| newer.written_ms);
+    if !are_all {
+        restored
+            .warnings
+            .push("the list of newer objects is incomplete".to_owned());
+    }
+    Ok((restore, restored))
+}
+
+fn describe_missing(topology: &Topology, missing: &[DiskId]) -> String {
+    let disks = topology
+        .disks
+        .iter()
+        .filter(|disk| missing.contains(&disk.id));
+    let owners: BTreeSet<_> = disks.map(|disk| disk.node).collect();
+    let nodes = topology
+        .nodes
+        .iter()
+        .filter(|node| owners.contains(&node.id));
+    let mut names: Vec<_> = nodes.map(|node| node.name.as_str()).collect();
+    names.sort_unstable();
+    format!(
+        "did not find {} of {} disks (on {})",
+        missing.len(),
+        topology.disks.len(),
+        names.join(", ")
+    )
+}

@@ -1,0 +1,119 @@
+//! Output of `cairn admin restore-metadata`.
+
+use std::path::PathBuf;
+
+use cairn_admin::units::Time;
+use cairn_meta::RestoreReport;
+use cairn_types::name::BucketName;
+use cairn_types::time::Timestamp;
+use serde::Serialize;
+
+/// Number of newer blobs that the text lists.
+const LISTED_BLOBS: usize = 10;
+
+/// Result in the format of `--json`.
+#[derive(Debug, Serialize)]
+pub(super) struct Restored {
+    is_dry_run: bool,
+    cluster: String,
+    /// `disks`, `backup` or `replica`.
+    pub(super) source: &'static str,
+    snapshot_ms: Option<u64>,
+    pub(super) until_ms: u64,
+    /// Index of the last restored entry, by group.
+    last_indexes: Vec<u64>,
+    pub(super) losses: Vec<String>,
+    pub(super) warnings: Vec<String>,
+    dropped_buckets: Vec<String>,
+    adopted_buckets: Vec<String>,
+    /// Directory with the files that the node had before.
+    pub(super) former_files: Option<PathBuf>,
+    /// Blobs from after `until_ms`, oldest first; `None` unless the source is the disks.
+    pub(super) newer_blobs: Option<Vec<NewerBlob>>,
+}
+
+/// Data of an object or a part that the restored metadata lacks.
+#[derive(Debug, Serialize)]
+pub(super) struct NewerBlob {
+    pub(super) blob: String,
+    pub(super) written_ms: u64,
+}
+
+impl Restored {
+    pub(super) fn new(report: &RestoreReport, is_dry_run: bool) -> Self {
+        let names = |buckets: &[BucketName]| {
+            buckets
+                .iter()
+                .map(|name| name.as_str().to_owned())
+                .collect()
+        };
+        Self {
+            is_dry_run,
+            cluster: report.cluster.to_string(),
+            source: if report.snapshot.is_some() {
+                "backup"
+            } else {
+                "replica"
+            },
+            snapshot_ms: report.snapshot.map(Timestamp::as_millis),
+            until_ms: report.until.as_millis(),
+            last_indexes: report.last_indexes.clone(),
+            losses: report.losses.clone(),
+            warnings: report.warnings.clone(),
+            dropped_buckets: names(&report.dropped_buckets),
+            adopted_buckets: names(&report.adopted_buckets),
+            former_files: None,
+            newer_blobs: None,
+        }
+    }
+
+    pub(super) fn text(&self, next_steps: &str) -> String {
+        let verb = if self.is_dry_run {
+            "Would restore"
+        } else {
+            "Restored"
+        };
+        let mut lines = vec![format!(
+            "{verb} cluster {} from the {}: {} log entries, with the changes up to {}.",
+            self.cluster,
+            self.source,
+            self.last_indexes.iter().sum::<u64>(),
+            Time(self.until_ms)
+        )];
+        for (label, items) in [
+            ("Loss", &self.losses),
+            ("Warning", &self.warnings),
+            (
+                "Left out a bucket whose contents are missing",
+                &self.dropped_buckets,
+            ),
+            (
+                "Gave the root user a bucket whose owner is missing",
+                &self.adopted_buckets,
+            ),
+        ] {
+            lines.extend(items.iter().map(|item| format!("{label}: {item}")));
+        }
+        if let Some(newer) = &self.newer_blobs {
+            lines.push(format!(
+                "Newer objects and parts on the disks, whose names are lost: {}. Small objects leave no such trace.",
+                newer.len()
+            ));
+            let listed = newer.iter().take(LISTED_BLOBS);
+            lines.extend(listed.map(|one| format!("  {}  {}", Time(one.written_ms), one.blob)));
+            if newer.len() > LISTED_BLOBS {
+                lines.push("  (--json lists all, and `cairn admin fsck` their shards)".to_owned());
+            }
+        }
+        if let Some(path) = &self.former_files {
+            lines.push(format!("The former files are in {}.", path.display()));
+        }
+        let last = if self.is_dry_run {
+            "Nothing was changed."
+        } else {
+            next_steps
+        };
+        lines.push(last.to_owned());
+        lines.join("\n")
+    }
+}
