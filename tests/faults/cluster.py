@@ -154,6 +154,11 @@ class Cluster:
         series = (match for name in names for match in pattern.findall(self.console(name, "/metrics")))
         return sum(float(value) for labels, value in series if label in labels)
 
+    def cpu_seconds(self, role: str = "") -> float:
+        stats = (Path(f"/proc/{self.processes[name]['pid']}/stat").read_text() for name in self.names(role))
+        ticks = (int(field) for stat in stats for field in stat.rpartition(")")[2].split()[11:13])
+        return sum(ticks) / os.sysconf("SC_CLK_TCK")
+
     def leader(self, group: int) -> str:
         def leaders() -> list[str]:
             return [

@@ -1,9 +1,7 @@
 """A cluster whose disks are added and replaced one at a time, compared with a new cluster of the same size."""
 
 import math
-import os
 import time
-from pathlib import Path
 
 from cluster import Cluster, Shape
 from disks import Disk
@@ -45,16 +43,10 @@ def give_planner_its_turn(cluster: Cluster) -> None:
     time.sleep(PLANNING_SECONDS)
 
 
-def gateway_cpu_seconds(cluster: Cluster) -> float:
-    stats = (Path(f"/proc/{cluster.processes[name]['pid']}/stat").read_text() for name in cluster.names("gateway"))
-    ticks = (int(field) for stat in stats for field in stat.rpartition(")")[2].split()[11:13])
-    return sum(ticks) / os.sysconf("SC_CLK_TCK")
-
-
 def cpu_of_puts(cluster: Cluster, history: History, count: int) -> float:
-    before = gateway_cpu_seconds(cluster)
+    before = cluster.cpu_seconds("gateway")
     history.store(count, OBJECT_BYTES)
-    return gateway_cpu_seconds(cluster) - before
+    return cluster.cpu_seconds("gateway") - before
 
 
 def single_disks(run: Run) -> None:

@@ -81,6 +81,53 @@ def restore_from_backup(run: Run) -> None:
         check_all(cluster, history)
 
 
+def restore_from_disks(run: Run) -> None:
+    """all metadata and two storage nodes destroyed under load, with no backup configured"""
+    with run.cluster(Shape()) as (cluster, history):
+        deadline = time.monotonic() + run.scaled(100) + run.chance.uniform(10, 20)
+        written = []
+        while time.monotonic() < deadline:
+            keys = history.store(8, 4 * KIB) + history.store(2, 100 * KIB)
+            written += [(time.monotonic(), key) for key in keys]
+            time.sleep(0.2)
+        ended = time.monotonic()
+        cluster.kill(cluster.names())
+        destroyed = run.chance.sample(cluster.names("storage"), 2)
+        for name in [*cluster.names("meta"), *destroyed]:
+            cluster.disks[name][0].replace()
+        run.fire("destroy-metadata", " ".join(destroyed))
+        cluster.spared.update(destroyed)
+        cluster.start(cluster.names("storage"))
+        restored = restore_metadata(cluster, "--from-disks")
+        assert restored.returncode == 0, restored.stderr
+        cluster.start([*cluster.names("meta"), *cluster.names("gateway")])
+        cluster.wait_until_ready(cluster.names())
+        # Any write may be lost as far as the history is concerned; its age is judged below.
+        for _, key in written:
+            key.newest_seen = 0
+        history.verify()
+        lost = [ended - at for at, key in written if key.newest_seen == 0]
+        age = max(lost, default=0)
+        run.report(f"{len(lost)} objects lost, the oldest written {age:.1f} s before (limit 60)", is_met=age <= 60)
+
+
+def backup_cost(run: Run) -> None:
+    """PUTs of 4 KiB with and without the backup on the disks"""
+    with run.cluster(Shape()) as on, run.cluster(Shape(settings={"backup.on_disks": "false"})) as off:
+        sides = [on, off]
+        used = [-cluster.cpu_seconds() for cluster, _ in sides]
+        # The clusters take turns, so that other work on the machine affects both alike.
+        for number in range(2 * run.scaled(40)):
+            sides[(number + 1) // 2 % 2][1].store(1000, 4 * KIB)
+        used = [before + cluster.cpu_seconds() for before, (cluster, _) in zip(used, sides, strict=True)]
+        shipped = on[0].metric(on[0].names("meta"), "cairn_backup_written_bytes_total")
+        assert shipped > (run.scaled(40) - 2) * 1000 * 4 * KIB, "the backup did not keep up"
+        run.fire("write")
+        ratio = used[0] / used[1]
+        text = f"all processes take {ratio:.3f} × the CPU time (limit 1.05 at full scale)"
+        run.report(text, is_met=ratio <= 1.05 or run.scale < 1)
+
+
 def restores_during_work(run: Run) -> None:
     """restores at 50 random moments during conversion, transitions, drains and deletions"""
     with tempfile.TemporaryDirectory(prefix="cairn-backup-") as scratch:

@@ -97,6 +97,47 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
 }
 
 #[test]
+fn disks_alone_restore_all_metadata_after_an_election_a_drain_and_the_loss_of_a_node() {
+    let runtime = runtime();
+    let cluster = start("restore-disks", &[]);
+    let mut kept = write(&runtime, &cluster, "in-snapshot");
+    let first = json(&cluster, &["backup", "now", "--wait"], 0);
+    cluster.admin_stdout(&["transfer-leader", "0"]);
+    kept.extend(write(&runtime, &cluster, "in-log"));
+    let callers = user_and_session(&cluster.roots()[0], "in-log");
+    let second = json(&cluster, &["backup", "verify", "--wait"], 0);
+    assert_eq!(second["snapshot_ms"], first["snapshot_ms"]);
+    cluster.run(&["add", "storage"]);
+    cluster.run(&["remove", "storage-1"]);
+    json(&cluster, &["repair", "--wait"], 0);
+    cluster.run(&["down"]);
+    for name in METAS {
+        take_directory(&cluster, name, "old");
+    }
+
+    cluster.run(&["start", "storage-3", "storage-4"]);
+    let restored = restore(&cluster, "meta-2", &["--from-disks"]);
+    let text = String::from_utf8_lossy(&restored.stdout);
+    assert!(
+        restored.status.success() && text.contains("storage-2"),
+        "{restored:?}"
+    );
+    cluster.run(&["start", "meta-1", "meta-2", "meta-3", "gateway-1"]);
+    for name in ["storage-3", "storage-4", "gateway-1"] {
+        let health = || cluster.description().process(name).health("/-/ready");
+        assert!(
+            wait::until(TIMEOUT, || health().is_some_and(|(code, _)| code == 200)),
+            "{name}: {:?}",
+            health()
+        );
+    }
+    assert_readable(&runtime, &cluster, &kept);
+    assert_eq!(callers.each_ref().map(identities::status), [200; 2]);
+    cluster.run(&["up"]);
+    cluster.finish(&[]);
+}
+
+#[test]
 fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_restore() {
     let (runtime, scratch) = (runtime(), Scratch::new("backup-away"));
     let (place, away) = (scratch.path().join("place"), scratch.path().join("away"));

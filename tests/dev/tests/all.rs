@@ -26,6 +26,7 @@ mod collect;
 mod convert;
 mod crash;
 mod damage;
+mod disk_backup;
 mod drop_in;
 mod encryption_at_rest;
 mod encryption_keys;
