@@ -8,8 +8,6 @@ use bytes::Bytes;
 use cairn_client::topology::Layout;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_meta::BackupStore;
-use cairn_rpc::proto::backup::piece_request::Action;
-use cairn_rpc::proto::backup::{PieceReply, PieceRequest};
 use cairn_storage::OfflineDisk;
 use cairn_types::cluster::Topology;
 use cairn_types::id::{BlobId, DiskId};
@@ -17,9 +15,9 @@ use cairn_types::time::Timestamp;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 
-use crate::disks::{Disks, call};
 use crate::inventory::Inventory;
 use crate::placement::Placement;
+use crate::service::{Action, Disks, PieceReply, PieceRequest, call};
 
 /// Disks that a restore has found. They are only read.
 pub struct FoundDisks {

@@ -6,15 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_crypto::KeyRing;
-use cairn_rpc::proto::backup::PieceReply;
-use cairn_rpc::proto::backup::piece_request::Action;
 use cairn_runtime::random;
 use cairn_types::id::DiskId;
 use futures::future::join_all;
 
-use crate::disks::{self, Disks};
 use crate::edition::Edition;
 use crate::placement::Target;
+use crate::service::{self, Action, Disks, PieceReply};
 
 /// Disks that have the pieces of one edition, by the index of the piece.
 pub(crate) type Holders = BTreeMap<usize, DiskId>;
@@ -32,7 +30,7 @@ pub(crate) struct Inventory {
 impl Inventory {
     /// Lists the disks with these ids.
     pub(crate) async fn scan(disks: Arc<dyn Disks>, ids: &[DiskId], keys: KeyRing) -> Self {
-        let lists = join_all(ids.iter().map(|disk| disks::list(disks.as_ref(), *disk))).await;
+        let lists = join_all(ids.iter().map(|disk| service::list(disks.as_ref(), *disk))).await;
         let mut inventory = Self {
             disks,
             keys,
@@ -184,7 +182,7 @@ impl Inventory {
     ) -> Vec<(usize, DiskId, Option<PieceReply>)> {
         let mut calls = Vec::new();
         for (&index, &disk) in holders {
-            calls.push(disks::call(
+            calls.push(service::call(
                 self.disks.as_ref(),
                 disk,
                 edition.piece_name(file, index),

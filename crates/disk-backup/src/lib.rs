@@ -2,24 +2,23 @@
 //!
 //! `cairn_meta` decides which files a backup has. This crate encrypts each file under the master key, and cuts it
 //! into erasure-coded *pieces* (`edition`). The pieces go to the members of one placement group (`placement`), so
-//! they survive whatever the objects survive. Their names tell all about them, so the lists of the disks are the
+//! they survive whatever the objects survive. Their names describe them fully, so the lists of the disks are the
 //! only index (`inventory`).
 //!
 //! - [`DiskStore`] writes the backup of a running cluster, and keeps it redundant.
-//! - [`FoundDisks`] reads it without any metadata, from directories or from storage nodes (`offers`).
+//! - [`FoundDisks`] reads it without any metadata, from directories or from storage nodes (`service`).
 
-mod disks;
 mod edition;
 mod found;
 mod inventory;
-mod offers;
 mod placement;
+mod service;
 mod store;
 #[cfg(test)]
 mod tests;
 
 pub use found::FoundDisks;
-pub use offers::{collect_offers, offer};
+pub use service::offers::{collect_offers, offer};
 pub use store::DiskStore;
 
 /// Place of the backup in messages.

@@ -14,9 +14,9 @@ use cairn_meta::{BackupStore, DiskUpkeep};
 use cairn_runtime::{Mutex, SharedClock};
 use tokio::sync::{MappedMutexGuard, MutexGuard};
 
-use crate::disks::Disks;
 use crate::inventory::Inventory;
 use crate::placement::Placement;
+use crate::service::Disks;
 use upkeep::LastRun;
 
 /// Time for which the store waits if so many disks are away that files may be out of sight. After that, such files

@@ -14,8 +14,8 @@ use cairn_types::cluster::{Disk, Maintenance, PlacementGroup, Pool, Profile, Top
 use cairn_types::id::{ClusterId, DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::time::Timestamp;
 
-use crate::disks::Disks;
 use crate::edition::Edition;
+use crate::service::Disks;
 use crate::store::Cluster;
 use crate::{DiskStore, FoundDisks};
 

@@ -11,8 +11,6 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cairn_rpc::bytes::from_u128;
-use cairn_rpc::proto::backup::piece_request::Action;
-use cairn_rpc::proto::backup::{PieceReply, PieceRequest};
 use cairn_types::id::DiskId;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -22,6 +20,7 @@ use crate::identity::identify;
 use crate::label::{self, Label};
 use crate::record::RecordKind;
 use crate::scan::{ScanRange, scan};
+use crate::service::{Action, PieceReply, PieceRequest};
 
 /// Subdirectory of a disk that has the pieces.
 pub(crate) const DIRECTORY: &str = "meta-backup";

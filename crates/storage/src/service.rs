@@ -34,6 +34,9 @@ use crate::shards::{
 };
 use crate::storage::Storage;
 
+/// Protobuf messages for the pieces of the backup.
+pub(crate) use cairn_rpc::proto::backup::{PieceReply, PieceRequest, piece_request::Action};
+
 /// Maximum number of blobs in one request.
 const BLOBS_MAX: usize = 65_536;
 

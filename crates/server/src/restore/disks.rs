@@ -141,7 +141,7 @@ pub(super) async fn prepare_node(
     built
 }
 
-/// `advice` says how to make more disks available.
+/// `advice` describes how to make more disks available.
 async fn build(
     found: FoundDisks,
     target: &RestoreTarget,

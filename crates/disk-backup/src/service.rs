@@ -1,16 +1,19 @@
 //! Requests for the pieces on disks.
 
+pub(crate) mod offers;
+
 use std::io;
 use std::time::Duration;
 
 use cairn_client::ShardClient;
 use cairn_rpc::bytes::from_u128;
-use cairn_rpc::proto::backup::piece_request::Action;
 use cairn_rpc::proto::backup::pieces_client::PiecesClient;
-use cairn_rpc::proto::backup::{PieceReply, PieceRequest};
 use cairn_rpc::server::MAX_PIECE_MESSAGE_LEN;
 use cairn_types::id::DiskId;
 use tonic::Code;
+
+/// Protobuf messages for the pieces of the backup.
+pub(crate) use cairn_rpc::proto::backup::{PieceReply, PieceRequest, piece_request::Action};
 
 /// Timeouts of a request in a running cluster, for a healthy disk and for one that is known to be away or slow.
 const TIMEOUT: Duration = Duration::from_secs(10);

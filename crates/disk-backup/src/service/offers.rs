@@ -26,7 +26,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::FoundDisks;
-use crate::disks::Disks;
+use crate::service::Disks;
 
 /// Pause between two offers of a disk to one address.
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
