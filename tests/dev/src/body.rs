@@ -84,23 +84,21 @@ impl Pattern {
     }
 
     /// Fills `out` with the bytes that start at `offset`.
-    ///
-    /// # Panics
-    /// Never: words are cut to the free space of `out`.
     pub fn fill(&self, offset: u64, out: &mut [u8]) {
-        let mut index = offset / WORD_BYTES;
-        let skip = usize::try_from(offset % WORD_BYTES).expect("below eight");
-        let mut rest = out;
-        let mut word = self.word(index).to_le_bytes();
-        let mut source = word.get(skip..).unwrap_or_default();
-        while !rest.is_empty() {
-            let taken = source.len().min(rest.len());
-            let (head, tail) = rest.split_at_mut(taken);
-            head.copy_from_slice(source.get(..taken).expect("taken is at most its length"));
-            rest = tail;
+        let first = self.word(offset / WORD_BYTES).to_le_bytes();
+        let skip = (offset % WORD_BYTES) as usize;
+        let (head, rest) = out.split_at_mut(out.len().min(first.len() - skip));
+        for (byte, value) in head.iter_mut().zip(first.into_iter().skip(skip)) {
+            *byte = value;
+        }
+        let mut index = offset / WORD_BYTES + 1;
+        let (words, tail) = rest.as_chunks_mut();
+        for word in words {
+            *word = self.word(index).to_le_bytes();
             index += 1;
-            word = self.word(index).to_le_bytes();
-            source = &word;
+        }
+        for (byte, value) in tail.iter_mut().zip(self.word(index).to_le_bytes()) {
+            *byte = value;
         }
     }
 

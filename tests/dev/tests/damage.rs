@@ -306,7 +306,8 @@ fn no_object_is_reported_missing_with_three_of_six_directories_lost() {
 /// Reads every object. Each read must return the exact bytes or an error. Inline objects must be readable,
 /// because they are not stored in segments.
 async fn assert_exact_or_failed(client: &S3Client, test_objects: &[TestObject]) {
-    in_batches(test_objects, |object| {
+    // A read waits for missing shards before it fails, so many run at once.
+    in_batches(test_objects, 32, |object| {
         let client = client.clone();
         async move {
             let key = &object.key;

@@ -90,7 +90,7 @@ pub(crate) fn test_objects() -> Vec<TestObject> {
 pub(crate) async fn write_all(client: &S3Client, test_objects: &[TestObject]) {
     let created = client.create_bucket(BUCKET).await.unwrap();
     assert_eq!(created.status, 200, "{}", created.text());
-    in_batches(test_objects, |object| {
+    in_batches(test_objects, 4, |object| {
         let client = client.clone();
         async move {
             let (key, pattern) = (&object.key, &object.pattern);
@@ -110,7 +110,7 @@ pub(crate) async fn write_all(client: &S3Client, test_objects: &[TestObject]) {
 
 /// Reads all test objects, compares them byte by byte, and checks the listing.
 pub(crate) async fn check_all(client: &S3Client, test_objects: &[TestObject]) {
-    in_batches(test_objects, |object| {
+    in_batches(test_objects, 4, |object| {
         let client = client.clone();
         async move {
             let response = client.get(BUCKET, &object.key).await.unwrap();
@@ -126,13 +126,16 @@ pub(crate) async fn check_all(client: &S3Client, test_objects: &[TestObject]) {
     assert_eq!(client.list_keys(BUCKET).await, Some(keys));
 }
 
-/// Runs `work` for each test object, four at a time.
-pub(crate) async fn in_batches<Work, Done>(test_objects: &[TestObject], work: Work)
-where
+/// Runs `work` for each test object, `batch_len` at a time.
+pub(crate) async fn in_batches<Work, Done>(
+    test_objects: &[TestObject],
+    batch_len: usize,
+    work: Work,
+) where
     Work: Fn(TestObject) -> Done,
     Done: Future<Output = ()> + Send + 'static,
 {
-    for batch in test_objects.chunks(4) {
+    for batch in test_objects.chunks(batch_len) {
         let running: Vec<_> = batch
             .iter()
             .map(|one| tokio::spawn(work(one.clone())))
