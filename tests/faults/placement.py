@@ -8,7 +8,6 @@ from disks import Disk
 from history import History, Load
 from s3 import GIB, KIB
 from scenario import Run, check_all
-from waiting import wait_until
 
 NODES, FIRST_DISKS_PER_NODE = 6, 2
 OBJECT_BYTES = 40 * KIB
@@ -29,11 +28,7 @@ def add_disk(cluster: Cluster, node: str) -> None:
 def replace_disk(cluster: Cluster, node: str, disk: Disk) -> None:
     disk.destroy()
     disk.replace()
-    wait_until(
-        lambda: cluster.try_admin("replace-disk", f"{node}:{disk.path}").returncode == 0,
-        "the node has noticed the loss",
-        interval_seconds=0.5,
-    )
+    cluster.admin("replace-disk", f"{node}:{disk.path}")
     cluster.wait_until_whole()
 
 

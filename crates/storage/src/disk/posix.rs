@@ -16,14 +16,14 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cairn_runtime::Mutex;
 use rustix::buffer::spare_capacity;
-use rustix::fs::{Advice, FallocateFlags, FlockOperation, StatVfsMountFlags};
+use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfsMountFlags};
 use rustix::io::Errno;
 
 use super::direct::{self, BLOCK_LEN, Buffers, DirectAppender};
@@ -65,7 +65,7 @@ pub struct PosixDisk {
     /// Whether the last attempt to create a file found no room. A file system without free inodes has free bytes.
     refuses_files: AtomicBool,
     /// Holds the lock on the directory while the disk is open.
-    _lock: File,
+    handle: File,
 }
 
 #[derive(Debug, Default)]
@@ -108,7 +108,7 @@ impl PosixDisk {
         Ok(Self::with_handle(dir, File::open(dir)?))
     }
 
-    fn with_handle(dir: &Path, lock: File) -> Self {
+    fn with_handle(dir: &Path, handle: File) -> Self {
         Self {
             dir: dir.to_owned(),
             segments_dir: dir.join("segments"),
@@ -118,7 +118,7 @@ impl PosixDisk {
             buffers: Buffers::default(),
             open_files: Mutex::default(),
             refuses_files: AtomicBool::default(),
-            _lock: lock,
+            handle,
         }
     }
 
@@ -160,13 +160,16 @@ impl PosixDisk {
 
     /// Overwrites a part of the probe file, and syncs it.
     fn write_probe_file(&self, offset: u64, content: &[u8]) -> io::Result<()> {
-        let file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(self.dir.join(PROBE_FILE))?;
+        let file = self.open_for_writing(PROBE_FILE, OFlags::empty())?;
         write_parts(&file, offset, &[content])?;
         file.sync_data()
+    }
+
+    /// Opens or creates a file in the directory that was locked. Its path may lead to another medium by now, which
+    /// must stay empty. Only the owner may read the file, because the label contains a secret.
+    fn open_for_writing(&self, name: &str, flags: OFlags) -> io::Result<File> {
+        let flags = flags | OFlags::WRONLY | OFlags::CREATE | OFlags::CLOEXEC;
+        Ok(rustix::fs::openat(&self.handle, name, flags, Mode::RUSR | Mode::WUSR)?.into())
     }
 
     fn segment_file(&self, segment: u32, file: File) -> Box<dyn SegmentFile> {
@@ -335,23 +338,13 @@ impl Disk for PosixDisk {
         }
     }
 
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the only rename; it syncs the directory"
-    )]
     fn replace_file(&self, name: &str, content: &[u8]) -> io::Result<()> {
-        let temporary = self.dir.join(format!("{name}.tmp"));
-        // Make the file readable only by its owner, because the label contains a secret.
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&temporary)?;
+        let temporary = format!("{name}.tmp");
+        let mut file = self.open_for_writing(&temporary, OFlags::TRUNC)?;
         file.write_all(content)?;
         file.sync_all()?;
-        fs::rename(&temporary, self.dir.join(name))?;
-        sync_dir(&self.dir)
+        rustix::fs::renameat(&self.handle, &temporary, &self.handle, name)?;
+        self.handle.sync_all()
     }
 
     fn space(&self) -> io::Result<Space> {
@@ -512,6 +505,17 @@ mod tests {
         let disk = PosixDisk::open(dir.path()).unwrap();
         disk.create_segments_dir().unwrap();
         (dir, disk)
+    }
+
+    #[test]
+    fn nothing_is_written_to_another_medium_at_the_same_path() {
+        let (dir, disk) = disk();
+        fs::remove_dir_all(dir.path()).unwrap();
+        fs::create_dir(dir.path()).unwrap();
+        disk.replace_file("scrub", b"position").unwrap_err();
+        disk.probe_sync().unwrap_err();
+        assert!(disk.create_segment(1).is_err());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }
 
     #[test]
