@@ -54,6 +54,11 @@ class Cluster:
         self.script("up", *size, *(f"--set={key}={value}" for key, value in self.shape.settings.items()))
         create = self.gateways()[0].request
         wait_until(lambda: create("PUT").status in (200, 409), "the bucket exists", timeout_seconds=60)
+        # The first placement groups are made as soon as six nodes have registered.
+        wait_until(lambda: self.placed_nodes() == set(self.names("storage")), "all nodes are in placement groups")
+
+    def placed_nodes(self) -> set[str]:
+        return {member["node"] for group in self.admin("placement-groups") for member in group["members"]}
 
     def close(self) -> None:
         self.kill(self.processes)
