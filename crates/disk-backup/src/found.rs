@@ -58,6 +58,22 @@ impl FoundDisks {
         &self.unknown_keys
     }
 
+    /// Describes why files may be out of sight: a disk has failed, or too few disks have pieces of any file.
+    pub async fn obstacle(&self) -> Option<String> {
+        let inventory = self.inventory.lock().await;
+        if let Some(failure) = &inventory.failure {
+            return Some(format!(
+                "cannot read the folder meta-backup of a disk ({failure})"
+            ));
+        }
+        let editions = inventory.files.values().flatten();
+        let counts = editions.map(|(edition, holders)| (holders.len(), edition.profile.k()));
+        let (found, needed) = counts.max().filter(|(found, needed)| found < needed)?;
+        Some(format!(
+            "a backup exists, but needs {needed} of its disks, and only {found} were found"
+        ))
+    }
+
     /// Returns the disks of a topology that were not found, and whether they could hide whole files.
     pub fn missing(&self, topology: &Topology) -> (Vec<DiskId>, bool) {
         let placement = Placement(Arc::new(Layout::new(topology.clone())));

@@ -152,6 +152,11 @@ impl Restore {
             report.losses.push(loss.to_owned());
         }
         report.losses.extend(salvaged.remaining_damage.clone());
+        if report.topology.disks.is_empty() {
+            let warning = "no storage disk has joined this cluster. If empty metadata nodes have created it, use \
+                           another source";
+            report.warnings.push(warning.to_owned());
+        }
         Ok(Self { draft, report })
     }
 
@@ -211,7 +216,8 @@ fn adapt(
     let former_nodes = crate::keeper::registered_in(root).map_err(io::Error::other)?;
     if former_nodes.is_empty() != target.address.is_empty() {
         return Err(io::Error::other(if former_nodes.is_empty() {
-            "this is the metadata of `cairn dev`: name its directories after --from-disks"
+            "this is the metadata of `cairn dev`, or of a cluster that never ran. For `cairn dev`, name its directories \
+             after --from-disks"
         } else {
             "this is the metadata of a cluster: use --config, and name no directories"
         }));

@@ -201,8 +201,8 @@ fn read_copies(files: &[PathBuf]) -> Result<Option<(PathBuf, Vec<MasterKey>)>> {
     for second in existing {
         ensure!(
             read(second)? == keys,
-            "{} and {} contain different master keys: remove the wrong one, which cannot decrypt the objects and the \
-             users' secret keys; during a rotation, give all copies the same lines",
+            "{} and {} contain different master keys: leave out a directory that belongs to another server; otherwise \
+             keep a copy of both files, and give both the same, right lines",
             first.display(),
             second.display()
         );

@@ -305,7 +305,8 @@ impl Replicas {
         }
         let Ok(started) = tokio::time::timeout(MINORITY_TIMEOUT, starting).await else {
             bail!(
-                "found {present} of the {count} copies of the metadata, but {} are needed: add the missing directories{missing}",
+                "found {present} of the {count} copies of the metadata, but {} are needed: add the missing directories{missing}. \
+                 If their metadata is lost, run `cairn admin restore-metadata --from-disks` with all directories",
                 count / 2 + 1
             );
         };

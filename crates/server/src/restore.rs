@@ -1,5 +1,6 @@
 //! `cairn admin restore-metadata`, which works on the directories of a stopped metadata node or server.
 
+mod copies;
 mod disks;
 mod report;
 

@@ -69,6 +69,16 @@ fn restore(directories: &[PathBuf], code: i32, expected: &str) {
     );
 }
 
+fn accepting_loss(options: &Options) -> Vec<PathBuf> {
+    [&options.disks[..], &["--accept-loss".into()]].concat()
+}
+
+fn is_diverged(backup: &Value) -> bool {
+    backup["log_error"]
+        .to_string()
+        .contains("that the metadata has lost")
+}
+
 fn pieces(options: &Options) -> Vec<PathBuf> {
     let files = fs::read_dir(options.disks[0].join("disk/meta-backup")).unwrap();
     files.map(|file| file.unwrap().path()).collect()
@@ -103,7 +113,7 @@ fn four_of_six_disks_bring_back_versions_locks_and_users_and_list_what_is_newer(
     for directory in &left[..3] {
         fs::remove_dir_all(directory.join("meta")).unwrap();
     }
-    restore(&left[1..], 1, "name all directories");
+    restore(&left[1..], 1, "needs 4 of its disks, and only 3");
     restore(left, 0, "whose names are lost: 1.");
     // The other two directories return with replicas from before the restore.
     for directory in away {
@@ -134,7 +144,8 @@ fn one_directory_survives_a_damaged_table_and_then_the_loss_of_its_metadata() {
         options.disks[0].join("master.key"),
     );
     damage(&meta, "blob", 0, 255);
-    restore(&options.disks, 0, "damaged-1");
+    // A store this small could also be salvaged, and the backup may lack its last start.
+    restore(&accepting_loss(&options), 0, "damaged-1");
 
     let server = Server::start(&options);
     await_backup(&server, |backup| backup["restorable_ms"].is_u64());
@@ -175,7 +186,7 @@ fn lost_segment_causes_a_new_snapshot_which_replaces_the_old_one() {
     for piece in lost {
         fs::remove_file(piece).unwrap();
     }
-    restore(&options.disks, 1, "--accept-loss");
+    restore(&options.disks, 1, "the changes before it are missing");
 
     let server = Server::start(&options);
     await_backup(&server, |backup| {
@@ -208,16 +219,60 @@ fn backup_is_not_continued_from_metadata_that_has_lost_changes() {
     (3..20).for_each(|number| objects.put(number));
     stop(server);
     let server = Server::start(&options);
-    await_backup(&server, |backup| {
-        backup["log_error"]
-            .to_string()
-            .contains("that the metadata has lost")
-    });
+    await_backup(&server, is_diverged);
     backup(&server, &["now", "--wait"]);
     stop(server);
+    fs::remove_dir_all(&meta).unwrap();
     restore(&options.disks, 0, "Restored");
     let server = Server::start(&options);
     InlineObjects::new(server.client()).check(3..20);
+}
+
+#[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "moves files as an operator would"
+)]
+fn newer_metadata_is_replaced_only_on_request_and_can_be_put_back() {
+    let (scratch, options, server) = start(1, &[]);
+    InlineObjects::create(server.client(), 1);
+    backup(&server, &["verify", "--wait"]);
+    stop(server);
+    let server = Server::start(&options.clone().env("CAIRN_BACKUP_ON_DISKS", "false"));
+    InlineObjects::new(server.client()).put(1);
+    stop(server);
+    restore(&options.disks, 1, "newer than the backup");
+    restore(&accepting_loss(&options), 0, "Restored");
+    let server = Server::start(&options);
+    backup(&server, &["now", "--wait"]);
+    stop(server);
+
+    let (meta, abandoned) = (
+        options.disks[0].join("meta"),
+        scratch.path().join("abandoned"),
+    );
+    fs::rename(&meta, &abandoned).unwrap();
+    fs::rename(abandoned.join("damaged-1"), &meta).unwrap();
+    let server = Server::start(&options);
+    await_backup(&server, is_diverged);
+    backup(&server, &["now", "--wait"]);
+    stop(server);
+    fs::remove_dir_all(&meta).unwrap();
+    restore(&options.disks, 0, "Restored");
+    let server = Server::start(&options);
+    InlineObjects::new(server.client()).check(0..2);
+}
+
+#[test]
+fn restore_leaves_the_metadata_of_another_server_alone() {
+    let [(_one, one), (_other, other)] = [(); 2].map(|()| {
+        let (scratch, options, server) = start(1, &[]);
+        stop(server);
+        (scratch, options.disks[0].clone())
+    });
+    fs::remove_dir_all(other.join("disk")).unwrap();
+    restore(&[one, other.clone()], 1, "belong to different servers");
+    assert!(other.join("meta/db").exists());
 }
 
 #[test]

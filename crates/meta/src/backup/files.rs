@@ -166,6 +166,11 @@ impl Folder {
             .collect())
     }
 
+    /// Whether a restore would prefer this history to `other`.
+    pub(super) async fn supersedes(&self, other: &Self) -> Result<bool, BackupError> {
+        Ok(self.restored_ms > other.restored_ms && !self.snapshots().await?.is_empty())
+    }
+
     /// Deletes all files. The segments are last, so that no snapshot is left to pass for the newest state.
     pub(super) async fn clear(&self) -> Result<(), BackupError> {
         self.delete_all("snapshots/").await?;

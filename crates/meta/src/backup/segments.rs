@@ -150,6 +150,12 @@ impl Shipper {
     async fn find_end(&self, folder: &Folder) -> Result<Option<StreamEnd>, BackupError> {
         if let Some(disks) = self.backup.config.store.disks() {
             disks.forget().await;
+            // Such a history exists if the files from before a restore were put back.
+            for other in folder.others().await? {
+                if other.supersedes(folder).await? {
+                    self.discard_on_request(&other).await?;
+                }
+            }
         }
         let Some((_, name)) = folder.segments().await?.pop() else {
             return Ok(None);
@@ -160,16 +166,21 @@ impl Shipper {
             Err(error) => return Err(error),
         };
         if self.backup.is_on_disks() && self.has_diverged_from(&last).await? {
-            if !self.backup.progress().is_snapshot_requested {
-                return Err(BackupError::Diverged);
-            }
-            folder.clear().await?;
+            self.discard_on_request(folder).await?;
             return Ok(None);
         }
         Ok(Some(StreamEnd {
             lens: lens_after(&last),
             unbroken_from: last.unbroken_from,
         }))
+    }
+
+    /// Deletes a history with changes that the metadata lacks. Fails unless an operator has requested a snapshot.
+    async fn discard_on_request(&self, folder: &Folder) -> Result<(), BackupError> {
+        if !self.backup.progress().is_snapshot_requested {
+            return Err(BackupError::Diverged);
+        }
+        folder.clear().await
     }
 
     /// Whether a log lacks entries that the backup has, as after a salvage with losses or with an old copy of a

@@ -1,6 +1,6 @@
 //! `--from-disks`: restores the backup that a cluster or `cairn dev` keeps on its own storage disks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -11,12 +11,13 @@ use cairn_cli::arguments::RestoreArguments;
 use cairn_config::{Config, Environment};
 use cairn_disk_backup::FoundDisks;
 use cairn_meta::{BackupError, BackupStore, Restore, RestoreTarget};
-use cairn_runtime::Tasks;
+use cairn_runtime::{Tasks, error_chain};
 use cairn_storage::disk::posix::PosixDisk;
 use cairn_storage::{OfflineDisk, identify, label};
 use cairn_types::cluster::Topology;
 use cairn_types::id::DiskId;
 
+use super::copies::ReadableCopies;
 use super::report::{NewerBlob, Restored};
 use super::{new_target, unchanged};
 use crate::master_key::existing_keys;
@@ -31,6 +32,8 @@ pub(super) struct StoppedServer {
     places: Vec<PathBuf>,
     /// Disks that exist, each with the lock that keeps a server from starting.
     disks: Vec<(PathBuf, PosixDisk)>,
+    /// Reasons why the other directories have no usable disk.
+    unusable: Vec<String>,
     /// Directory of the restored replica.
     meta: PathBuf,
 }
@@ -55,11 +58,18 @@ impl StoppedServer {
         };
         let directories = dev::ellipsis::expand_all(typed, false)?;
         let places: Vec<_> = directories.iter().map(|path| path.join("disk")).collect();
-        let (mut disks, mut clusters) = (Vec::new(), BTreeSet::new());
-        for path in &places {
-            // The restore reports how many disks are missing, whatever the reason.
-            let Ok(Some((cluster, ..))) = identify(path) else {
-                continue;
+        let (mut disks, mut unusable, mut clusters) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for (directory, path) in directories.iter().zip(&places) {
+            let meta = cairn_meta::identify(&path.with_file_name("meta"));
+            clusters.extend(meta.ok().flatten().map(|(cluster, _)| (cluster, directory)));
+            let label = identify(path).map_err(|error| error_chain(&error));
+            let absent = || format!("{} has no file disk/label", directory.display());
+            let cluster = match label.and_then(|label| label.ok_or_else(absent)) {
+                Ok((cluster, ..)) => cluster,
+                Err(reason) => {
+                    unusable.push(reason);
+                    continue;
+                }
             };
             let owner = fs::metadata(path.join(label::FILE_NAME))?.uid();
             ensure!(
@@ -70,19 +80,23 @@ impl StoppedServer {
             let locked = PosixDisk::open(path)
                 .with_context(|| format!("stop the server first: {}", path.display()))?;
             disks.push((path.clone(), locked));
-            clusters.insert(cluster);
+            clusters.insert(cluster, directory);
         }
-        ensure!(
-            clusters.len() <= 1,
-            "the directories belong to different servers: name those of one"
-        );
-        let (first, _) = disks.first().context(
-            "none of the directories has a readable file disk/label: name the same ones as for `cairn dev`, or none for a cluster",
-        )?;
+        if let Some((one, other)) = clusters.values().zip(clusters.values().skip(1)).next() {
+            let (one, other) = (one.display(), other.display());
+            bail!("{one} and {other} belong to different servers: name the directories of one");
+        }
+        let (first, _) = disks.first().with_context(|| {
+            format!(
+                "found no disk ({}): as the server's user, name the same directories as for `cairn dev`, or none for a cluster",
+                unusable.join("; ")
+            )
+        })?;
         let meta = first.with_file_name("meta");
         Ok(Some(Self {
             places,
             disks,
+            unusable,
             meta,
         }))
     }
@@ -98,6 +112,8 @@ impl StoppedServer {
         let disks = self.disks.iter().map(|(path, _)| OfflineDisk::open(path));
         let found = FoundDisks::local(disks.collect::<Result<_, _>>()?, keys).await;
         let target = new_target(&self.meta, String::new(), String::new());
+        let replicas = self.places.iter().map(|disk| disk.with_file_name("meta"));
+        let copies = ReadableCopies::find(replicas, &target);
         let built = build(
             found,
             &target,
@@ -105,7 +121,13 @@ impl StoppedServer {
             "name all directories of the server",
         )
         .await;
-        built.with_context(|| unchanged(&self.meta))
+        let (restore, mut restored) = built.with_context(|| unchanged(&self.meta))?;
+        restored.warnings.extend_from_slice(&self.unusable);
+        let advice = "start the server, or use `cairn salvage` if it does not start";
+        restored
+            .losses
+            .extend(copies.loss(restore.report(), advice));
+        Ok((restore, restored))
     }
 
     /// Makes room for new replicas, which the next start creates.
@@ -132,13 +154,19 @@ pub(super) async fn prepare_node(
     arguments: &RestoreArguments,
 ) -> Result<(Restore, Restored)> {
     let keys = existing_keys(config, environment, &[])?.context(NO_KEY)?;
+    let copies = ReadableCopies::find([target.dir.clone()], target);
     let tasks = Tasks::new();
     let found = roles::offered_disks(config, keys, &tasks).await?;
     let advice = "start all storage nodes, restart those that kept running, and use a metadata node that their \
                   cluster.members lists";
     let built = build(found, target, arguments, advice).await;
     clients::stop(&tasks).await;
-    built
+    let (restore, mut restored) = built?;
+    let advice = "start the cluster, or use --from-replica if its majority is lost";
+    restored
+        .losses
+        .extend(copies.loss(restore.report(), advice));
+    Ok((restore, restored))
 }
 
 /// `advice` describes how to make more disks available.
@@ -149,7 +177,10 @@ async fn build(
     advice: &str,
 ) -> Result<(Restore, Restored)> {
     let (count, found) = (found.ids().len(), Arc::new(found));
-    ensure!(count > 0, "found no disk: {advice}");
+    if count == 0 {
+        let reason = found.obstacle().await;
+        bail!(reason.unwrap_or_else(|| format!("found no disk: {advice}")));
+    }
     let unknown_key = found.unknown_keys().first().map(|key| {
         format!("files of the backup need master key {key}, which is not configured: add it to the file of master keys")
     });
@@ -158,9 +189,10 @@ async fn build(
     let restore = match Restore::from_backup(&store, arguments.cluster_id, target).await {
         Ok(restore) => restore,
         Err(error @ (BackupError::NotFound(_) | BackupError::Damaged { .. })) => {
-            match unknown_key {
-                Some(reason) => bail!(reason),
-                None => bail!("{error} (disks found: {count}): {advice}"),
+            match (unknown_key, found.obstacle().await) {
+                (Some(reason), _) => bail!(reason),
+                (None, Some(obstacle)) => bail!("{obstacle}: {advice}"),
+                (None, None) => bail!("{error} (disks found: {count}): {advice}"),
             }
         }
         Err(error) => return Err(anyhow!(error)),

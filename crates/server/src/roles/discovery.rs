@@ -199,7 +199,8 @@ pub(super) fn existing_cluster(responses: &[MemberResponse]) -> Result<Option<Di
         });
         if discovered.identity.id != cluster.id {
             bail!(
-                "cluster.members lists nodes of two clusters: {} belongs to {}, others to {}",
+                "cluster.members lists nodes of two clusters: {} belongs to {}, others to {}. After a restore, empty the \
+                 directories of all metadata nodes except the restored one",
                 response.member.address,
                 cluster.id,
                 discovered.identity.id
