@@ -1,15 +1,16 @@
 """Listings after a mass deletion."""
 
 import statistics
+import subprocess
 import time
+from collections import Counter
 
-from cluster import Shape
-from history import in_parallel
-from s3 import Gateway
+from cluster import Cluster, Shape
+from s3 import BUCKET, Gateway
 from scenario import Run
 from waiting import wait_until
 
-WRITERS = 16
+WRITERS = 128
 BATCH_KEYS = 1000
 # Time that the metadata nodes get to remove the deleted rows.
 SETTLE_SECONDS = 30
@@ -20,9 +21,15 @@ def keys_of(batch: int) -> list[str]:
     return [f"logs/{number:08}" for number in range(batch * BATCH_KEYS, (batch + 1) * BATCH_KEYS)]
 
 
-def fill(gateway: Gateway, batch: int) -> None:
-    for key in keys_of(batch):
-        wait_until(lambda key=key: gateway.request("PUT", key, b"x").status == 200, f"{key} is stored")
+def fill(cluster: Cluster, count: int) -> None:
+    """Stores the objects with curl, because Python would need more CPU time than the cluster."""
+    keys = f"{cluster.state['access_key']}:{cluster.state['secret_key']}"
+    command = ["curl", "--silent", "--fail", "--noproxy", "*", "--retry", "10", "--request", "PUT", "--data", "x"]
+    command += ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", keys, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+    command += ["--parallel", "--parallel-immediate", "--parallel-max", str(WRITERS), "--write-out", "%{http_code}\n"]
+    urls = f"http://{cluster.gateways()[0].address}/{BUCKET}/logs/[00000000-{count - 1:08}]"
+    statuses = Counter(subprocess.run([*command, urls], capture_output=True, text=True, check=False).stdout.split())
+    assert statuses == {"200": count}, f"not all objects were stored: {statuses}"
 
 
 def delete(gateway: Gateway, batch: int) -> None:
@@ -50,7 +57,7 @@ def mass_deletion(run: Run) -> None:
     """first page of a listing after 1,000,000 deletions and a restart"""
     with run.cluster(Shape()) as (cluster, _):
         gateway, batches, nodes = cluster.gateways()[0], range(run.scaled(1000)), cluster.names("meta")
-        in_parallel(lambda batch: fill(gateway, batch), batches, WRITERS)
+        fill(cluster, len(batches) * BATCH_KEYS)
         full = page_seconds(gateway, BATCH_KEYS, 9)
         for batch in batches:
             delete(gateway, batch)
