@@ -337,17 +337,18 @@ impl Inspector {
     }
 
     /// Checks that every group has a reachable leader, and that metadata and shards can be written. Takes at
-    /// most four seconds. The check uses the cached state of the storage disks, which is usually at most two
-    /// seconds old.
+    /// most four seconds. Disks that count as unwritable are queried again; the state of the others is usually
+    /// at most two seconds old.
     pub(crate) async fn writable(&self) -> Readiness {
         let Ok(Ok(layout)) = timeout(STATUS_TIMEOUT, self.topology.refresh()).await else {
             return Readiness::NotReady("no-metadata-leader");
         };
         let groups = layout.topology().data_groups.iter();
         let statuses = try_join_all(groups.map(|group| self.blobs.status(*group)));
-        let (statuses, metadata) = futures::join!(
+        let (statuses, metadata, ()) = futures::join!(
             timeout(STATUS_TIMEOUT, statuses),
-            query_meta_nodes(&self.meta, &layout)
+            query_meta_nodes(&self.meta, &layout),
+            self.shards.recheck_unwritable(),
         );
         if !matches!(statuses, Ok(Ok(_))) {
             return Readiness::NotReady("no-metadata-leader");

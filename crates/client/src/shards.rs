@@ -11,7 +11,7 @@ mod reader;
 mod repair;
 mod writer;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -170,6 +170,24 @@ impl ShardClient {
                 tokio::time::sleep(interval).await;
             }
         });
+    }
+
+    /// Queries the nodes of the disks that writes avoid, so that a disk that has just come into service is used
+    /// at once. Takes at most half a second.
+    pub fn recheck_unwritable(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let layout = self.topology.current();
+            let disks = layout.topology().disks.iter();
+            let avoided = disks.filter(|disk| !self.is_writable(disk.id));
+            let ids: BTreeSet<NodeId> = avoided.map(|disk| disk.node).collect();
+            let nodes = layout.topology().nodes.iter();
+            let queries = nodes
+                .filter(|node| ids.contains(&node.id))
+                .map(|node| self.refresh_node(&layout, node));
+            let queries = futures::future::join_all(queries);
+            // A node that is late keeps its known state.
+            drop(tokio::time::timeout(health::UNAVAILABLE_REFRESH_INTERVAL, queries).await);
+        })
     }
 
     /// Returns whether a write to the disk is likely to succeed: it is not known to be unavailable, out of
@@ -453,28 +471,12 @@ impl ShardClient {
     async fn refresh_health(&self, outages: &OutageLog) -> bool {
         let layout = self.topology.current();
         let queries = layout.topology().nodes.iter().map(|node| async {
-            let queried_at = self.health.now();
-            let described = self.query_description(node).await;
+            let described = self.refresh_node(&layout, node).await;
             if !node.is_replaced(&layout.topology().nodes) {
                 let reason = described.as_ref().err().map(|error| &error.reason);
                 outages.record(&node.name, &node.address, reason);
             }
-            match described {
-                Ok(description) => {
-                    self.health
-                        .record_description(&description.disks, queried_at);
-                    self.health
-                        .record_stopping(&description.disks, description.is_stopping);
-                    self.record_missing_disks(&layout, node.id, &description.disks);
-                    self.store_read_grace(node.id, description.read_grace);
-                    Some(description)
-                }
-                Err(error) => {
-                    tracing::debug!(node = %node.id, %error, "failed to query a storage node");
-                    self.record_node_unavailable(&layout, node.id);
-                    None
-                }
-            }
+            described.ok()
         });
         let descriptions = futures::future::join_all(queries).await;
         let disks = descriptions.iter().flatten().flat_map(|node| &node.disks);
@@ -482,6 +484,25 @@ impl ShardClient {
         descriptions
             .iter()
             .all(|node| node.as_ref().is_some_and(|node| node.all_in_service))
+    }
+
+    /// Queries and records the state of a node's disks. Cancel safe.
+    async fn refresh_node(
+        &self,
+        layout: &Layout,
+        node: &StorageNode,
+    ) -> Result<NodeDescription, ShardError> {
+        let queried_at = self.health.now();
+        let description = self.query_description(node).await.inspect_err(|error| {
+            tracing::debug!(node = %node.id, %error, "failed to query a storage node");
+            self.record_node_unavailable(layout, node.id);
+        })?;
+        let disks = &description.disks;
+        self.health.record_description(disks, queried_at);
+        self.health.record_stopping(disks, description.is_stopping);
+        self.record_missing_disks(layout, node.id, disks);
+        self.store_read_grace(node.id, description.read_grace);
+        Ok(description)
     }
 
     /// Marks as unavailable the disks that are registered for `node` but not reported, such as replaced ones.

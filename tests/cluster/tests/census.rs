@@ -18,8 +18,6 @@ fn forecast_of_a_loss_equals_the_census_after_it() {
         let put = runtime.block_on(client.put(bucket, &number.to_string(), vec![7; 50_000].into()));
         assert_eq!(put.unwrap().status, 200);
     }
-    // A gateway that has last seen a disk while it was being opened writes to a fallback pool at first.
-    run(&cluster, "convert --all --wait", 0);
     run(&cluster, "rebalance pause", 0);
     assert!(run(&cluster, "what-if lose storage-1", 0)["no_place"].is_string());
     let without_metadata = run(&cluster, "what-if lose meta-1", 2);

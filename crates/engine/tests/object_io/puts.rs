@@ -364,6 +364,23 @@ async fn without_a_write_quorum_blobs_go_to_one_fallback_group_over_the_live_dis
 }
 
 #[tokio::test]
+async fn recheck_ends_the_fallback_only_if_the_disks_are_back() {
+    let cluster = Cluster::start(Setup::default()).await;
+    for (is_unavailable, profile) in [(true, "2+2"), (true, "2+2"), (false, "4+2")] {
+        for shard in [1, 3] {
+            let fault = DiskFault {
+                is_unavailable,
+                ..DiskFault::default()
+            };
+            cluster.disks.set_fault(disk(shard), fault);
+        }
+        cluster.shards.recheck_unwritable().await;
+        cluster.put("key", &pattern(200_000)).await.unwrap();
+        assert_eq!(profile_of(&cluster, "key").await, profile);
+    }
+}
+
+#[tokio::test]
 async fn writes_without_a_placement_fail_together_when_the_metadata_is_unavailable() {
     let cluster = Cluster::start(Setup::default()).await;
     for shard in [1, 3] {

@@ -41,6 +41,9 @@ const OFFER_DELAY: Duration = Duration::from_secs(2);
 /// Interval at which the start of the disks is checked.
 const OPENING_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Time for which a node is not ready while it opens disks. After that, a slow disk no longer holds back the others.
+const OPENING_GRACE: Duration = Duration::from_secs(3);
+
 /// Running storage node, with its last registration.
 struct RegisteredStorage {
     storage: Arc<Storage>,
@@ -71,10 +74,13 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     };
     let storage = Arc::clone(&running.storage);
     process.readiness.set({
-        let storage = Arc::clone(&storage);
+        let (storage, clock) = (Arc::clone(&storage), Arc::clone(&context.clock));
+        let grace_end = clock.monotonic() + OPENING_GRACE;
         move || {
             if storage.disks().is_empty() {
                 Readiness::NotReady("no-disk-in-service")
+            } else if clock.monotonic() < grace_end && storage.is_opening() {
+                Readiness::NotReady("starting")
             } else {
                 Readiness::Ready
             }
