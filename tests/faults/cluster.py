@@ -23,8 +23,9 @@ HEALING_TIMEOUT_SECONDS = 900
 
 @dataclass(frozen=True)
 class Shape:
-    """Size and settings of a cluster. All have three metadata nodes, two gateways and the profile 4+2."""
+    """Size and settings of a cluster. All have two gateways and the profile 4+2."""
 
+    meta_nodes: int = 3
     nodes: int = 6
     disks_per_node: int = 1
     disk_bytes: int = 8 * GIB
@@ -46,11 +47,12 @@ class Cluster:
         self.children: dict[str, subprocess.Popen[bytes]] = {}
 
     def create(self) -> None:
-        for name in (f"meta-{number}" for number in (1, 2, 3)):
+        for name in (f"meta-{number}" for number in range(1, self.shape.meta_nodes + 1)):
             self.disks[name] = [Disk(self.directory / name, META_DISK_BYTES)]
         for _ in range(self.shape.nodes):
             self.add_disks()
         size = [f"--storage={self.shape.nodes}", f"--disks={self.shape.disks_per_node}", "--profile=4+2"]
+        size.append(f"--meta={self.shape.meta_nodes}")
         self.script("up", *size, *(f"--set={key}={value}" for key, value in self.shape.settings.items()))
         create = self.gateways()[0].request
         wait_until(lambda: create("PUT").status in (200, 409), "the bucket exists", timeout_seconds=60)

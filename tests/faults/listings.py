@@ -55,7 +55,8 @@ def page_seconds(gateway: Gateway, keys: int, repeats: int) -> float:
 
 def mass_deletion(run: Run) -> None:
     """first page of a listing after 1,000,000 deletions and a restart"""
-    with run.cluster(Shape()) as (cluster, _):
+    # One node serves a listing. Further ones would only make the filling slower.
+    with run.cluster(Shape(meta_nodes=1, nodes=1, disks_per_node=6)) as (cluster, _):
         gateway, batches, nodes = cluster.gateways()[0], range(run.scaled(1000)), cluster.names("meta")
         fill(cluster, len(batches) * BATCH_KEYS)
         full = page_seconds(gateway, BATCH_KEYS, 9)
