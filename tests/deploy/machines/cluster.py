@@ -254,7 +254,7 @@ class Cluster(unittest.TestCase):
         old = self.put("on-three")
         for machine in self.machines[3:]:
             machine.boot()
-        storage, metadata = guide.commands("Grow to twelve machines")
+        storage, metadata, conversion = guide.commands("Grow to twelve machines")
         [archive] = guide.commands("Without the Debian package")
         self.operate(storage.replace("{4..12}", "{4..11}"))
         self.wait_for_profile("4+2")
@@ -262,6 +262,7 @@ class Cluster(unittest.TestCase):
         self.operate(f"machine=cairn12\n{archive}{join}")
         self.operate(metadata)
         self.wait_for_profile("8+4")
+        self.operate(conversion)
         status = self.status()
         self.assertEqual({len(group["voters"]) for group in status["groups"]}, {5})
         self.assertEqual({node["name"]: node["zone"] for node in status["nodes"] if node["zone"]}, {"cairn12": "rack1"})
