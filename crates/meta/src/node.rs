@@ -356,6 +356,8 @@ impl Node {
         if !group.is_leader() {
             return Err(ProposeError::NotLeader(group.leader()));
         }
+        // Read before the check, so that no step can come between the check and the reading.
+        let proposed = self.clock().now();
         if !self.clock_has_quorum(group) {
             return Err(ProposeError::NotLeader(None));
         }
@@ -370,7 +372,7 @@ impl Node {
         let command = Command {
             apply_version,
             request,
-            proposed: self.clock().now(),
+            proposed,
             uptime: self.uptime().filter(|_| apply_version >= CLOCK_VERSION),
             random: cairn_runtime::random::u128(),
         };

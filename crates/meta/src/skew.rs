@@ -4,7 +4,8 @@
 //! ahead, everything would become an hour older at once. So nodes compare their clocks:
 //! - Heartbeats, log entries and vote requests carry their sender's clock, and so do the responses.
 //! - A leader proposes commands only while a majority of the group's voters, itself included, agree with its
-//!   clock. Clocks agree if they were observed recently and differ by at most `MAX_SKEW`.
+//!   clock. Clocks agree if they were observed recently and differ by at most `MAX_SKEW`. A step of the leader's
+//!   clock voids its earlier observations.
 //! - A leader whose clock differs from the clocks of a majority hands over its leadership.
 //!
 //! A leader receives responses from a majority all the time, so it never has to wait for these checks.
@@ -15,7 +16,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-use cairn_runtime::{Mutex, SharedClock};
+use cairn_runtime::{Mutex, SharedClock, millis};
 use cairn_types::id::NodeId;
 use tonic::metadata::MetadataMap;
 
@@ -24,7 +25,7 @@ const HEADER: &str = "cairn-clock-ms";
 /// Difference between two clocks above which they disagree.
 const MAX_SKEW: Duration = Duration::from_secs(5);
 
-/// Age after which an observation of a peer's clock is ignored, because either clock may have been adjusted
+/// Age after which an observation of a peer's clock is ignored, because that clock may have been adjusted
 /// since.
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -41,6 +42,8 @@ struct PeerClock {
     offset_millis: i64,
     /// Monotonic time of the observation.
     observed_at: Duration,
+    /// This node's clock at the observation.
+    own_millis: u64,
 }
 
 impl ClockSkew {
@@ -72,12 +75,14 @@ impl ClockSkew {
         let Some(theirs) = theirs else { return };
         // The best estimate is that the node read its clock in the middle of the call.
         let half = u64::try_from(elapsed.as_millis() / 2).unwrap_or(u64::MAX);
-        let ours = self.now().saturating_sub(half);
+        let own_millis = self.now();
+        let ours = own_millis.saturating_sub(half);
         let offset = i128::from(theirs) - i128::from(ours);
         let offset = i64::try_from(offset).unwrap_or(if offset < 0 { i64::MIN } else { i64::MAX });
         let observation = PeerClock {
             offset_millis: offset,
             observed_at: self.clock.monotonic(),
+            own_millis,
         };
         self.peers.lock().insert(node, observation);
     }
@@ -110,8 +115,10 @@ impl ClockSkew {
     fn differs(&self, node: u64) -> Option<bool> {
         let peer = *self.peers.lock().get(&node)?;
         let age = self.clock.monotonic().saturating_sub(peer.observed_at);
-        let limit = u64::try_from(MAX_SKEW.as_millis()).expect("a few thousand");
-        (age <= OBSERVATION_TIMEOUT).then_some(peer.offset_millis.unsigned_abs() > limit)
+        let limit = millis(MAX_SKEW);
+        let has_stepped = self.now().abs_diff(peer.own_millis + millis(age)) > limit;
+        let is_current = age <= OBSERVATION_TIMEOUT && !has_stepped;
+        is_current.then_some(peer.offset_millis.unsigned_abs() > limit)
     }
 
     fn now(&self) -> u64 {
@@ -121,7 +128,9 @@ impl ClockSkew {
 
 #[cfg(test)]
 mod tests {
-    use cairn_runtime::ManualClock;
+    use std::sync::Arc;
+
+    use cairn_runtime::{Clock, ManualClock};
     use cairn_types::time::Timestamp;
 
     use super::*;
@@ -161,7 +170,6 @@ mod tests {
         assert!(!skew.has_quorum(1, &three), "node 4 is not a voter");
         let joint = [voters(&[1, 4]), three].concat();
         assert!(!skew.has_quorum(1, &joint), "both sets count");
-        assert!(!skew.has_quorum(1, &joint), "both sets count");
     }
 
     #[test]
@@ -173,6 +181,34 @@ mod tests {
         assert!(skew.has_quorum(1, &three));
         clock.advance(OBSERVATION_TIMEOUT + Duration::from_millis(1));
         assert!(!skew.has_quorum(1, &three));
+    }
+
+    /// Clock that is set while no time passes.
+    struct SteppingClock(Mutex<u64>);
+
+    impl Clock for SteppingClock {
+        fn now(&self) -> Timestamp {
+            Timestamp::from_millis(*self.0.lock())
+        }
+
+        fn monotonic(&self) -> Duration {
+            Duration::ZERO
+        }
+    }
+
+    #[test]
+    fn step_of_the_own_clock_voids_the_observations() {
+        for stepped in [NOW + 60_000, NOW - 60_000] {
+            let clock = Arc::new(SteppingClock(Mutex::new(NOW)));
+            let (skew, three) = (ClockSkew::new(clock.clone()), voters(&[1, 2, 3]));
+            observe(&skew, 2, NOW);
+            observe(&skew, 3, NOW);
+            *clock.0.lock() = stepped;
+            assert!(!skew.has_quorum(1, &three));
+            assert!(!skew.differs_from_majority(&three), "all may have stepped");
+            observe(&skew, 2, stepped);
+            assert!(skew.has_quorum(1, &three));
+        }
     }
 
     #[test]
