@@ -96,7 +96,7 @@ races: setup $(BUILD_UNLESS_GIVEN) ## test concurrent clients that write the sam
 	export CAIRN_TEST_FULL=1 CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED --workspace --test cluster races -- --nocapture
 
 endurance: setup $(BUILD_UNLESS_GIVEN) ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
-	export CAIRN_TEST_FULL=1; $(CARGO) test --release $$LOCKED --workspace --test cluster -- --ignored --test-threads 1 --nocapture $(ARGS)
+	export CAIRN_TEST_FULL=1; $(CARGO) test --release $$LOCKED --workspace --no-fail-fast --test cluster --test dev -- --ignored --test-threads 1 --nocapture $(ARGS)
 
 faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load (ARGS=--help)
 	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/faults/run $(ARGS)

@@ -206,8 +206,8 @@ gateway:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
 
-# One pod with all roles in place of the cluster, for development and tests. The values under meta, storage,
-# zones, gateway and tls are not used then. Also accepts all keys of `common`.
+# One pod with all roles in place of the cluster. It runs `cairn serve`, or `cairn dev` with inMemory or settings.dev.
+# The values under meta, storage, zones, gateway and tls are not used then. Also accepts all keys of `common`.
 dev:
   enabled: false
   # Keep all data in memory, within the memory limit, and use no volume. A restart loses it.

@@ -10,9 +10,11 @@ pub(crate) mod meta_scrub;
 pub(crate) mod metadata;
 mod processes;
 mod redundancy;
+pub(crate) mod server;
 pub(crate) mod settings;
 mod space;
 mod storage;
+pub(crate) mod survival;
 mod upgrade_without;
 mod write_probes;
 pub(crate) mod writes;
@@ -39,7 +41,7 @@ use tokio::time::timeout;
 use crate::master_key::reports_of;
 use crate::model::status::{
     ClusterStatus, Finding, FindingKind, GroupBacklog, GroupStatus, NodeRole, NodeState,
-    NodeStatus, Readiness, STATUS_TIMEOUT, Writes,
+    NodeStatus, Readiness, STATUS_TIMEOUT, ServerStatus, Writes,
 };
 use crate::model::units::name_order;
 
@@ -70,6 +72,8 @@ pub struct Inspector {
     created_at: Duration,
     /// Whether all data ends with the process, so that no backup is expected.
     pub is_in_memory: bool,
+    /// Directories of this process, if it is a single server.
+    pub server: Option<watch::Sender<ServerStatus>>,
 }
 
 impl Inspector {
@@ -95,10 +99,11 @@ impl Inspector {
             own,
             write_health,
             is_in_memory: false,
+            server: None,
         }
     }
 
-    /// Returns the current state of the cluster within six seconds. Queries the root group, then all other
+    /// Returns the current state of the cluster within seven seconds. Queries the root group, then all other
     /// groups and all nodes, and then counts the blobs on unavailable disks. If the root group is
     /// unreachable, the nodes and disks are taken from the last topology that this process received.
     pub(crate) async fn status(&self) -> ClusterStatus {
@@ -115,7 +120,17 @@ impl Inspector {
         let now = self.meta.clock().now();
         match records {
             Ok(Ok(None)) => {}
-            Ok(Ok(Some(records))) => redundancy::add(&mut status, &layout, records, now),
+            Ok(Ok(Some(records))) => {
+                let census = records.census.clone();
+                redundancy::add(&mut status, &layout, records, now);
+                status.survives = Box::pin(survival::count(
+                    &status,
+                    &layout,
+                    census.as_ref(),
+                    &self.blobs,
+                ))
+                .await;
+            }
             Ok(Err(_)) | Err(_) => redundancy::add_unknown(&mut status),
         }
         if let Ok(Ok(consumers)) = consumers {
@@ -175,16 +190,13 @@ impl Inspector {
                 .check_root_keys(&metadata, self.meta.clock().now()),
             self.keys.check_master_keys(list.as_ref()),
         );
-        let mut storage = StorageReport::new(&inventory, &counts);
-        let meta_disks = metadata.disks();
+        let server = self.server.as_ref().map(|server| server.borrow().clone());
+        let mut storage = StorageReport::new(&inventory, &counts, server.as_ref());
 
         let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
-        findings
-            .extend(metadata.problems(&all_groups(layout).collect::<Vec<_>>(), chosen.as_ref()));
-        findings.extend(meta_disks.iter().filter_map(space::check_meta_disk));
-        findings.extend(meta_scrub::findings(&metadata));
-        findings.extend(backup::Backup::of(&metadata).into_status_findings());
-        findings.extend(backup::check_exists(&metadata).filter(|_| !self.is_in_memory));
+        findings.extend(self.check_metadata(layout, &metadata, chosen.as_ref()));
+        let now_ms = self.meta.clock().now().as_millis();
+        findings.extend(server.iter().flat_map(|one| server::check(one, now_ms)));
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(layout));
         findings.extend(write_probes::check(&own, list.as_ref(), &findings));
@@ -213,7 +225,7 @@ impl Inspector {
             blobs_on_unavailable_disks: counts.values().copied().sum(),
             unreadable_blobs: storage.unreadable_blobs(),
             disks: storage.disks,
-            meta_disks,
+            meta_disks: metadata.disks(),
             pools: storage.pools,
             problems: Vec::new(),
             findings,
@@ -223,9 +235,25 @@ impl Inspector {
             hints: Vec::new(),
             feeds: None,
             backup: backup::Backup::of(&metadata).summary(),
+            survives: None,
+            server,
         };
         self.add_settings(&mut status, layout, list.as_ref());
         status
+    }
+
+    fn check_metadata(
+        &self,
+        layout: &Layout,
+        metadata: &MetadataReport,
+        chosen: Option<&ChosenVoters>,
+    ) -> Vec<Finding> {
+        let mut findings = metadata.problems(&all_groups(layout).collect::<Vec<_>>(), chosen);
+        findings.extend(metadata.disks().iter().filter_map(space::check_meta_disk));
+        findings.extend(meta_scrub::findings(metadata));
+        findings.extend(backup::Backup::of(metadata).into_status_findings());
+        findings.extend(backup::check_exists(metadata).filter(|_| !self.is_in_memory));
+        findings
     }
 
     /// Returns the report of this process with the result of its write probe. Waits briefly for a running probe.

@@ -14,11 +14,13 @@ use cairn_types::id::GroupId;
 use cairn_types::namespace::{
     Control, MAINTENANCE_VERSION, MaintenanceMutation, Refusal, RootMutation,
 };
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::inspect::metadata::GroupView;
 use crate::inspect::{all_groups, query_meta_nodes};
 use crate::model::error::ChangeError;
+use crate::model::status::ServerStatus;
 
 /// Timeout for a response of the root group.
 const ROOT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -41,12 +43,18 @@ pub struct ClusterManager {
     pub topology: TopologyCache,
     /// Client of the storage nodes.
     pub shards: ShardClient,
+    /// Directories of this process, if it is a single server.
+    pub server: Option<watch::Sender<ServerStatus>>,
 }
 
 impl ClusterManager {
     /// Returns the monotonic time.
     fn now(&self) -> Duration {
         self.meta.clock().monotonic()
+    }
+
+    pub(crate) fn server(&self) -> Option<ServerStatus> {
+        self.server.as_ref().map(|server| server.borrow().clone())
     }
 
     /// Returns the newest topology.

@@ -14,9 +14,10 @@ use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock, millis, random};
 use cairn_types::cluster::DiskHealth;
 use futures::future::BoxFuture;
+use tokio::sync::watch;
 
 use crate::inspect::Inspector;
-use crate::model::status::{ClusterStatus, Finding, FindingKind, NodeStatus};
+use crate::model::status::{ClusterStatus, Finding, FindingKind, NodeStatus, ServerStatus};
 
 use traffic::TrafficRecorder;
 
@@ -75,6 +76,16 @@ impl Monitor {
         Box::pin(async move {
             futures::join!(self.keep_checking(), self.keep_history());
         })
+    }
+
+    /// Checks the cluster now.
+    pub fn check(&self) -> BoxFuture<'_, ClusterStatus> {
+        Box::pin(self.status())
+    }
+
+    /// Returns the source of the directories' state, if this process is a single server.
+    pub fn server(&self) -> Option<watch::Sender<ServerStatus>> {
+        self.inspector.server.clone()
     }
 
     /// Returns the result of the last check without waiting; `None` before the first check has ended.

@@ -65,7 +65,7 @@ pub enum CommandError {
         reason: String,
     },
     /// The server returned an error.
-    #[error("the server returned {status}: {text}")]
+    #[error("{}", refusal(*status, text))]
     Refused {
         /// HTTP status.
         status: StatusCode,
@@ -102,6 +102,15 @@ impl CommandError {
             Self::Refused { status, .. } => status.is_server_error(),
             Self::InvalidResponse(_) => false,
         }
+    }
+}
+
+/// Describes an error response. The status adds nothing to the text of a refused argument.
+fn refusal(status: StatusCode, text: &str) -> String {
+    match status.as_u16() {
+        _ if text.starts_with("<?xml") => "this is the address of an S3 API: name that of the console, by default port 9001, with --console-address".to_owned(),
+        400 | 404 | 409 if !text.is_empty() => text.to_owned(),
+        _ => format!("the server returned {status}: {text}"),
     }
 }
 

@@ -312,7 +312,9 @@ pub fn offer(layout: &Layout, census: &Census) -> Option<String> {
     let earlier = groups.find_map(|group| {
         let pool = layout.pool(group.pool)?;
         let is_earlier = !pool.is_fallback && pool.disk_class.is_none() && pool.profile != profile;
-        let is_due = is_earlier && destinations.accepts(StorageClass::Standard, group.id);
+        let is_due = is_earlier
+            && !layout.is_outgrown(group)
+            && destinations.accepts(StorageClass::Standard, group.id);
         is_due.then_some(pool.profile)
     })?;
     Some(format!(

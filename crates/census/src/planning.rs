@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use cairn_client::topology::Layout;
 use cairn_client::topology::pools::{self, TopologyConflicts};
 use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
+pub use cairn_erasure::placement::default_profile;
 use cairn_erasure::placement::{Candidate, PlacementError, plan};
 use cairn_types::cluster::{DiskHealth, Pool, Profile};
 use cairn_types::id::{DiskId, PlacementGroupId, PoolId};

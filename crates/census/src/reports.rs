@@ -91,6 +91,8 @@ pub struct GroupCensus {
     pub blobs: u64,
     /// Blobs that have lost at least one shard.
     pub short_blobs: u64,
+    /// Largest number of shards that one blob has lost.
+    pub most_lost: usize,
     /// Bytes that one member holds if it has all its shards.
     pub member_bytes: u64,
 }
@@ -244,6 +246,7 @@ mod tests {
             counts: short(number),
         });
         let groups = (0..20_000).map(|group| GroupCensus {
+            most_lost: 0,
             group,
             blobs: 100_000_000,
             short_blobs: 100_000_000,

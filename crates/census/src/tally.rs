@@ -167,6 +167,7 @@ impl Tally {
             group: entry.extent.blob.placement_group().get(),
             blobs: 1,
             short_blobs: u64::from(lost_cells > 0),
+            most_lost: lost_cells,
             member_bytes: blob.shard_len(),
         });
         if lost_cells == 0 {
@@ -206,6 +207,7 @@ impl Tally {
         sum.group = other.group;
         sum.blobs += other.blobs;
         sum.short_blobs += other.short_blobs;
+        sum.most_lost = sum.most_lost.max(other.most_lost);
         sum.member_bytes += other.member_bytes;
     }
 

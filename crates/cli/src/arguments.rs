@@ -19,7 +19,8 @@ pub(crate) use foreign::is_program_name;
 /// Cairn, an S3-compatible distributed object store.
 ///
 /// To try it, run `cairn dev`: a complete S3 server in one process, on 127.0.0.1:9000, with its data in
-/// ./cairn-data. A cluster consists of `cairn meta`, `cairn storage` and `cairn gateway` processes.
+/// ./cairn-data. For real data, run `cairn serve DIR…`.
+/// A cluster consists of `cairn meta`, `cairn storage` and `cairn gateway` processes.
 #[derive(Debug, Parser)]
 #[command(name = "cairn", version, propagate_version = true)]
 pub struct Arguments {
@@ -60,7 +61,12 @@ impl Arguments {
 /// Subcommand of `cairn`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a complete S3 server on one machine. Start here.
+    /// Run an S3 server for real data on one machine.
+    ///
+    /// The root keys are `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`. Without them, the first start
+    /// generates keys and prints their file. For HTTPS, set `s3.tls_certificate_file` and `s3.tls_key_file`.
+    Serve(ServerArguments),
+    /// Run an S3 server for tests and development, with well-known keys.
     Dev(DevArguments),
     /// Run an S3 gateway of a cluster.
     ///
@@ -76,6 +82,11 @@ pub enum Command {
     Healthcheck(ConsoleArguments),
     /// Show and manage a running server or cluster.
     Admin(AdminArguments),
+    /// Restore the backup of a single server into empty directories.
+    ///
+    /// Their number may differ from the original's. Run this as the user of the server, and then start the server.
+    /// Exits with 1 if objects are missing; the others are restored.
+    Restore(FullRestoreArguments),
     /// Rebuild damaged metadata that no other copy can replace.
     ///
     /// Stop the server first. The original files are kept. If changes would be lost, the command reports how
@@ -101,7 +112,24 @@ pub enum Command {
 /// Arguments of `cairn dev`.
 #[derive(Debug, Default, Args)]
 pub struct DevArguments {
-    /// Data directories, one per disk, created if missing [default: cairn-data]. Their number selects the
+    /// Arguments that `cairn serve` has too.
+    #[command(flatten)]
+    pub server: ServerArguments,
+    /// Keep all data in memory, for tests. The data is lost when the server stops, and no DIR is used.
+    #[arg(long)]
+    pub in_memory: bool,
+    /// TOML, YAML or JSON file with rules that make selected requests fail on purpose, for tests.
+    #[arg(long, value_name = "FILE")]
+    pub faults: Option<PathBuf>,
+    /// Set if the command line had the form of another S3 server.
+    #[arg(skip)]
+    pub foreign: Option<ForeignCommand>,
+}
+
+/// Arguments of `cairn serve`.
+#[derive(Debug, Default, Args)]
+pub struct ServerArguments {
+    /// Data directories, one per disk, created if missing [default for `dev`: cairn-data]. Their number selects the
     /// erasure profile (data+parity): 1 directory → 1+0, 2 → 1+1, 3 → 2+1, 4-5 → 2+2, 6-11 → 4+2, 12 and more
     /// → 8+4. A range such as `/mnt/disk{1...4}` stands for several directories.
     #[arg(value_name = "DIR")]
@@ -130,15 +158,19 @@ pub struct DevArguments {
     /// provision --help`.
     #[arg(long, value_name = "FILE")]
     pub provision: Option<PathBuf>,
-    /// Keep all data in memory, for tests. The data is lost when the server stops, and no DIR is used.
-    #[arg(long)]
-    pub in_memory: bool,
-    /// TOML, YAML or JSON file with rules that make selected requests fail on purpose, for tests.
+    /// Directory for a copy of the metadata, such as an SSD. Repeat it for each copy [default: the data
+    /// directories].
+    #[arg(long, value_name = "DIR")]
+    pub meta_directory: Vec<PathBuf>,
+    /// File with the master key, apart from the disks. `serve` creates it [default: a copy on each disk].
     #[arg(long, value_name = "FILE")]
-    pub faults: Option<PathBuf>,
-    /// Set if the command line had the form of another S3 server.
-    #[arg(skip)]
-    pub foreign: Option<ForeignCommand>,
+    pub master_key_file: Option<PathBuf>,
+    /// Use empty directories in place of the disks that were there. Give this for one start only.
+    #[arg(long)]
+    pub replace_lost: bool,
+    /// Start with half of the disks although they may lack changes, and give up those changes.
+    #[arg(long)]
+    pub accept_outdated: bool,
 }
 
 /// Arguments of `cairn gateway`, `cairn meta` and `cairn storage`.
@@ -169,7 +201,7 @@ pub struct AdminArguments {
     pub(crate) command: AdminCommand,
     /// Print JSON instead of text.
     #[arg(long, global = true)]
-    pub(crate) json: bool,
+    pub json: bool,
     #[command(flatten)]
     pub(crate) target: TargetArguments,
 }
@@ -182,7 +214,8 @@ pub struct TargetArguments {
     #[arg(long, value_name = "FILE", global = true)]
     pub cluster: Option<PathBuf>,
     /// Console address of a server, as HOST:PORT or :PORT [default: 127.0.0.1:9001]. Requests are signed with
-    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`, by default the keys of `cairn dev`.
+    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`, by default the keys that `cairn serve` has generated,
+    /// or those of `cairn dev`.
     #[arg(long, value_name = "ADDRESS", value_parser = parse_address, global = true)]
     pub console_address: Option<SocketAddr>,
     /// Configuration file of a server, to read the console address from.
@@ -248,7 +281,7 @@ pub(crate) enum AdminCommand {
     ///
     /// With --wait, the data of a storage node is first moved to other nodes.
     RemoveNode(operator::drain::RemoveNodeArguments),
-    /// Add an empty disk to a running storage node.
+    /// Add an empty disk to a running server or storage node.
     AddDisk(operator::disks::AddDiskArguments),
     /// Replace a failed or missing disk with an empty one.
     ///
@@ -302,8 +335,9 @@ pub(crate) enum AdminCommand {
     /// Exits with 2 if the process stopped waiting for other nodes, so that stopping it may make requests fail.
     /// Exits with 1 if the console is unreachable or rejects the keys. `--timeout 0` ends the wait.
     PrepareStop(operator::stop::StopArguments),
-    /// Show, make or verify the backup of the metadata.
+    /// Show, make or verify the backup.
     ///
+    /// It has the metadata, and on a single server with backup.url the objects too.
     /// Exits with 2 if the backup is failing, out of date or not configured.
     Backup(operator::backup::BackupArguments),
     /// Rebuild the metadata after most of its copies are lost or damaged.
@@ -311,12 +345,18 @@ pub(crate) enum AdminCommand {
     /// Needs no server. Stop all processes of the cluster. Then run this once, on one metadata node, as the user of
     /// its server and with its configuration (--config). Files in its directory are kept. The other metadata nodes
     /// then start with empty directories. Changes that the backup or this node's copy lacks are lost.
-    /// For `cairn dev`, stop the server, and use --from-disks.
+    /// For a single server, stop it, and use --from-disks.
     RestoreMetadata(RestoreArguments),
     /// Create certificates for TLS inside a cluster.
     ///
     /// Needs no server.
     Ca(crate::ca::Arguments),
+    /// Give a person access to a bucket or a prefix.
+    ///
+    /// Creates the IAM user if necessary, and prints a card with the endpoint, new keys and client settings.
+    Grant(operator::grants::GrantArguments),
+    /// Take away access that `grant` has given.
+    Revoke(operator::grants::RevokeArguments),
     /// Manage users and their access keys.
     #[command(subcommand)]
     User(UserCommand),
@@ -340,7 +380,7 @@ pub(crate) enum AdminCommand {
     /// Show or choose where each storage class is stored.
     #[command(subcommand)]
     StorageClass(operator::storage_classes::StorageClassCommand),
-    /// Show buckets and their usage, and set their limits.
+    /// Create buckets, show their usage, and set their limits.
     #[command(subcommand)]
     Bucket(operator::buckets::BucketCommand),
     /// Show, test, replay or skip event notifications.
@@ -497,7 +537,7 @@ pub(crate) fn parse_boolean(typed: &str) -> Result<bool, String> {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("source").required(true)))]
 pub struct RestoreArguments {
-    /// Restore the backup on the storage disks. For `cairn dev`, name all its directories. For a cluster, name none,
+    /// Restore the backup on the storage disks. For one server, name all its directories. For a cluster, name none,
     /// and start the storage nodes first.
     #[arg(long, value_name = "DIR", group = "source", num_args = 0..)]
     pub from_disks: Option<Vec<PathBuf>>,
@@ -516,6 +556,29 @@ pub struct RestoreArguments {
     /// Restore into a temporary directory, report the result, and change nothing.
     #[arg(long)]
     pub dry_run: bool,
+}
+
+/// Arguments of `cairn restore`.
+#[derive(Debug, Args)]
+pub struct FullRestoreArguments {
+    /// Empty data directories, one per disk [default: serve.directories].
+    #[arg(value_name = "DIR")]
+    pub directories: Vec<PathBuf>,
+    /// Place of the backup: a path or `s3://bucket/prefix` [default: backup.url].
+    #[arg(long, value_name = "URL")]
+    pub from: Option<String>,
+    /// Your copy of the master key [default: `cluster.master_key_file`].
+    #[arg(long, value_name = "FILE")]
+    pub master_key_file: Option<PathBuf>,
+    /// Configuration file of the new server.
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// Only list the points in time that can be restored.
+    #[arg(long)]
+    pub list: bool,
+    /// Number of the point to restore, from --list [default: the newest].
+    #[arg(long, value_name = "NUMBER")]
+    pub point: Option<u64>,
 }
 
 /// Arguments of `cairn salvage`.

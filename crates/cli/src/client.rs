@@ -23,7 +23,10 @@ const SLOW_TIMEOUT: Duration = Duration::from_hours(24);
 pub(crate) struct AdminClient {
     /// Console addresses of processes of one cluster, at least one. They are tried in order.
     pub(crate) consoles: Vec<SocketAddr>,
-    pub(crate) signer: Signer,
+    /// Root keys, at least one. They are tried in order.
+    pub(crate) signers: Vec<Signer>,
+    /// Whether the user has configured no keys.
+    pub(crate) are_keys_guessed: bool,
 }
 
 impl AdminClient {
@@ -85,6 +88,34 @@ impl AdminClient {
         self.send_to_any(request, CHANGE_TIMEOUT).await
     }
 
+    /// Sends a request with the first key that the server accepts.
+    async fn send_to(
+        &self,
+        console: SocketAddr,
+        request: &Request<Bytes>,
+        timeout: Duration,
+    ) -> Result<Bytes, CommandError> {
+        let mut refusal = None;
+        for signer in &self.signers {
+            let now = SystemClock::shared().now();
+            match signer.send(console, request.clone(), now, timeout).await {
+                Err(CommandError::Refused {
+                    status: StatusCode::FORBIDDEN,
+                    text,
+                }) => refusal = refusal.or(Some(text)),
+                other => return other,
+            }
+        }
+        let mut text = refusal.unwrap_or_default();
+        if self.are_keys_guessed {
+            text.push_str(" No keys were given: set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY, or run the command as the user of the server, with its --config.");
+        }
+        Err(CommandError::Refused {
+            status: StatusCode::FORBIDDEN,
+            text,
+        })
+    }
+
     /// Sends a request to the first server that can process it. Servers that are unreachable or return 503
     /// (starting, or without a connection to the other nodes) are skipped.
     async fn send_to_any<T: DeserializeOwned>(
@@ -94,9 +125,7 @@ impl AdminClient {
     ) -> Result<T, CommandError> {
         let mut last: Option<CommandError> = None;
         for console in &self.consoles {
-            let now = SystemClock::shared().now();
-            let sending = self.signer.send(*console, request.clone(), now, timeout);
-            let error = match sending.await {
+            let error = match self.send_to(*console, &request, timeout).await {
                 Ok(response) => return Ok(serde_json::from_slice(&response)?),
                 Err(error) => error,
             };

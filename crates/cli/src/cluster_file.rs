@@ -62,12 +62,13 @@ fn parse(text: &[u8]) -> Result<AdminClient, String> {
     }
     Ok(AdminClient {
         consoles,
-        signer: Signer {
+        are_keys_guessed: false,
+        signers: vec![Signer {
             region: file.region,
 
             access_key: file.access_key,
             secret_key: SecretKey::new(&file.secret_key),
-        },
+        }],
     })
 }
 
@@ -87,8 +88,8 @@ mod tests {
         assert_eq!(ports, [6, 3]);
         assert_eq!(
             (
-                target.signer.region.as_str(),
-                target.signer.access_key.as_str()
+                target.signers[0].region.as_str(),
+                target.signers[0].access_key.as_str()
             ),
             ("eu-1", "a")
         );

@@ -1,17 +1,17 @@
-//! Builds the configuration of `cairn dev` from all its sources.
+//! Builds the configuration of a single server from all its sources.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use cairn_config::{Aliases, Config, Environment};
 
-use crate::arguments::DevArguments;
+use crate::arguments::{DevArguments, ServerArguments};
 
 /// Data directory if none is configured.
 const DEFAULT_DIRECTORY: &str = "cairn-data";
 
-/// Loads the configuration. In rising order of precedence, its sources are the file, the aliases, the `CAIRN_`
+/// Loads the configuration of `cairn dev`. In rising order of precedence, its sources are the file, the aliases, the `CAIRN_`
 /// variables and the command line. Blocks, but changes no file.
 ///
 /// # Errors
@@ -21,8 +21,13 @@ pub fn load(
     environment: &Environment,
     aliases: &Aliases,
 ) -> Result<Config> {
-    let mut config = Config::load_with_aliases(arguments.config.as_deref(), environment, aliases)?;
-    apply_arguments(&mut config, arguments);
+    let mut config =
+        Config::load_with_aliases(arguments.server.config.as_deref(), environment, aliases)?;
+    apply_arguments(&mut config, &arguments.server);
+    if let Some(file) = &arguments.faults {
+        config.dev.faults_file.clone_from(file);
+    }
+    config.dev.in_memory |= arguments.in_memory;
     config.profile()?;
     if config.dev.directories.is_empty() {
         config
@@ -39,7 +44,7 @@ pub fn load(
     if !config.is_set("active_storage.allow_basic_without_tls") {
         config.active_storage.allow_basic_without_tls = true;
     }
-    place_console(&mut config, arguments);
+    place_console(&mut config, &arguments.server);
     if config.dev.container {
         config.dev.extra_ports.extend(aliases.expected_ports());
     }
@@ -50,7 +55,28 @@ pub fn load(
     Ok(config)
 }
 
-fn apply_arguments(config: &mut Config, arguments: &DevArguments) {
+/// Like `load`, for `cairn serve`, which reads no aliases.
+///
+/// # Errors
+/// Also when no directory is named, or a setting is meant for tests.
+pub fn load_for_real_data(
+    arguments: &ServerArguments,
+    environment: &Environment,
+) -> Result<Config> {
+    let mut config = Config::load(arguments.config.as_deref(), environment)?;
+    apply_arguments(&mut config, arguments);
+    config.profile()?;
+    config.use_for_real_data()?;
+    config.check_one_server()?;
+    ensure!(
+        !config.dev.directories.is_empty(),
+        "name one directory for each disk, as in `cairn serve /srv/cairn`, or set serve.directories"
+    );
+    place_console(&mut config, arguments);
+    Ok(config)
+}
+
+fn apply_arguments(config: &mut Config, arguments: &ServerArguments) {
     if !arguments.directories.is_empty() {
         config.dev.directories.clone_from(&arguments.directories);
     }
@@ -72,14 +98,20 @@ fn apply_arguments(config: &mut Config, arguments: &DevArguments) {
     if let Some(file) = &arguments.provision {
         config.dev.provision_file.clone_from(file);
     }
-    if let Some(file) = &arguments.faults {
-        config.dev.faults_file.clone_from(file);
+    if !arguments.meta_directory.is_empty() {
+        config
+            .serve
+            .meta_directories
+            .clone_from(&arguments.meta_directory);
     }
-    config.dev.in_memory |= arguments.in_memory;
+    if let Some(file) = &arguments.master_key_file {
+        config.cluster.master_key_file.clone_from(file);
+    }
+    config.storage.replace_lost |= arguments.replace_lost;
 }
 
 /// Adjusts the address of the console after all settings have been applied.
-fn place_console(config: &mut Config, arguments: &DevArguments) {
+fn place_console(config: &mut Config, arguments: &ServerArguments) {
     let is_configured = config.is_set("console.address")
         || arguments.console_address.is_some()
         || arguments.console_port.is_some();

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use anyhow::Result;
 use cairn_admin::peer::Signer;
-use cairn_config::{Aliases, Config, Environment, RootKeys};
+use cairn_config::{Aliases, Config, Environment, RootCredentials, RootKeys};
 
-use crate::arguments::{Arguments, Command, DevArguments, is_program_name};
+use crate::arguments::{Arguments, Command, DevArguments, ServerArguments, is_program_name};
 use crate::configure;
 
 /// Configuration that a server has if it was started with the same environment as this process.
@@ -26,18 +26,25 @@ impl LocalServer {
     pub(crate) fn find(file: Option<&Path>) -> Result<Self> {
         let environment = Environment::of_process()?;
         let command = (environment.is_container() && file.is_none()).then(command_of_container);
-        let with_file = |config| DevArguments {
-            config,
+        let with = |server| DevArguments {
+            server,
             ..DevArguments::default()
+        };
+        let with_file = |config| {
+            with(ServerArguments {
+                config,
+                ..ServerArguments::default()
+            })
         };
         let arguments = match command.flatten() {
             Some(Command::Dev(arguments)) => arguments,
+            Some(Command::Serve(server)) => with(server),
             Some(Command::Gateway(role) | Command::Meta(role) | Command::Storage(role)) => {
                 with_file(role.config)
             }
             _ => with_file(file.map(Path::to_owned)),
         };
-        let mut config = Config::load(arguments.config.as_deref(), &environment)?;
+        let mut config = Config::load(arguments.server.config.as_deref(), &environment)?;
         let mut aliases = Aliases::default();
         // Only the processes of a cluster have members, and they read no aliases.
         if config.cluster.members.is_empty() {
@@ -56,10 +63,22 @@ impl LocalServer {
         local_address(self.config.console.address)
     }
 
-    /// Returns the root key with the region to sign for. Blocks if the keys are in files.
-    pub(crate) fn signer(&self) -> Result<Signer> {
-        let root = RootKeys::of_dev(&self.config, &self.environment, &self.aliases)?;
-        Ok(root.primary.signer(&self.config))
+    /// Returns the root keys to try, and whether they are guesses because none is configured. Blocks.
+    pub(crate) fn signers(&self) -> Result<(Vec<Signer>, bool)> {
+        let root = RootKeys::of_dev(&self.config, &self.environment, &self.aliases)?.primary;
+        let are_guessed = root.is_default();
+        // `cairn serve` does not take its keys from the variables of other programs.
+        let may_be_generated = are_guessed || root.alias().is_some();
+        let mut pairs = if may_be_generated {
+            RootCredentials::in_local_files(&self.config)
+        } else {
+            Vec::new()
+        };
+        pairs.insert(if are_guessed { pairs.len() } else { 0 }, root);
+        Ok((
+            pairs.iter().map(|pair| pair.signer(&self.config)).collect(),
+            are_guessed,
+        ))
     }
 }
 
@@ -71,7 +90,11 @@ fn command_of_container() -> Option<Command> {
     ids.filter_map(command_of_process).find(|command| {
         matches!(
             command,
-            Command::Dev(_) | Command::Gateway(_) | Command::Meta(_) | Command::Storage(_)
+            Command::Serve(_)
+                | Command::Dev(_)
+                | Command::Gateway(_)
+                | Command::Meta(_)
+                | Command::Storage(_)
         )
     })
 }

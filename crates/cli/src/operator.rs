@@ -13,6 +13,7 @@ pub(crate) mod disks;
 pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod explain;
+pub(crate) mod grants;
 pub(crate) mod iam;
 pub(crate) mod keys;
 pub(crate) mod move_group;
@@ -53,6 +54,7 @@ use crate::text::{Text, write_stdout};
 use crate::{ca, cluster_file};
 
 use status::FullStatus;
+pub use status::safety::safety_lines;
 use status::tables::{disks_table, groups_table, processes_table};
 
 /// Exit code if a command has found problems, or if its wait has timed out.
@@ -165,6 +167,8 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
             (server.restore_metadata)(&arguments.target, json, restore)?;
         }
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
+        AdminCommand::Grant(grant) => grants::grant(&cli()?, grant)?,
+        AdminCommand::Revoke(revoke) => grants::revoke(&cli()?, revoke)?,
         AdminCommand::User(command) => users::run(&cli()?, command)?,
         AdminCommand::Account(command) => accounts::run(&cli()?, command)?,
         AdminCommand::Iam(command) => iam::run(&cli()?, command)?,
@@ -226,10 +230,11 @@ fn client(arguments: &TargetArguments) -> Result<AdminClient> {
         return cluster_file::read(file);
     }
     let server = LocalServer::find(arguments.config.as_deref())?;
-
+    let (signers, are_keys_guessed) = server.signers()?;
     Ok(AdminClient {
         consoles: vec![arguments.console_address.unwrap_or(server.console())],
-        signer: server.signer()?,
+        signers,
+        are_keys_guessed,
     })
 }
 

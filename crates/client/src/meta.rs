@@ -251,6 +251,17 @@ impl MetaClient {
         }
     }
 
+    /// Like `set_nodes`, for nodes that run in this process. Has no effect if `nodes` is empty.
+    pub fn set_channels(&self, nodes: Vec<(NodeId, Channel)>) {
+        let nodes = nodes.into_iter();
+        let nodes: Vec<_> = nodes
+            .map(|(id, channel)| node(&self.shared.caller, id, None, channel))
+            .collect();
+        if !nodes.is_empty() {
+            self.shared.nodes.store(Arc::new(nodes));
+        }
+    }
+
     /// Records the names of all registered nodes, with which this process compares certificates.
     pub(crate) fn learn_names(&self, topology: &Topology) {
         let Some(dialer) = &self.shared.dialer else {

@@ -196,6 +196,11 @@ impl ShardClient {
         self.health.is_writable(disk)
     }
 
+    /// Returns whether the disk is missing or out of service, rather than only late or full.
+    pub fn is_away(&self, disk: DiskId) -> bool {
+        self.health.is_away(disk)
+    }
+
     /// Returns whether the disk's latency is far above that of the other disks. Such a disk still takes
     /// writes, but they should go to it only if they need it for a quorum.
     pub fn is_slow(&self, disk: DiskId) -> bool {

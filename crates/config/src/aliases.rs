@@ -2,7 +2,7 @@
 //! can be started in their place. The roles of a cluster read no aliases.
 
 mod table;
-mod variables_file;
+pub(super) mod variables_file;
 mod webhooks;
 
 use std::collections::BTreeMap;

@@ -20,6 +20,8 @@ pub struct BackupSection {
     pub interval: Period,
     /// Time between two snapshots.
     pub snapshot_interval: Period,
+    /// Time between two backups of everything that a single server makes at `url`.
+    pub full_interval: Period,
     /// Age at which a snapshot is deleted, if a newer one is verified.
     pub retention: Period,
     /// Size of the old copies that are kept for the backup, above which conversions and transitions wait.
@@ -52,6 +54,7 @@ impl Default for BackupSection {
             on_disks: true,
             interval: Period::from_secs(10),
             snapshot_interval: Period::from_secs(86_400),
+            full_interval: Period::from_secs(86_400),
             retention: Period::from_secs(3 * 86_400),
             max_held_bytes: 10 << 30,
             endpoint: String::new(),
@@ -95,6 +98,12 @@ impl BackupSection {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         for (setting, period, shortest, expected) in [
             ("backup.interval", self.interval, 100, "100ms or more"),
+            (
+                "backup.full_interval",
+                self.full_interval,
+                1000,
+                "1s or more",
+            ),
             (
                 "backup.snapshot_interval",
                 self.snapshot_interval,

@@ -16,8 +16,7 @@ use crate::{Config, ConfigError, LogOutputName, RootKeys, Switch};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DevSection {
-    /// Data directories of `cairn dev`, one per disk. Depending on their number, one, three or five of them
-    /// also hold a metadata replica.
+    /// Data directories of `cairn dev`, one per disk.
     pub directories: Vec<PathBuf>,
     /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of directories. A
     /// changed profile applies to new objects only.
@@ -71,6 +70,13 @@ impl Default for DevSection {
 }
 
 impl DevSection {
+    /// Disables the test controls unless `dev.test_controls` enables them.
+    pub fn require_explicit_test_controls(&mut self) {
+        if self.test_controls == Switch::Auto {
+            self.test_controls = Switch::Off;
+        }
+    }
+
     /// Whether the test controls are enabled. By default, they are enabled only on a server that is evidently
     /// meant for tests, because a reset deletes all objects, even locked ones.
     pub fn has_test_controls(&self, root: &RootKeys) -> bool {
@@ -93,6 +99,7 @@ impl Config {
         config.console.address.set_ip(Ipv4Addr::UNSPECIFIED.into());
         config.log.output = LogOutputName::Stdout;
         config.dev.directories = vec![PathBuf::from("/data")];
+        config.serve.state_directory = PathBuf::from("/data/.state");
         config.dev.init_directory = PathBuf::from("/docker-entrypoint-init.d");
         config
     }

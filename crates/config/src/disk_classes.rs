@@ -22,6 +22,16 @@ impl DiskClasses {
         self.of_directories.get(directory).unwrap_or(&self.of_node)
     }
 
+    /// Returns the classes for other spellings of the directories.
+    #[must_use]
+    pub fn respelled(self, spell: impl Fn(&Path) -> PathBuf) -> Self {
+        let entries = self.of_directories.into_iter();
+        Self {
+            of_directories: entries.map(|(path, class)| (spell(&path), class)).collect(),
+            ..self
+        }
+    }
+
     /// Whether any class other than the default one is configured.
     pub fn are_used(&self) -> bool {
         let mut classes = self.of_directories.values().chain([&self.of_node]);

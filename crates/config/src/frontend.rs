@@ -45,6 +45,8 @@ pub struct S3Section {
     /// Whether new buckets block public access, as on AWS. If so, a bucket policy or an ACL can grant access to
     /// everybody only after `DeletePublicAccessBlock`.
     pub block_public_access: bool,
+    /// Whether the root user's list of buckets includes those of other owners. `cairn serve` turns this on.
+    pub root_lists_all_buckets: bool,
     /// PEM file with the certificate of the server, followed by its intermediate certificates. Together with
     /// `s3.tls_key_file`, it enables HTTPS instead of HTTP. Changed files are reloaded.
     pub tls_certificate_file: PathBuf,
@@ -112,6 +114,7 @@ impl Default for S3Section {
                 .into(),
             signature_v2: Switch::Auto,
             block_public_access: false,
+            root_lists_all_buckets: false,
             tls_certificate_file: PathBuf::new(),
             tls_key_file: PathBuf::new(),
             max_connections: 10_000,

@@ -1,13 +1,15 @@
 //! Keys of the root user: from Cairn's own variables, from aliases, or the well-known defaults.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use cairn_admin::peer::Signer;
 use cairn_policy::{AccessKey, SecretKey};
-use cairn_runtime::{Secret, text};
+use cairn_runtime::{Secret, random, text};
 
-use crate::aliases::KeyNames;
-use crate::{Aliases, Config, ConfigError, Environment};
+use crate::aliases::{KeyNames, variables_file};
+use crate::{Aliases, Config, ConfigError, Environment, atomic_file};
 
 /// Default value of both the access key and the secret key in `cairn dev`.
 const DEV_KEY: &str = "cairnadmin";
@@ -30,6 +32,12 @@ const SECRET_LEN_MAX: usize = 256;
 /// Maximum length of a key file in bytes.
 const FILE_LEN_MAX: u64 = 4096;
 
+/// Name of the file with generated keys in the state directory.
+const GENERATED_FILE: &str = "root-keys.env";
+
+/// File with the keys of the Debian package's service.
+const PACKAGE_FILE: &str = "/etc/cairn/root-keys.env";
+
 /// Directory in which Docker and Podman mount secrets.
 const SECRETS_DIRECTORY: &str = "/run/secrets";
 
@@ -51,13 +59,31 @@ pub struct RootKeys {
     pub primary: RootCredentials,
     /// Additional pairs, which `cairn dev` accepts only if no pair is configured.
     pub further: Vec<RootCredentials>,
+    /// File that has the primary pair, if `cairn serve` has generated it.
+    pub file: Option<PathBuf>,
 }
 
 impl RootCredentials {
     /// Whether this pair is the published default of Cairn or of another S3 server.
-    pub(crate) fn is_well_known(&self) -> bool {
+    pub fn is_well_known(&self) -> bool {
         let key = self.access_key.as_str();
         self.secret_key.expose() == key && (key == DEV_KEY || OTHER_DEFAULT_KEYS.contains(&key))
+    }
+
+    /// Whether no variable, option or file has set this pair.
+    pub const fn is_default(&self) -> bool {
+        self.source.is_none()
+    }
+
+    /// Returns the pairs that servers of this machine keep in files, as far as this user can read them. Blocks.
+    pub fn in_local_files(config: &Config) -> Vec<Self> {
+        let generated = config
+            .state_directory()
+            .map(|state| state.join(GENERATED_FILE));
+        let files = generated.into_iter().chain([PACKAGE_FILE.into()]);
+        files
+            .filter_map(|file| read_pair_file(&file).ok())
+            .collect()
     }
 
     /// Returns the name of the alias that set the secret key, or `None` if no alias set it.
@@ -117,6 +143,40 @@ impl RootKeys {
         Ok(keys)
     }
 
+    /// Returns the keys of `cairn serve`: the configured ones, or else those in the state directory, which the first
+    /// call generates. Blocks.
+    ///
+    /// # Errors
+    /// When the keys are malformed or well known, or their file cannot be used.
+    pub fn of_serve(config: &Config, environment: &Environment) -> Result<Self, ConfigError> {
+        let keys = if let Some(pair) = read_own_pair(environment)? {
+            Self::only(pair)
+        } else {
+            let unusable = |reason: String| {
+                let reason = format!(
+                    "cannot keep the root keys ({reason}): name another directory, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY"
+                );
+                ConfigError::value("serve.state_directory", reason)
+            };
+            let state = config
+                .state_directory()
+                .ok_or_else(|| unusable("the user has no home directory".to_owned()))?;
+            let file = state.join(GENERATED_FILE);
+            generate_unless_exists(&state, &file)
+                .map_err(|error| unusable(format!("{}: {error}", file.display())))?;
+            let keys = Self::only(read_pair_file(&file).map_err(unusable)?);
+            Self {
+                file: Some(file),
+                ..keys
+            }
+        };
+        if keys.primary.is_well_known() {
+            let reason = "`cairn serve` refuses well-known keys: choose your own, or set none to get random ones";
+            return Err(ConfigError::named(OWN_NAMES.secret_key, reason));
+        }
+        Ok(keys)
+    }
+
     /// Returns the keys of a cluster. Blocks.
     ///
     /// # Errors
@@ -167,8 +227,41 @@ impl RootKeys {
         Self {
             primary,
             further: Vec::new(),
+            file: None,
         }
     }
+}
+
+fn generate_unless_exists(directory: &Path, file: &Path) -> std::io::Result<()> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(directory)?;
+    // Two servers of one user may start at the same time.
+    let lock = std::fs::File::open(directory)?;
+    lock.lock()?;
+    if file.try_exists()? {
+        return Ok(());
+    }
+    let KeyNames {
+        access_key,
+        secret_key,
+        ..
+    } = OWN_NAMES;
+    let (id, secret) = (random::u64(), random::u128());
+    atomic_file::write(
+        file,
+        0o600,
+        format!("{access_key}=root{id:016x}\n{secret_key}={secret:032x}\n"),
+    )
+}
+
+fn read_pair_file(file: &Path) -> Result<RootCredentials, String> {
+    let variables = variables_file::read(file)?;
+    let look_up = |name: &str| Some(variables.iter().rfind(|one| one.0 == name)?.1.as_str());
+    let pair = read_pair(OWN_NAMES, OWN_SECRET_LEN_MIN, look_up);
+    pair.map_err(|error| format!("{}: {error}", file.display()))?
+        .ok_or_else(|| format!("{} has no keys", file.display()))
 }
 
 fn read_own_pair(environment: &Environment) -> Result<Option<RootCredentials>, ConfigError> {

@@ -32,6 +32,7 @@ pub mod provisioning;
 mod remote_bucket;
 mod replication;
 mod request_logs;
+mod serve;
 mod settings;
 mod store;
 mod tiers;
@@ -68,6 +69,7 @@ pub use period::Period;
 pub use remote_bucket::RemoteBucket;
 use replication::RemoteSection;
 use request_logs::{AccessLogSection, AuditSection};
+use serve::ServeSection;
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
 pub use tls::TlsSection;
 
@@ -96,6 +98,8 @@ pub struct Config {
     pub engine: EngineSection,
     /// Background removal of data.
     pub workers: WorkersSection,
+    /// Settings of a single server.
+    pub serve: ServeSection,
     /// Settings of `cairn dev`.
     pub dev: DevSection,
     /// Identity and addresses of this process in a cluster.
@@ -143,6 +147,9 @@ pub struct Config {
     /// `docs/test/drop-in.md`.
     #[serde(skip)]
     pub is_drop_in: bool,
+    /// Whether the command is `cairn serve`.
+    #[serde(skip)]
+    pub is_for_real_data: bool,
 }
 
 /// Value of a setting that can be forced on or off, or be left to the server.

@@ -156,7 +156,8 @@ impl Config {
                 .into_iter()
                 .chain(environment.named_assignments()),
         );
-        config.check().map_err(|error| config.locate(error))?;
+        let checked = config.apply_serve_section().and_then(|()| config.check());
+        checked.map_err(|error| config.locate(error))?;
         Ok(config)
     }
 

@@ -38,7 +38,8 @@ impl TlsSection {
             Some(((setting, _), (missing, _))) => Err(ConfigError::value(
                 setting,
                 format!(
-                    "is set, but {missing} is missing: TLS between roles needs a CA, a certificate and a key"
+                    "is set, but {missing} is missing: TLS between roles needs a CA, a certificate and a key; for \
+                     HTTPS, use s3.tls_certificate_file and s3.tls_key_file instead"
                 ),
             )),
         }

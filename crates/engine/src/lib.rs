@@ -45,4 +45,4 @@ pub use put::stragglers::StragglerLimits;
 pub use put::{CommittedPart, ObjectMetadata, StageOptions, StagedBody};
 pub use reduce::{ReduceCost, ReduceError, ReduceLimits, ReduceRequest, Reduced};
 pub use source::{BodyLength, DeclaredChecksums, Source};
-pub use stored::{RestoreError, StoredBody, stored_bodies};
+pub use stored::{BlobReader, RestoreError, StoredBody, stored_bodies};

@@ -59,6 +59,7 @@ pub(crate) enum NoPlacement {
 pub(crate) trait DiskStates {
     fn is_writable(&self, disk: DiskId) -> bool;
     fn is_slow(&self, disk: DiskId) -> bool;
+    fn is_away(&self, disk: DiskId) -> bool;
     fn available_bytes(&self, disk: DiskId) -> Option<u64>;
     fn live_bytes(&self, disk: DiskId) -> u64;
 }
@@ -76,6 +77,10 @@ impl DiskStates for cairn_client::ShardClient {
         self.is_slow(disk)
     }
 
+    fn is_away(&self, disk: DiskId) -> bool {
+        self.is_away(disk)
+    }
+
     fn live_bytes(&self, disk: DiskId) -> u64 {
         self.live_bytes(disk)
     }
@@ -89,7 +94,7 @@ impl DiskStates for cairn_client::ShardClient {
 /// If no group has a write quorum of live members, the result is an existing fallback group over live disks,
 /// or the disks for a new one. If too few nodes are live for that, crowded groups become candidates too.
 ///
-/// On a single node with fewer than two live disks, no fallback group is possible. Then a group of the
+/// On a single node with fewer than two live disks, there may be no fallback group. Then a group of the
 /// pool is chosen anyway, because the known state of its disks may be outdated.
 pub(crate) fn choose(
     layout: &Layout,
@@ -125,7 +130,8 @@ pub(crate) fn choose(
 }
 
 /// Chooses a fallback group. Its profile is 2+2 if at least four nodes are live, and 1+1 otherwise. A
-/// single-node cluster counts live disks instead of nodes, and gets `None` if it has fewer than two.
+/// single-node cluster counts live disks instead of nodes, and gets `None` if it has fewer than two. But a
+/// single server whose other disks are all away goes on with 1+0.
 fn choose_fallback(
     layout: &Layout,
     pool: &Pool,
@@ -141,7 +147,14 @@ fn choose_fallback(
         // A draining disk is better than a refused write.
         live = fallback_disks(layout, disks, is_single, |_| true);
     }
+    let is_last = || {
+        default_disks(layout)
+            .filter(|disk| !disks.is_away(disk.id))
+            .count()
+            == 1
+    };
     let (k, m) = match live.len() {
+        1 if layout.is_one_server() && is_last() => (1, 0),
         0 | 1 if is_single => return Ok(None),
         0 | 1 => {
             return Err(NoPlacement::Nodes {
@@ -152,7 +165,7 @@ fn choose_fallback(
         2 | 3 => (1, 1),
         _ => (2, 2),
     };
-    let profile = Profile::new(k, m).expect("1+1 and 2+2 are valid profiles");
+    let profile = Profile::new(k, m).expect("1+0, 1+1 and 2+2 are valid profiles");
     let is_usable = |group: &&PlacementGroup| {
         let members = || group.members.iter();
         let member_nodes: BTreeSet<_> = members()
@@ -293,6 +306,10 @@ mod tests {
 
         fn is_slow(&self, disk: DiskId) -> bool {
             self.slow.contains(&disk.get())
+        }
+
+        fn is_away(&self, disk: DiskId) -> bool {
+            self.unavailable.contains(&disk.get()) && !self.slow.contains(&disk.get())
         }
 
         fn live_bytes(&self, disk: DiskId) -> u64 {

@@ -1,14 +1,18 @@
-//! Transfers of a version's bytes as they are stored, to a cold tier and back. They need no key.
+//! Transfers of a version's bytes as they are stored, to a cold tier or a backup and back. They need no key.
 
 use std::error::Error;
 use std::ops::Range;
+use std::time::Duration;
 
-use cairn_client::{MutateError, RestoreAttempt, Schedule};
+use bytes::Bytes;
+use cairn_client::{Blobs, MutateError, RestoreAttempt, Schedule};
 use cairn_types::encryption::encrypted_len;
 use cairn_types::id::{BucketId, GroupId};
-use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::object::{Content, Extent, ObjectVersion};
+use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
 
+use crate::copy::CopySource;
 use crate::engine::Engine;
 use crate::error::{ReadError, StageError, malformed};
 use crate::get::Download;
@@ -16,6 +20,23 @@ use crate::get::parts::PartRows;
 use crate::get::plan::ReadForm;
 use crate::put::body::{BodyFormat, BodyWriter};
 use crate::source::{Body, BodyLength, Source};
+
+/// Time for which a `BlobReader` waits for memory.
+const MEMORY_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Stored bytes of one blob.
+pub struct BlobReader(CopySource);
+
+impl BlobReader {
+    /// Returns the next bytes, or `None` at the end.
+    #[expect(clippy::should_implement_trait, reason = "it returns a future")]
+    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, ReadError>> {
+        Box::pin(async move {
+            self.0.prepare(MEMORY_TIMEOUT).await?;
+            self.0.next().await
+        })
+    }
+}
 
 /// Part of a version, or a whole version without parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +79,40 @@ pub fn stored_bodies(version: &ObjectVersion) -> Vec<StoredBody> {
 }
 
 impl Engine {
+    /// Opens a blob. Its reads fail if it is removed meanwhile.
+    pub fn read_blob<'a>(
+        &'a self,
+        extent: &'a Extent,
+    ) -> BoxFuture<'a, Result<BlobReader, ReadError>> {
+        Box::pin(async move {
+            self.staged_source(std::slice::from_ref(extent))
+                .await
+                .map(BlobReader)
+        })
+    }
+
+    /// Replaces a blob whose shards are gone. `source` has the bytes that `read_blob` returned.
+    ///
+    /// # Errors
+    /// See `RestoreError`.
+    pub async fn restore_blob<S: Source>(
+        &self,
+        old: &Extent,
+        class: StorageClass,
+        source: S,
+    ) -> Result<(), RestoreError<S::Error>> {
+        let body = Body::new(source, BodyLength::Known(old.stored_len));
+        let format = BodyFormat::as_stored(old.cipher != 0);
+        let mut writer = BodyWriter::new(&self.shared, old.blob.group(), body, format, class);
+        let new = Box::pin(writer.write_blobs(old.stored_len)).await?;
+        let uncommitted = writer.finish().await?;
+        Blobs::new(self.shared.meta.clone())
+            .replace(old.blob, new)
+            .await?;
+        uncommitted.keep();
+        Ok(())
+    }
+
     /// Like `get`, but does not decrypt. `range` is within the concatenation of the [`stored_bodies`].
     ///
     /// # Errors

@@ -114,6 +114,8 @@ pub struct GatewayConfig {
     pub domains: Vec<String>,
     /// Whether new buckets block public access.
     pub block_public_access: bool,
+    /// Whether `ListBuckets` returns the buckets of all owners to the root user.
+    pub root_lists_all_buckets: bool,
     /// Settings for verifying request signatures.
     pub signatures: Signatures,
     /// Time after which a request is aborted if its body makes no progress, or almost none.

@@ -81,6 +81,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         dialect: Dialect::Aws,
         domains: Vec::new(),
         block_public_access: false,
+        root_lists_all_buckets: false,
         signatures: Signatures {
             accepts_version_two: false,
             expires_code: Code::AuthorizationQueryParametersError,

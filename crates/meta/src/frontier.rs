@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use cairn_runtime::Mutex;
 
 use crate::leases::IdentityLeases;
+use crate::stand_ins::StandIns;
 use crate::state::SharedEffects;
 
 /// Progress of the groups of a cluster whose metadata nodes all run in this process. Each of them needs a clone.
@@ -19,6 +20,8 @@ pub struct Frontiers {
     groups: Arc<Mutex<BTreeMap<u16, Arc<Frontier>>>>,
     /// Leases that any of the nodes has granted.
     pub(crate) leases: IdentityLeases,
+    /// Absent voters for which all nodes assume responses.
+    pub stand_ins: StandIns,
 }
 
 /// Highest log index whose effects any replica of a group may show.

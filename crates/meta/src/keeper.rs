@@ -22,7 +22,7 @@ use crate::group::Group;
 use crate::node::Node;
 use crate::service::members::{self, Members};
 use crate::state::Tables;
-use cairn_runtime::error_chain;
+use cairn_runtime::{Mutex, error_chain};
 
 /// Time between two checks of the members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,8 +35,8 @@ const UNEVEN_GRACE: Duration = Duration::from_secs(5);
 pub(crate) enum MemberSource {
     /// Metadata nodes registered in the root group.
     Registered,
-    /// Fixed set of members that all run in one process, so spreading the leaders would gain nothing.
-    Fixed(Members),
+    /// Members that the process chooses. They all run in it, so spreading the leaders would gain nothing.
+    Chosen(Arc<Mutex<Members>>),
 }
 
 /// Reconciles the members until the node closes.
@@ -48,7 +48,7 @@ pub(crate) async fn run(node: Arc<Node>, source: MemberSource) {
         uneven_since: None,
     };
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep(keeper.interval()).await;
         if let Err(reason) = keeper.reconcile().await {
             tracing::warn!(reason, "failed to reconcile group membership");
         }
@@ -67,6 +67,15 @@ struct Keeper {
 }
 
 impl Keeper {
+    fn interval(&self) -> Duration {
+        match &self.source {
+            MemberSource::Chosen(members) if !members.lock().voters.is_empty() => {
+                CHECK_INTERVAL / 5
+            }
+            MemberSource::Chosen(_) | MemberSource::Registered => CHECK_INTERVAL,
+        }
+    }
+
     async fn reconcile(&mut self) -> Result<(), String> {
         let Some(root) = self.node.root() else {
             return Ok(());
@@ -79,7 +88,7 @@ impl Keeper {
             return Ok(());
         }
         let targets = self.targets(&root)?;
-        // No nodes are registered until the cluster has been created.
+        // No nodes are registered until the cluster has been created, and none are chosen between two changes.
         if targets.iter().any(|(_, target)| target.voters.is_empty()) {
             return Ok(());
         }
@@ -93,7 +102,8 @@ impl Keeper {
 
     fn targets(&self, root: &Group) -> Result<Vec<Target>, String> {
         let groups = self.node.groups().into_iter();
-        if let MemberSource::Fixed(members) = &self.source {
+        if let MemberSource::Chosen(members) = &self.source {
+            let members = members.lock();
             return Ok(groups.map(|group| (group, members.clone())).collect());
         }
         let registered = registered(root)?;

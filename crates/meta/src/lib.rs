@@ -47,6 +47,7 @@ mod scrub;
 mod service;
 mod skew;
 mod space;
+mod stand_ins;
 mod starter;
 mod state;
 mod upgrade;
@@ -60,15 +61,16 @@ pub use failure::Failure;
 pub use frontier::Frontiers;
 pub use identify::{identify, node_of};
 pub use label::{ClusterIdentity, LabelError};
-pub use meta::{GenesisError, Meta};
+pub use meta::{GenesisError, GroupMembers, Meta};
 pub use open::OpenError;
-pub use restore::{Restore, RestoreReport, RestoreTarget, is_superseded};
+pub use restore::{Restore, RestoreReport, RestoreTarget, RestoredBlobs, is_superseded};
 pub use salvage::{Salvage, SalvageReport};
 pub use service::{
     GroupStatus, MetadataServer, MetadataService, RaftService, ReplicationServer, ReportServer,
     ReportService, bootstrap,
 };
 pub use space::space_to_leave_free;
+pub use stand_ins::StandIns;
 
 #[cfg(test)]
 mod tests;

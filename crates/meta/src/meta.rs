@@ -4,11 +4,11 @@ mod membership;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use cairn_runtime::{Metrics, SharedClock, Tasks, error_chain};
+use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks, error_chain};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, GroupId, NodeId, RequestId};
 use cairn_types::namespace::root::ClusterInfo;
@@ -35,6 +35,7 @@ use crate::service::{
     ReportServer,
 };
 use crate::{damage, monitor, scrub, space, upgrade};
+pub use membership::GroupMembers;
 
 /// Timeout for the groups of a new cluster to elect leaders. It is long because the other members may not
 /// have started yet.
@@ -55,6 +56,8 @@ pub struct Meta {
     data_groups: u16,
     pub(crate) node: Arc<Node>,
     tasks: Tasks,
+    /// Target of the keeper that `keep_voters` has started.
+    chosen: OnceLock<Arc<Mutex<Members>>>,
     /// Locked while the node closes.
     running: tokio::sync::Mutex<Option<Opened>>,
 }
@@ -122,6 +125,7 @@ impl Meta {
                 data_groups,
                 node: Arc::clone(&opened.node),
                 tasks,
+                chosen: OnceLock::new(),
                 running: tokio::sync::Mutex::new(Some(opened)),
             })
         })
@@ -314,10 +318,14 @@ impl Meta {
 
     /// Starts the keeper with these voters instead of the registered metadata nodes. This is for clusters
     /// that run all metadata nodes in one process and do not register them. New voters must have joined the
-    /// cluster; they vote once they are up to date.
+    /// cluster; they vote once they are up to date. A later call replaces the voters; with none, nothing is changed.
     pub fn keep_voters(&self, voters: BTreeMap<NodeId, String>) {
-        let learners = BTreeMap::new();
-        self.start_keeper(MemberSource::Fixed(Members { voters, learners }));
+        let chosen = self.chosen.get_or_init(|| {
+            let chosen = Arc::default();
+            self.start_keeper(MemberSource::Chosen(Arc::clone(&chosen)));
+            chosen
+        });
+        chosen.lock().voters = voters;
     }
 
     /// Starts the configured backup, which the node writes while it leads the root group. Call this once on every

@@ -256,12 +256,13 @@ pub(crate) async fn open(
     let (pool, request_pool) = (start_pool(POOL_THREADS)?, start_pool(REQUEST_THREADS)?);
     let activated = Arc::new(AtomicU32::new(1));
     let skew = Arc::new(ClockSkew::new(Arc::clone(&clock)));
-    let peers = Peers::new(Arc::clone(&config.dial), Arc::clone(&skew));
+    let shared = config.frontiers.clone().unwrap_or_default();
+    let peers = Peers::new(config.dial, Arc::clone(&skew), shared.stand_ins);
     let database = Arc::clone(&recovered.storage.database);
     let starter = GroupStarter::new(StarterParts {
         storage: recovered.storage,
         raft_config: Arc::new(raft_config),
-        frontiers: config.frontiers.clone(),
+        frontiers: config.frontiers,
         heartbeat: config.heartbeat,
         election_max: config.election_max,
         clock: Arc::clone(&clock),
@@ -275,7 +276,7 @@ pub(crate) async fn open(
         name: config.name,
         allows_purge: config.allows_purge,
         started_without_cluster: recovered.label.cluster.is_none(),
-        leases: config.frontiers.unwrap_or_default().leases,
+        leases: shared.leases,
         dir: config.dir,
         peers,
         clock,

@@ -83,7 +83,10 @@ pub(crate) async fn activate(node: &Node) {
         }
         // A proposal is also refused if a concurrent call is ahead, which is no reason to stop.
         if propose(node, &root, version).await {
-            tracing::info!(version, "activated metadata format");
+            // A new store passes through all formats, which is no news.
+            if version == APPLY_VERSION || !is_new_cluster(node) {
+                tracing::info!(version, "activated metadata format");
+            }
         } else if node.apply_version() < version {
             break;
         }

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod directory;
+pub(crate) mod everything;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,12 +1,11 @@
-//! Wires all roles together in one process, for `cairn dev`.
+//! Wires all roles together in one process, for `cairn serve` and `cairn dev`.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::Admin;
-use cairn_census::planning::ensure_pool;
+use cairn_admin::status::ServerStatus;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{MetaClient, Peers, TopologyCache};
 use cairn_config::Config;
@@ -17,19 +16,21 @@ use cairn_rpc::in_process::{Listener, in_process};
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::Tasks;
 use cairn_storage::{Compute, Repair, Storage, StorageConfig};
-use cairn_types::cluster::{Disk, Location, StorageNode};
-use cairn_types::id::{ClusterId, DiskId, NodeId};
-use cairn_types::namespace::RootMutation;
+use cairn_types::cluster::{Location, StorageNode};
+use cairn_types::id::{ClusterId, NodeId};
 use tokio::sync::watch;
 use tonic::service::interceptor::InterceptedService;
 
+use crate::backup::everything::Schedule;
 use crate::clients::{self, Clients, ProcessContext};
-use crate::directories::Directories;
+use crate::directories::{DISK, Directories, Directory, canonical};
+use crate::machine::pool::PoolKeeper;
+use crate::machine::{Machine, Progress};
 use crate::master_key::Secrets;
 use crate::monitoring::DEV;
 use crate::remotes::Remotes;
 use crate::replicas::Replicas;
-use crate::roles::wait_for_class_support;
+use crate::roles::{RegisteredStorage, wait_for_class_support};
 use crate::services::Services;
 
 /// Id of the process's storage node, the only one of the cluster.
@@ -38,10 +39,9 @@ const NODE: NodeId = NodeId::new(1);
 /// All roles except the gateway, running and connected.
 pub(crate) struct Roles {
     pub(crate) cluster: ClusterId,
-    pub(crate) replicas: Replicas,
+    pub(crate) machine: Machine,
     pub(crate) engine: Engine,
     pub(crate) clients: Clients,
-    storage: Storage,
     /// Background work of the gateway, which needs all other roles until it has stopped.
     pub(crate) consumer_tasks: Tasks,
     client_tasks: Tasks,
@@ -49,38 +49,40 @@ pub(crate) struct Roles {
 }
 
 impl Roles {
-    /// Starts metadata, storage, engine and workers over `directories`, in this order. Creates the cluster if
+    /// Starts metadata, storage and engine over `directories`, in this order. Creates the cluster if
     /// the directories are new.
     pub(crate) async fn start(
         config: &Config,
-        directories: &Directories,
-        remotes: &Remotes,
+        mut directories: Directories,
+        secrets: &Secrets,
         context: &ProcessContext,
     ) -> Result<Self> {
         let (client_tasks, server_tasks) = (context.tasks.child(), context.tasks.child());
-        let replicas = Replicas::start(config, directories, context, &server_tasks).await?;
+        let replicas = Replicas::start(config, &mut directories, context, &server_tasks).await?;
         let cluster = replicas.cluster();
         let clock = Arc::clone(&context.clock);
         let caller = CallerIdentity::new(cluster, NODE, Role::Gateway);
         let meta = MetaClient::new(caller, replicas.channels(), clock, DEFAULT_REQUEST_TIMEOUT);
 
-        let storage = open_storage(config, directories, cluster, context, &server_tasks).await?;
+        let storage = open_storage(config, &directories, cluster, context, &server_tasks).await?;
         let (peers, listener) = connect_storage(cluster, context);
-        let registering = async {
-            let present = register_disks(config, directories, &meta, &storage).await?;
-            let topology = TopologyCache::load(meta.clone())
-                .await
-                .context("load the topology")?;
-            select_pool(config, &meta, &topology, &present).await?;
-            anyhow::Ok(topology)
-        };
-        let topology = tokio::select! {
-            topology = registering => topology?,
+        let registering = Box::pin(register_disks(
+            config,
+            directories,
+            secrets,
+            &replicas,
+            &meta,
+            &storage,
+        ));
+        let (machine, pool) = tokio::select! {
+            registered = registering => registered?,
             failure = replicas.failed() => return Err(failure),
             // The replicas close on a stop, so a call to them would run into its timeout.
             () = context.tasks.stopped() => bail!("the start was interrupted"),
         };
 
+        client_tasks.spawn_essential("follow the disks", pool.run());
+        let topology = machine.topology.clone();
         storage.watch(&topology);
         let clients = Clients::new(meta, topology, peers, context, &client_tasks);
         let engine = clients.engine(config, &client_tasks)?;
@@ -91,14 +93,11 @@ impl Roles {
         let share = move || topology.current().controls().repair_share_percent;
         let work = (compute, Repair::new(None, share, &context.metrics));
         serve_storage(&storage, work, cluster, listener, context, &server_tasks);
-        let all = Arc::new(|_| true);
-        clients.start_workers(config, engine.clone(), remotes, all, &client_tasks);
         Ok(Self {
             cluster,
-            replicas,
+            machine,
             engine,
             clients,
-            storage,
             consumer_tasks: context.tasks.child(),
             client_tasks,
             server_tasks,
@@ -140,7 +139,13 @@ impl Roles {
         secrets.check_master_key(directory.accounts(), &cluster_keys, replaces_lost)?;
         secrets.store_master_key()?;
         let write_health = watch::Sender::default();
-        let monitor = DEV.monitor(clients, config, secrets, write_health.subscribe());
+        let monitor = DEV.monitor(
+            clients,
+            config,
+            secrets,
+            write_health.subscribe(),
+            Some(self.machine.status.clone()),
+        );
         let probe = WriteProbe::new(&self.engine, write_health);
         self.client_tasks
             .spawn_essential("write probe", probe.run());
@@ -154,7 +159,7 @@ impl Roles {
     /// Loads the access keys, and starts the tasks that keep them and the master keys up to date and that
     /// back up and monitor the cluster.
     pub(crate) async fn start_watching(
-        &self,
+        &mut self,
         services: &Services,
         admin: &Admin,
         secrets: &Secrets,
@@ -169,19 +174,40 @@ impl Roles {
         if let Some(keys) = services.master_keys.clone() {
             tasks.spawn_essential("reseal secrets", keys.keep_resealing());
         }
-        self.replicas.keep_backup(clients, secrets.ring(), tasks);
+        self.machine
+            .replicas
+            .keep_backup(clients, secrets.ring(), tasks);
+        self.machine.directories.roster.has_own_keys |= !secrets.root.primary.is_well_known();
+        Box::pin(self.machine.run_round(secrets)).await?;
         DEV.start_monitor(admin.monitor.clone(), clients, tasks);
+        Ok(())
+    }
+
+    /// Starts the workers, and the backup of everything if it is configured.
+    pub(crate) fn start_workers(
+        &self,
+        config: &Config,
+        secrets: &Secrets,
+        remotes: &Remotes,
+    ) -> Result<()> {
+        let (all, tasks) = (Arc::new(|_| true), &self.client_tasks);
+        let activity = self
+            .clients
+            .start_workers(config, self.engine.clone(), remotes, all, tasks);
+        if let Some(schedule) = Schedule::new(&config.backup, self, secrets, activity)? {
+            tasks.spawn_essential("back up everything", schedule.run());
+        }
         Ok(())
     }
 
     /// Stops all roles in reverse order of their start, so that clients stop before the services they call.
     pub(crate) async fn stop(self) {
         clients::stop(&self.consumer_tasks).await;
-        self.replicas.flush_backup().await;
+        self.machine.replicas.flush_backup().await;
         clients::stop(&self.client_tasks).await;
         clients::stop(&self.server_tasks).await;
-        self.storage.close().await;
-        self.replicas.close().await;
+        self.machine.storage.close().await;
+        self.machine.replicas.close().await;
     }
 }
 
@@ -192,7 +218,11 @@ async fn open_storage(
     context: &ProcessContext,
     tasks: &Tasks,
 ) -> Result<Storage> {
-    let mut storage_config = StorageConfig::new(directories.disks.clone());
+    let mut storage_config =
+        StorageConfig::new(directories.data().map(Directory::disk_path).collect());
+    let present = directories.data().filter(|one| one.is_present());
+    storage_config.label_new = present.map(Directory::disk_path).collect();
+    storage_config.subdirectory = DISK;
     DEV.name.clone_into(&mut storage_config.node_name);
     storage_config.read_grace = Duration::from_millis(config.storage.read_grace_ms);
     storage_config.scrub_period = config.storage.scrub_period.get();
@@ -223,6 +253,10 @@ fn serve_storage(
     let services = cairn_rpc::in_process::Services::new(&context.metrics)
         .add_service(repair)
         .add_service(InterceptedService::new(
+            storage.disks_service(),
+            check(STORAGE_CALLERS),
+        ))
+        .add_service(InterceptedService::new(
             storage.pieces_service(),
             check(STORAGE_CALLERS),
         ))
@@ -245,29 +279,42 @@ fn connect_storage(cluster: ClusterId, context: &ProcessContext) -> (Peers, List
     )
 }
 
-/// Registers the disks, and returns those of the default class.
+/// Registers the disks, and selects the pool for new objects.
 async fn register_disks(
     config: &Config,
-    directories: &Directories,
+    directories: Directories,
+    secrets: &Secrets,
+    replicas: &Replicas,
     client: &MetaClient,
     storage: &Storage,
-) -> Result<Vec<DiskId>> {
+) -> Result<(Machine, PoolKeeper)> {
     let classes = config.disk_classes(&config.dev.directories)?;
     wait_for_class_support(client, &classes).await;
-    let class_of = |disk: &Path| {
-        let mut paths = directories.disks.iter().zip(&config.dev.directories);
-        let typed = paths.find(|(path, _)| *path == disk);
-        classes.of(typed.map_or(disk, |(_, typed)| typed))
+    let topology = TopologyCache::load(client.clone())
+        .await
+        .context("load the topology")?;
+    let status = ServerStatus {
+        is_for_real_data: config.is_for_real_data,
+        has_fixed_profile: config.profile()?.is_some(),
+        ..ServerStatus::default()
     };
-    let disks = storage.disks().into_iter().map(|disk| Disk {
-        id: disk.id,
-        node: NODE,
-        capacity_bytes: disk.capacity_bytes,
-        class: class_of(&disk.path).to_owned(),
-    });
-    let of_default_class = disks.clone().filter(|disk| disk.class.is_empty());
-    let register = RootMutation::RegisterStorage {
-        node: StorageNode {
+    let mut machine = Machine {
+        directories,
+        replicas: replicas.clone(),
+        storage: storage.clone(),
+        meta: client.clone(),
+        topology: topology.clone(),
+        status: watch::Sender::new(status),
+        running: watch::Sender::new(replicas.clone()),
+        progress: Progress::default(),
+    };
+    machine.record_contents();
+    machine.publish(secrets).await;
+    let mut disks = RegisteredStorage {
+        storage: Arc::new(storage.clone()),
+        client: client.clone(),
+        topology,
+        row: StorageNode {
             id: NODE,
             name: DEV.name.to_owned(),
             address: String::new(),
@@ -275,30 +322,17 @@ async fn register_disks(
             incarnation: 0,
             location: Location::default(),
         },
-        disks: disks.collect(),
+        classes: classes.respelled(|typed| canonical(typed).join(DISK)),
+        accepted_disks: Vec::new(),
+        registered_disks: Vec::new(),
     };
-    client
-        .mutate_root(register)
-        .await
-        .context("register the disks")?;
-    Ok(of_default_class.map(|disk| disk.id).collect())
-}
-
-/// Selects the pool for new objects. Its erasure profile is the configured one, or else the default for the
-/// number of the disks in `present`.
-async fn select_pool(
-    config: &Config,
-    client: &MetaClient,
-    topology: &TopologyCache,
-    present: &[DiskId],
-) -> Result<()> {
-    let profile = match config.profile()? {
-        Some(profile) => profile,
-        None => cairn_erasure::placement::default_profile(present.len(), 1),
+    disks.register().await.context("register the disks")?;
+    let pool = PoolKeeper {
+        disks,
+        status: machine.status.subscribe(),
+        profile: config.profile()?,
+        cell_len: config.pool.cell_len_bytes,
     };
-    let cell_len = config.pool.cell_len_bytes;
-    ensure_pool(client, topology, profile, cell_len, present)
-        .await
-        .with_context(|| format!("create a pool with profile {profile}"))?;
-    Ok(())
+    pool.select_pool().await?;
+    Ok((machine, pool))
 }

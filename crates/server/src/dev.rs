@@ -1,4 +1,4 @@
-//! `cairn dev`: a complete cluster in one process.
+//! `cairn serve` and `cairn dev`: a complete cluster in one process.
 
 mod banner;
 pub(crate) mod ellipsis;
@@ -11,7 +11,7 @@ mod setup;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use cairn_cli::arguments::DevArguments;
+use cairn_cli::arguments::{DevArguments, ServerArguments};
 use cairn_cli::configure;
 use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_storage::memory::{Memory, MemoryDirectory};
@@ -33,23 +33,49 @@ struct Plan {
     memory: Option<Memory>,
     /// Whether the banner needs the line that callers of `RustFS` wait for.
     expects_rustfs: bool,
+    accepts_outdated: bool,
 }
 
-/// Runs the server until SIGTERM or SIGINT.
+/// Runs `cairn serve` until SIGTERM or SIGINT.
+pub(crate) fn serve(arguments: &ServerArguments) -> Result<()> {
+    let environment = Environment::of_process()?;
+    let config = configure::load_for_real_data(arguments, &environment)?;
+    run_with(config, arguments, &environment, &Aliases::default())
+}
+
+/// Runs `cairn dev` until SIGTERM or SIGINT.
 pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let aliases = Aliases::of_process(arguments.foreign.as_ref())?;
-    let mut config = configure::load(arguments, &environment, &aliases)?;
+    let config = configure::load(arguments, &environment, &aliases)?;
+    run_with(config, &arguments.server, &environment, &aliases)
+}
+
+fn run_with(
+    mut config: Config,
+    arguments: &ServerArguments,
+    environment: &Environment,
+    aliases: &Aliases,
+) -> Result<()> {
+    let unused = config.check_one_server()?;
     anyhow::ensure!(
-        config.backup.url.is_empty(),
-        "backup.url is for `cairn meta`: `cairn dev` backs up its metadata onto its own disks; for a copy elsewhere, stop it and copy its directories"
+        config.backup.url.is_empty() || (config.backup.on_disks && !config.dev.in_memory),
+        "backup.url needs the backup of the metadata on the disks: remove backup.on_disks and dev.in_memory"
     );
     config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
+    config.serve.meta_directories = ellipsis::expand_all(&config.serve.meta_directories, false)?;
     check_disk_classes(&config)?;
-    let root = RootKeys::of_dev(&config, &environment, &aliases)?;
-    let secrets = Secrets::configured(root, &config, &environment)?;
+    let root = if config.is_for_real_data {
+        RootKeys::of_serve(&config, environment)?
+    } else {
+        RootKeys::of_dev(&config, environment, aliases)?
+    };
+    let secrets = Secrets::configured(root, &config, environment)?;
     let setup = Setup::read(&config)?;
-    config.start_logging(&environment)?;
+    config.start_logging(environment)?;
+    for mistake in unused {
+        tracing::warn!(%mistake, "ignored a setting");
+    }
     aliases.log_unknown();
     aliases.add_webhooks(&mut config);
     secrets.root.log_warnings();
@@ -73,6 +99,7 @@ pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
         setup,
         memory,
         expects_rustfs: aliases.expects_rustfs,
+        accepts_outdated: arguments.accept_outdated,
     }));
     runtime.shutdown_timeout(EXIT_TIMEOUT);
     served
@@ -96,6 +123,7 @@ fn use_memory(config: &mut Config, directory: &Path) -> Memory {
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let memory = Memory::new(Some(config.dev.memory_limit_bytes).filter(|limit| *limit > 0));
     config.dev.directories = vec![directory.to_owned()];
+    config.serve.meta_directories.clear();
     config.storage.disk_class.clear();
     config.storage.disk_classes.clear();
     if !config.is_set("engine.spool_directory") {

@@ -1,32 +1,34 @@
-//! Contents of the directories of `cairn dev`.
+//! Directories of a single server.
 //!
-//! A directory `D` holds a disk in `D/disk`. Some directories also hold a metadata replica in `D/meta`:
-//!
-//! - 1 or 2 directories: one replica.
-//! - 3 or 4 directories: three replicas. The metadata survives the loss of one.
-//! - 5 or more directories: five replicas. The metadata survives the loss of two.
-//!
-//! The order of the directories matters at the first start only. Later starts detect the replicas.
+//! A data directory `D` holds a disk in `D/disk`. Replicas of the metadata are in `D/meta`: in the directories of
+//! `serve.meta_directories`, or else in as many data directories as `replica_count` returns.
 
-mod inventory;
+mod discovery;
+mod records;
+mod roster;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
+use cairn_config::Config;
 use cairn_meta::{LabelError, identify};
 use cairn_storage::memory::Memory;
 use cairn_types::id::{ClusterId, NodeId};
+use rustix::io::Errno;
 
-pub(crate) use inventory::Inventory;
+use discovery::Contents;
+use records::Copies;
+use roster::Roster;
+pub(crate) use roster::{Directory, Presence};
 
-/// Prefixes of the file names that a new directory may contain without causing a warning.
-const EXPECTED_NAMES: [&str; 4] = ["lost+found", "master.key", "meta.damaged-", inventory::FILE];
+/// Subdirectory that holds the disk.
+pub(crate) const DISK: &str = "disk";
 
-/// Disks and metadata replicas in the directories.
-#[derive(Debug, Clone)]
+/// Directories of a server, with the replicas that they had at its start.
+#[derive(Debug, Default)]
 pub(crate) struct Directories {
     /// Id of the cluster that the existing replicas belong to; `None` if there are no replicas.
     pub(crate) cluster: Option<ClusterId>,
@@ -38,87 +40,173 @@ pub(crate) struct Directories {
     pub(crate) vacant: Vec<PathBuf>,
     /// Whether any disk was in use before.
     pub(crate) has_disks: bool,
-    /// Intended number of metadata replicas.
-    pub(crate) replica_count: usize,
-    /// Canonical paths of the directories, in the order of the arguments.
-    pub(crate) paths: Vec<PathBuf>,
-    /// Paths of the disks, in the order of the arguments.
-    pub(crate) disks: Vec<PathBuf>,
     /// Memory that holds the object data instead of the disks, if the server runs with `--in-memory`.
     pub(crate) memory: Option<Memory>,
+    /// Whether the server runs with `--accept-outdated`.
+    pub(crate) accepts_outdated: bool,
+    /// All directories, the configured ones first.
+    pub(crate) roster: Roster,
+    copies: Copies,
 }
 
-/// Returns the intended number of metadata replicas.
-const fn replica_count(directory_count: usize) -> usize {
+/// Returns the number of replicas for a number of directories. Half of the replicas may be lost, which is at least
+/// as many as any erasure profile for these directories can lose.
+pub(crate) const fn replica_count(directory_count: usize) -> usize {
     match directory_count {
-        0..=2 => 1,
-        3..=4 => 3,
-        _ => 5,
+        0..=4 => directory_count,
+        5..=11 => 5,
+        _ => 9,
     }
 }
 
 impl Directories {
-    /// Creates missing directories and detects what each one contains. Does blocking I/O, but no sync.
+    /// Detects what each directory contains, and creates the new ones. Blocks.
     ///
     /// # Errors
-    /// When the directories cannot be used, or do not form one cluster. Their contents are unchanged then.
-    pub(crate) fn prepare(paths: &[PathBuf]) -> Result<Self> {
-        let paths = create(paths)?;
-        let mut directories = Self {
-            cluster: None,
-            replicas: Vec::new(),
-            damaged: Vec::new(),
-            vacant: Vec::new(),
-            has_disks: false,
-            replica_count: replica_count(paths.len()),
-            paths: paths.clone(),
-            disks: paths.iter().map(|path| path.join("disk")).collect(),
-            memory: None,
-        };
-        for path in &paths {
-            warn_of_foreign_files(path);
-            directories.add_replica(&path.join("meta"))?;
+    /// When the directories cannot be used, or do not form one store.
+    pub(crate) fn prepare(config: &Config) -> Result<Self> {
+        let mut directories = Self::discover(config)?;
+        for directory in directories.roster.directories.clone() {
+            let path = directory.path.display();
+            if directory.is_removed {
+                tracing::warn!(%path, "the disk in this directory was removed: take it out of the server's directories, or use `cairn admin add-disk`");
+            }
+            if directory.is_present() {
+                fs::create_dir_all(&directory.path)
+                    .with_context(|| format!("cannot use the directory {path}"))?;
+                discovery::warn_of_foreign_files(&directory);
+                records::set_superseded_aside(&directory, &directories.roster)?;
+                directories.add_replica(&directory.meta_path())?;
+            }
         }
-        let disk = paths.iter().find(|path| has_entries(&path.join("disk")));
-        directories.has_disks = disk.is_some();
+        let disk = directories.data().find(|one| has_entries(&one.disk_path()));
         let has_metadata = directories.cluster.is_some() || !directories.damaged.is_empty();
         if let (false, Some(disk)) = (has_metadata, disk) {
-            let missing = Inventory::read(&paths).missing(&paths, &BTreeSet::new());
+            let missing = directories.missing(&BTreeSet::new());
             let missing = missing.map(|missing| format!("or restore {missing}"));
             bail!(
                 "{} holds a disk of a cluster, but none of the directories holds the cluster's metadata: add {}. If the \
                  metadata is lost, run `cairn admin restore-metadata --from-disks` with all directories",
-                disk.display(),
+                disk.path.display(),
                 missing
                     .as_deref()
                     .unwrap_or("the directories that contain `meta`")
             );
         }
-        let existing = directories.replicas.len() + directories.damaged.len();
-        let missing = directories.replica_count.saturating_sub(existing);
-        directories.vacant.truncate(missing);
+        directories.has_disks = disk.is_some();
+        let places: Vec<_> = directories
+            .for_metadata()
+            .map(Directory::meta_path)
+            .collect();
+        let existing = directories
+            .replicas
+            .iter()
+            .map(|(_, dir)| dir)
+            .chain(&directories.damaged);
+        let existing = existing.filter(|dir| places.contains(dir)).count();
+        directories.vacant.retain(|dir| places.contains(dir));
+        directories
+            .vacant
+            .truncate(replica_count(places.len()).saturating_sub(existing));
         Ok(directories)
     }
 
-    /// Returns the number of metadata replicas that are on the same file system as `part`, which is the path
+    /// Reads the roster and its witness, and changes nothing.
+    fn discover(config: &Config) -> Result<Self> {
+        let (state, replaces_lost) = (config.state_directory(), config.storage.replace_lost);
+        let mut found = Contents::of_configured(config)?;
+        if let Some(state) = state.as_ref().filter(|_| config.is_for_real_data) {
+            let added = discovery::add_from_witness(&mut found, state);
+            added.or_else(|refusal| if replaces_lost { Ok(()) } else { Err(refusal) })?;
+        }
+        discovery::add_unconfigured(&mut found);
+        let mut roster = discovery::newest_roster(&found);
+        let mut copies = Copies::default();
+        copies.newest = roster.encode();
+        copies.witness = state.as_ref().and_then(|state| roster.read_witness(state));
+        copies.always_keeps_witness = config.is_for_real_data || roster.witness != 0;
+        copies.state = state;
+        // With a new id, a witness elsewhere or that of the original of a copied store no longer counts.
+        if copies.witness.is_none() || discovery::has_moved(&roster, &found) {
+            roster.witness = 0;
+        }
+        let witnessed = copies
+            .witness
+            .as_ref()
+            .map_or(0, |witness| witness.generation);
+        roster.generation = roster.generation.max(witnessed);
+        roster.directories = discovery::merge(&roster, &found, replaces_lost);
+        Ok(Self {
+            roster,
+            copies,
+            ..Self::default()
+        })
+    }
+
+    /// Prepares these data directories with the default settings and without a witness.
+    #[cfg(test)]
+    pub(crate) fn at(paths: &[PathBuf]) -> Result<Self> {
+        let mut config = Config::default();
+        config.dev.directories = paths.to_vec();
+        config.storage.replace_lost = true;
+        let mut directories = Self::prepare(&config)?;
+        directories.forgo_witness();
+        Ok(directories)
+    }
+
+    /// Whether the directories hold no store yet.
+    pub(crate) fn are_new(&self) -> bool {
+        self.cluster.is_none() && !self.has_disks
+    }
+
+    /// Returns the directories that the server uses or waits for.
+    pub(crate) fn expected(&self) -> impl Iterator<Item = &Directory> {
+        self.roster
+            .directories
+            .iter()
+            .filter(|one| one.is_expected())
+    }
+
+    /// Returns the expected directories that are for disks.
+    pub(crate) fn data(&self) -> impl Iterator<Item = &Directory> {
+        self.expected().filter(|one| !one.is_for_metadata)
+    }
+
+    /// Returns the expected directories that may hold replicas.
+    pub(crate) fn for_metadata(&self) -> impl Iterator<Item = &Directory> {
+        let is_apart = self.expected().any(|one| one.is_for_metadata);
+        self.expected()
+            .filter(move |one| one.is_for_metadata == is_apart)
+    }
+
+    /// Returns the directories that are away, or whose replicas are not among `running`, separated by commas.
+    pub(crate) fn missing(&self, running: &BTreeSet<NodeId>) -> Option<String> {
+        let is_stopped = |node| !running.contains(&NodeId::new(node));
+        let used = self.roster.directories.iter().filter(|one| !one.is_removed);
+        let missing = used.filter(|one| !one.is_present() || one.replica.is_some_and(is_stopped));
+        let names: Vec<_> = missing.map(|one| one.path.to_string_lossy()).collect();
+        (!names.is_empty()).then(|| names.join(", "))
+    }
+
+    /// Returns the number of metadata replicas that may be on the same file system as `part`, which is the path
     /// of a replica or a disk.
     pub(crate) fn replicas_beside(&self, part: &Path) -> u64 {
         let own = device(part);
-        let existing = self.replicas.iter().map(|(_, dir)| dir);
-        let replicas = existing.chain(&self.damaged).chain(&self.vacant);
-        replicas.map(|dir| u64::from(device(dir) == own)).sum()
+        let places = self.for_metadata().filter(|one| one.is_present());
+        let beside = places.filter(|one| device(&one.path) == own).count();
+        beside.min(replica_count(self.for_metadata().count())) as u64
     }
 
     /// For each disk that shares a file system with a metadata replica, returns the number of bytes that the
     /// disk must leave free for the metadata.
     pub(crate) fn space_for_metadata(&self) -> BTreeMap<PathBuf, u64> {
         let shared = self
-            .disks
-            .iter()
+            .data()
+            .map(Directory::disk_path)
             .filter(|disk| self.replicas_beside(disk) > 0);
         let reserves = shared.filter_map(|disk| {
             let bytes = cairn_meta::space_to_leave_free(disk.parent()?).ok()?;
-            Some((disk.clone(), bytes))
+            Some((disk, bytes))
         });
         reserves.collect()
     }
@@ -136,6 +224,12 @@ impl Directories {
             }
             Err(LabelError::Damaged { .. }) => {
                 self.damaged.push(dir.to_owned());
+                return Ok(());
+            }
+            Err(LabelError::Io { source, .. })
+                if Errno::from_io_error(&source) == Some(Errno::IO) =>
+            {
+                tracing::warn!(dir = %dir.display(), error = %source, "failed to open a metadata replica; starting without it");
                 return Ok(());
             }
             Err(error) => return Err(error.into()),
@@ -159,42 +253,21 @@ impl Directories {
     }
 }
 
-/// Creates missing directories, and returns the canonical paths of all directories.
-fn create(paths: &[PathBuf]) -> Result<Vec<PathBuf>> {
-    let mut directories: Vec<PathBuf> = Vec::with_capacity(paths.len());
-    for path in paths {
-        let unusable = || format!("cannot use the directory {}", path.display());
-        fs::create_dir_all(path).with_context(unusable)?;
-        let path = fs::canonicalize(path).with_context(unusable)?;
-        ensure!(
-            !directories.contains(&path),
-            "{} is given twice: use a separate directory for each disk",
-            path.display()
-        );
-        directories.push(path);
-    }
-    Ok(directories)
+/// Returns a path without links, as far as it exists. Blocks.
+pub(crate) fn canonical(path: &Path) -> PathBuf {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let resolved = path.ancestors().find_map(|existing| {
+        let mut resolved = fs::canonicalize(existing).ok()?;
+        resolved.extend(path.strip_prefix(existing).ok()?);
+        Some(resolved)
+    });
+    resolved.unwrap_or(path)
 }
 
 /// Returns the device of a path, or of its parent if the path does not exist yet.
-fn device(path: &Path) -> Option<u64> {
+pub(crate) fn device(path: &Path) -> Option<u64> {
     let existing = path.ancestors().find_map(|path| fs::metadata(path).ok());
     existing.map(|metadata| metadata.dev())
-}
-
-/// Warns if a directory is used for the first time and contains other files. Empty directories do not count.
-fn warn_of_foreign_files(path: &Path) {
-    if path.join("disk").exists() || path.join("meta").exists() {
-        return;
-    }
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let entries = entries.filter(|entry| !is_empty_directory(&entry.path()));
-    let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    if let Some(example) =
-        names.find(|name| !EXPECTED_NAMES.iter().any(|start| name.starts_with(start)))
-    {
-        tracing::warn!(dir = %path.display(), example, "the data directory contains other files: Cairn stores its own beside them, and neither changes nor serves them");
-    }
 }
 
 /// Returns the names of the empty directories in a data directory, except for those that Cairn created. Blocks.
@@ -226,14 +299,14 @@ mod tests {
 
     #[test]
     fn replica_count_follows_the_number_of_directories() {
-        for (count, replicas) in [(1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (6, 5), (12, 5)] {
+        for (count, replicas) in [(1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 5), (12, 9)] {
             let root = tempfile::tempdir().unwrap();
             let paths: Vec<PathBuf> = (0..count)
                 .map(|n| root.path().join(n.to_string()))
                 .collect();
-            let directories = Directories::prepare(&paths).unwrap();
+            let directories = Directories::at(&paths).unwrap();
             assert_eq!(directories.cluster, None);
-            assert_eq!(directories.disks.len(), count);
+            assert_eq!(directories.data().count(), count);
             assert_eq!(directories.vacant.len(), replicas, "{count}");
         }
     }
@@ -242,10 +315,10 @@ mod tests {
     fn duplicate_directories_and_missing_metadata_are_refused() {
         let root = tempfile::tempdir().unwrap();
         let (a, b) = (root.path().join("a"), root.path().join("b"));
-        let twice = Directories::prepare(&[a.clone(), a.clone()]);
+        let twice = Directories::at(&[a.clone(), a.clone()]);
         assert!(twice.unwrap_err().to_string().contains("is given twice"));
         fill(&a.join("disk"));
-        let without_metadata = Directories::prepare(&[a, b]);
+        let without_metadata = Directories::at(&[a, b]);
         let error = without_metadata.unwrap_err().to_string();
         assert!(error.contains("none of the directories holds"), "{error}");
     }

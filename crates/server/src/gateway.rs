@@ -176,6 +176,7 @@ fn gateway_config(
         dialect: config.s3.dialect.into(),
         domains: config.s3.domains.clone(),
         block_public_access: config.s3.block_public_access,
+        root_lists_all_buckets: config.s3.root_lists_all_buckets,
         signatures: Signatures {
             accepts_version_two: config.s3.signature_v2 != Switch::Off,
             expires_code: Dialect::from(config.s3.dialect).presigned_expiry_out_of_range(),

@@ -13,6 +13,7 @@ mod encryption;
 mod explain;
 mod gateway;
 mod identity;
+mod machine;
 mod master_key;
 mod monitoring;
 mod open_files;
@@ -52,17 +53,20 @@ pub fn run() -> ExitCode {
     let arguments = Arguments::of_process();
     let done = match &arguments.command {
         Command::Dev(dev) => exit(dev::run(dev)),
+        Command::Serve(serve) => exit(dev::serve(serve)),
         Command::Gateway(role) => exit(roles::run(Role::Gateway, role.config.as_deref())),
         Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
         Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
         Command::Salvage(salvage) => exit(salvage::run(salvage)),
+        Command::Restore(arguments) => exit(restore::everything::run(arguments)),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
         Command::Completions { shell } => manual::print_completions(*shell),
         Command::Manpage { directory } => manual::write_pages(directory),
         Command::ParquetHead => Ok(cairn_console::decode_parquet()),
     };
-    done.unwrap_or_else(|error| ExitCode::from(print_error(&error)))
+    let is_json = matches!(&arguments.command, Command::Admin(admin) if admin.json);
+    done.unwrap_or_else(|error| ExitCode::from(print_error(&error, is_json)))
 }
 
 /// Exits without running the destructors of C++ statics. If a disk is very slow, a thread may still be in
@@ -70,7 +74,7 @@ pub fn run() -> ExitCode {
 fn exit(served: Result<()>) -> ! {
     let code = match served {
         Ok(()) => 0,
-        Err(error) => print_error(&error),
+        Err(error) => print_error(&error, false),
     };
     // A failure to write to stdout cannot be reported any more.
     let _ = std::io::stdout().flush();
@@ -78,9 +82,14 @@ fn exit(served: Result<()>) -> ! {
 }
 
 /// Prints the error on one line to stderr, independent of the log format. Returns the exit code.
-fn print_error(error: &anyhow::Error) -> u8 {
+fn print_error(error: &anyhow::Error, is_json: bool) -> u8 {
+    let line = if is_json {
+        serde_json::json!({"error": format!("{error:#}")}).to_string()
+    } else {
+        format!("cairn: {error:#}")
+    };
     // If stderr is a closed pipe, the exit code is the only report.
-    let _ = writeln!(std::io::stderr(), "cairn: {error:#}");
+    let _ = writeln!(std::io::stderr(), "{line}");
     1
 }
 

@@ -1,23 +1,24 @@
 //! Loads or generates the cluster's master keys: one, or several during a rotation.
 //!
 //! The keys are in `CAIRN_MASTER_KEY` or in the file `cluster.master_key_file`. If neither is configured,
-//! `cairn dev` generates a key. It stores the key as `D/master.key` beside each metadata replica (`D/meta`),
-//! so that the key survives as long as the metadata does.
+//! a single server generates a key. It stores the key as `D/master.key` beside each metadata replica (`D/meta`),
+//! so that the key survives as long as the metadata does. `cairn serve` also creates a configured file.
 
 mod reload;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cairn_admin::master_key::UnreadableKeys;
 use cairn_client::Identities;
 use cairn_config::{Config, Environment, RootKeys, atomic_file};
 use cairn_crypto::{KeyRing, MasterKey, parse_keys};
-use cairn_runtime::text;
+use cairn_runtime::{Mutex, text};
 use cairn_types::encryption::ClusterKey;
 
-use crate::directories::Directories;
+use crate::directories::{Directories, canonical};
 
 /// File name of the key in a directory of `cairn dev`.
 const FILE: &str = "master.key";
@@ -35,8 +36,10 @@ pub(crate) struct Secrets {
     /// Keys that encrypt users' secret keys and the cluster keys. Without them, users with access keys can be
     /// neither stored nor authenticated, and objects are not encrypted by default.
     pub(crate) master_key: Option<LoadedKeys>,
-    /// Files of `cairn dev` that should contain the master key, but do not exist yet.
-    pub(crate) missing_key_files: Vec<PathBuf>,
+    /// Files that should contain the master key, but do not exist yet.
+    missing_key_files: Vec<PathBuf>,
+    /// Configured file or variable that has the master key, or is to get it.
+    source: Option<PathBuf>,
 }
 
 /// Master keys of a process, with their source.
@@ -45,7 +48,7 @@ pub(crate) struct LoadedKeys {
     pub(crate) ring: KeyRing,
     /// Files with equal contents that the keys are reloaded from; empty if the keys come from the
     /// environment.
-    files: Vec<PathBuf>,
+    files: Arc<Mutex<Vec<PathBuf>>>,
 }
 
 impl Secrets {
@@ -58,11 +61,24 @@ impl Secrets {
         config: &Config,
         environment: &Environment,
     ) -> Result<Self> {
-        let master_key = configured_keys(config, environment)?;
+        let file = &config.cluster.master_key_file;
+        let file = (!file.as_os_str().is_empty()).then(|| canonical(file));
+        let variable = environment
+            .get(VARIABLE)
+            .map(|_| PathBuf::from("CAIRN_MASTER_KEY"));
+        let is_missing = file
+            .as_ref()
+            .is_some_and(|file| matches!(file.try_exists(), Ok(false)));
+        let master_key = if config.is_for_real_data && is_missing && variable.is_none() {
+            None
+        } else {
+            configured_keys(config, environment)?
+        };
         Ok(Self {
             root,
             master_key,
             missing_key_files: Vec::new(),
+            source: file.or(variable),
         })
     }
 
@@ -73,13 +89,12 @@ impl Secrets {
     /// When there are different keys, or a file cannot be read.
     pub(crate) fn with_stored_key(mut self, directories: &Directories) -> Result<Self> {
         let mut files: Vec<PathBuf> = directories
-            .disks
-            .iter()
-            .map(|disk| key_path(disk))
+            .expected()
+            .map(|one| one.path.join(FILE))
             .collect();
         let configured = self.ring().map(KeyRing::keys);
         let keys = match (configured, read_copies(&files)?) {
-            (Some(configured), Some((path, stored))) if configured != stored => {
+            (Some(configured), Some((path, stored))) => {
                 // A rotation from the stored keys to configured ones begins with both in the configuration.
                 ensure!(
                     stored.iter().all(|key| configured.contains(key)),
@@ -91,16 +106,20 @@ impl Secrets {
             }
             // A configured key is not written to the directories: the operator keeps it.
             (Some(_), None) => return Ok(self),
-            (_, Some((_, keys))) => keys,
+            (None, Some((_, keys))) => keys,
             (None, None) => vec![MasterKey::generate()],
         };
+        if let Some(file) = &self.source {
+            self.missing_key_files = vec![file.clone()];
+            self.master_key = Some(LoadedKeys::new(keys, vec![file.clone()]));
+            return Ok(self);
+        }
         let known = directories.replicas.iter().map(|(_, replica)| replica);
         let replicas = known.chain(&directories.damaged).chain(&directories.vacant);
         let paths = replicas.map(|replica| key_path(replica));
         self.missing_key_files = paths.filter(|path| !path.exists()).collect();
         files.extend(self.missing_key_files.iter().cloned());
-        self.master_key
-            .get_or_insert_with(|| LoadedKeys::new(keys, files));
+        self.master_key = Some(LoadedKeys::new(keys, files));
         Ok(self)
     }
 
@@ -129,7 +148,7 @@ impl Secrets {
         }
     }
 
-    /// Writes the master key beside each metadata replica that lacks it. Blocks, with a sync for each file.
+    /// Writes the master key to the files that should have it. Blocks, with a sync for each file.
     ///
     /// # Errors
     /// When a file cannot be written.
@@ -144,11 +163,44 @@ impl Secrets {
         }
         Ok(())
     }
+
+    /// Stores the master key in a directory that gets a replica, unless the key is kept apart. Blocks.
+    pub(crate) fn copy_master_key_to(&self, directory: &Path) -> Result<()> {
+        let (Some(loaded), None) = (&self.master_key, &self.source) else {
+            return Ok(());
+        };
+        let path = directory.join(FILE);
+        if !path.exists() {
+            write(&path, &loaded.ring.keys()).with_context(|| unusable(&path))?;
+        }
+        let mut files = loaded.files.lock();
+        if !files.contains(&path) {
+            files.push(path);
+        }
+        Ok(())
+    }
+
+    /// Whether a directory has a file with the master key. Blocks.
+    pub(crate) fn has_master_key_in(&self, directory: &Path) -> bool {
+        directory.join(FILE).exists()
+            || self
+                .source
+                .as_ref()
+                .is_some_and(|file| file.starts_with(directory))
+    }
+
+    /// Returns the configured file or variable with the master key.
+    pub(crate) fn master_key_source(&self) -> Option<String> {
+        self.source
+            .as_ref()
+            .map(|source| source.display().to_string())
+    }
 }
 
 impl LoadedKeys {
     fn new(keys: Vec<MasterKey>, files: Vec<PathBuf>) -> Self {
         let ring = KeyRing::new(keys);
+        let files = Arc::new(Mutex::new(files));
         Self { ring, files }
     }
 }
@@ -245,7 +297,7 @@ mod tests {
     }
 
     fn master_key(paths: &[PathBuf], variables: &[(&str, &str)]) -> Result<Vec<MasterKey>> {
-        let directories = Directories::prepare(paths).unwrap();
+        let directories = Directories::at(paths).unwrap();
         let secrets = secrets(&Config::default(), variables)?;
         let secrets = secrets.with_stored_key(&directories)?;
         secrets.store_master_key()?;
@@ -283,7 +335,7 @@ mod tests {
         let paths: Vec<PathBuf> = (1..=4).map(|n| root.path().join(n.to_string())).collect();
         let key = master_key(&paths, &[]).unwrap();
         let has_key = |path: &PathBuf| path.join(FILE).exists();
-        assert_eq!(paths.iter().filter(|path| has_key(path)).count(), 3);
+        assert_eq!(paths.iter().filter(|path| has_key(path)).count(), 4);
         let first = paths.iter().find(|path| has_key(path)).unwrap();
         let mode = fs::metadata(first.join(FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
@@ -311,8 +363,7 @@ mod tests {
         let other = [("CAIRN_MASTER_KEY", &*"0f".repeat(32))];
         let error = master_key(&paths, &other).unwrap_err().to_string();
         assert!(error.contains("configured master key differs"), "{error}");
-        let without_key = paths.iter().find(|path| !path.join(FILE).exists()).unwrap();
-        fs::write(without_key.join(FILE), "0f".repeat(32)).unwrap();
+        fs::write(paths[1].join(FILE), "0f".repeat(32)).unwrap();
         let error = master_key(&paths, &[]).unwrap_err().to_string();
         assert!(error.contains("contain different master keys"), "{error}");
     }

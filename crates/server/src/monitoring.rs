@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use cairn_admin::inspect::{Inspector, KeyChecks};
+use cairn_admin::status::ServerStatus;
 use cairn_admin::{Monitor, gauges};
 use cairn_client::reports::{ProcessReport, WriteHealth};
 use cairn_client::{Buckets, IdentityCache};
@@ -22,7 +23,7 @@ pub(crate) struct MonitoredProcess<'a> {
     serves_s3: bool,
 }
 
-/// The process of `cairn dev`.
+/// The process of a single server.
 pub(crate) const DEV: MonitoredProcess<'static> = MonitoredProcess {
     name: "dev",
     role: "dev",
@@ -93,6 +94,7 @@ impl<'a> MonitoredProcess<'a> {
         config: &Config,
         secrets: &Secrets,
         write_health: watch::Receiver<WriteHealth>,
+        server: Option<watch::Sender<ServerStatus>>,
     ) -> Monitor {
         let keys = KeyChecks {
             process: self.name.to_owned(),
@@ -111,6 +113,7 @@ impl<'a> MonitoredProcess<'a> {
             write_health,
         );
         inspector.is_in_memory = self.role == DEV.role && config.dev.in_memory;
+        inspector.server = server;
         Monitor::new(inspector, clients.context.metrics.clone())
     }
 

@@ -1,6 +1,6 @@
-//! Metadata replicas of `cairn dev`: as many as the directories allow, which call each other within the process.
+//! Metadata replicas of a single server: as many as the directories allow, which call each other within the process.
 //!
-//! This module decides which replicas should vote. The keeper of `cairn_meta` then changes the groups.
+//! `voters` decides which replicas should vote. The keeper of `cairn_meta` then changes the groups.
 //!
 //! If a directory was lost and is empty again, it gets a new replica with a new node id. The old id is not
 //! used again, because a replica that lost acknowledged log entries must never vote under its old id.
@@ -10,45 +10,40 @@
 
 mod opener;
 mod unusable;
+mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use cairn_config::{Config, values};
+use cairn_config::{BackupSection, Config, values};
 use cairn_crypto::KeyRing;
-use cairn_meta::{ClusterIdentity, Frontiers, GroupStatus, Meta};
+use cairn_meta::{BackupStore, ClusterIdentity, Meta};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::in_process::InProcess;
 use cairn_runtime::{Tasks, random};
-use cairn_types::id::{ClusterId, NodeId};
+use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::StreamExt;
 use futures::future::join_all;
 
 use crate::backup::Backup;
 use crate::clients::{Clients, ProcessContext};
-use crate::directories::{Directories, Inventory};
+use crate::directories::Directories;
 
+use opener::Opener;
 pub(crate) use opener::move_aside;
-use opener::{Connectors, Opener};
 use unusable::Unusable;
+pub(crate) use voters::VoterChange;
 
-/// Timeout for an election when at most half of the voters are present. Such an election can still succeed if
-/// the last run ended during a membership change: the list of voters then contains both old and new ones, so
-/// it overstates the size of a majority.
+/// Timeout for an election when less than half of the voters are present. Such an election can still succeed if
+/// the last run ended during a membership change that was not committed.
 const MINORITY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time to wait after a failed election. If a failing replica was the cause, this gives it time to report its
 /// own error.
 const FAILURE_GRACE: Duration = Duration::from_millis(200);
-
-/// Interval at which the progress of new voters is checked.
-const REPLACEMENT_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Number of progress checks between two warnings that new replicas are not voters yet.
-const CHECKS_BETWEEN_WARNINGS: u32 = 60;
 
 /// Time for which a stop waits for the backup.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -61,8 +56,7 @@ const DATA_GROUPS: u16 = 1;
 pub(crate) struct Replicas {
     cluster: ClusterId,
     running: Vec<Replica>,
-    /// Number of running replicas or number of voters, whichever is higher.
-    voter_count: usize,
+    opener: Arc<Opener>,
     backup: Arc<Backup>,
 }
 
@@ -72,6 +66,8 @@ struct Replica {
     dir: PathBuf,
     meta: Arc<Meta>,
     connector: InProcess,
+    /// Task that serves the replica to the others.
+    service: Tasks,
 }
 
 impl Replicas {
@@ -80,34 +76,34 @@ impl Replicas {
     ///
     /// A damaged replica may have lost log entries, so it must not vote. It is moved aside and replaced. A
     /// replica that cannot be accessed is left out until the next start. For other errors, or if the
-    /// remaining replicas are not a majority, the start fails.
+    /// remaining replicas may lack changes, the start fails.
     pub(crate) async fn start(
         config: &Config,
-        directories: &Directories,
+        directories: &mut Directories,
         context: &ProcessContext,
         tasks: &Tasks,
     ) -> Result<Self> {
         let cluster = directories
             .cluster
             .unwrap_or_else(|| ClusterId::new(random::u128()));
-        let backup = Arc::new(Backup::new(&config.backup, directories.memory.is_none())?);
-        let opener = Opener {
-            backup: backup.config.clone(),
-            config,
-            directories,
-            connectors: Connectors::default(),
-            frontiers: Frontiers::default(),
-            context,
-            tasks,
+        // `backup.url` is the place for the backup of everything, which builds on this one.
+        let section = BackupSection {
+            url: String::new(),
+            ..config.backup.clone()
         };
+        let backup = Arc::new(Backup::new(&section, directories.memory.is_none())?);
+        let opener = Arc::new(Opener::new(config, backup.config.clone(), context, tasks));
+        directories.roster.cluster = cluster.to_string();
         let locations = locations(directories);
         // Waits for all replicas even if one fails, because opening must not be interrupted.
-        let opening = locations.iter().map(|(node, dir)| opener.open(*node, dir));
+        let opening = locations
+            .iter()
+            .map(|(node, dir)| opener.open(*node, dir, directories));
         let results = join_all(opening).await;
         let mut replicas = Self {
             cluster,
             running: Vec::new(),
-            voter_count: 0,
+            opener,
             backup,
         };
         let mut unusable: Vec<Unusable> = Vec::new();
@@ -124,15 +120,14 @@ impl Replicas {
         unusable.extend(replicas.close_superseded().await);
         let present = replicas.nodes();
         unusable.extend(replicas.known_as_damaged());
-        let inventory = Inventory::read(&directories.paths);
-        let missing = inventory.missing(&directories.paths, &present);
-        replicas.continue_without(&opener, unusable).await?;
+        let missing = directories.missing(&present);
+        replicas.continue_without(directories, unusable).await?;
         // Some damage is found only when a new leader reads its log.
         while let Some(failed) = replicas
-            .elect_or_find_failure(&opener, missing.as_deref())
+            .elect_or_find_failure(directories.has_disks, missing.as_deref())
             .await?
         {
-            replicas.continue_without(&opener, vec![failed]).await?;
+            replicas.continue_without(directories, vec![failed]).await?;
         }
         if let Some(missing) = missing {
             tracing::warn!(
@@ -140,22 +135,17 @@ impl Replicas {
                 "directories of the last start are missing, empty or unusable"
             );
         }
-        inventory.update(
-            &directories.paths,
-            &(&replicas.voters() - &replicas.nodes()),
-        );
-        replicas.replace_lost(directories.replica_count, tasks);
         Ok(replicas)
     }
 
     /// Elects the leaders. If a replica fails meanwhile, returns that replica instead.
     async fn elect_or_find_failure(
         &self,
-        opener: &Opener<'_>,
+        has_disks: bool,
         missing: Option<&str>,
     ) -> Result<Option<Unusable>> {
         let electing = async {
-            let (config, has_disks) = (opener.config, opener.directories.has_disks);
+            let config = &self.opener.config;
             let region = self.region(config);
             let mut elected = self.elect_leaders(region.clone(), has_disks, missing).await;
             // After a crash, the recorded region may become readable only once a leader has applied the log.
@@ -213,6 +203,20 @@ impl Replicas {
         }
     }
 
+    /// Returns the files of the metadata's backup.
+    pub(crate) fn backup_store(&self) -> Option<Arc<dyn BackupStore>> {
+        Some(Arc::clone(&self.backup.config.as_ref()?.store))
+    }
+
+    /// Returns the directory of the root group's leader, and the time of the metadata's last restore or 0.
+    pub(crate) fn leader(&self) -> Option<(PathBuf, u64)> {
+        let leader = self
+            .running
+            .iter()
+            .find(|replica| replica.meta.leads(GroupId::ROOT))?;
+        Some((leader.dir.clone(), leader.meta.restored_ms()?))
+    }
+
     /// Tries for a moment to add the newest changes to the backup, so that a restore after a stop loses nothing.
     pub(crate) async fn flush_backup(&self) {
         let ready = self
@@ -221,9 +225,7 @@ impl Replicas {
             .filter(|replica| replica.meta.is_ready());
         let flushing = join_all(ready.map(|replica| replica.meta.flush_backup()));
         if tokio::time::timeout(FLUSH_TIMEOUT, flushing).await.is_err() {
-            tracing::info!(
-                "the backup of the metadata lacks the last changes until the next start"
-            );
+            tracing::info!("the backup of the metadata lacks the last changes for now");
         }
     }
 
@@ -231,23 +233,48 @@ impl Replicas {
         join_all(self.running.iter().map(|replica| replica.meta.close())).await;
     }
 
-    /// Returns the union of the voters of all groups. Each group's voters are taken from the replica with the
-    /// longest log, because other replicas may be outdated, for example one that comes back after it was
-    /// replaced. Replicas that cannot be read are skipped.
-    fn voters(&self) -> BTreeSet<NodeId> {
-        let mut newest: BTreeMap<u32, GroupStatus> = BTreeMap::new();
-        for replica in &self.running {
-            for group in replica.meta.status().unwrap_or_default() {
-                let known = newest.get(&group.group);
-                let is_newer =
-                    known.is_none_or(|known| known.last_log_index < group.last_log_index);
-                if is_newer && !group.voters.is_empty() {
-                    newest.insert(group.group, group);
-                }
-            }
+    /// Returns the node id of the replica that runs in a directory.
+    pub(crate) fn node_in(&self, dir: &Path) -> Option<NodeId> {
+        let replica = self.running.iter().find(|replica| replica.dir == dir);
+        replica.map(|replica| replica.node)
+    }
+
+    /// Opens the replica in a directory while the others run, or creates one there. Call this after `keep_backup`.
+    pub(crate) async fn open(&mut self, dir: &Path, directories: &Directories) -> Result<()> {
+        let replica = self.opener.open(new_node(), dir, directories).await?;
+        let meta = Arc::clone(&replica.meta);
+        self.running.push(replica);
+        if let Err(error) = meta.join(self.identity()).await {
+            self.close_one(meta.node(), false);
+            return Err(error.into());
         }
-        let voters = newest.into_values().flat_map(|group| group.voters);
-        voters.map(NodeId::new).collect()
+        if !self.close_superseded().await.is_empty() {
+            bail!("it is from before the last restore: restart the server to replace it");
+        }
+        meta.keep_backup();
+        Ok(())
+    }
+
+    /// Closes a replica in the background, because its disk may hang. Then deletes its files if `deletes` is set.
+    pub(crate) fn close_one(&mut self, node: NodeId, deletes: bool) {
+        for replica in self.running.extract_if(.., |replica| replica.node == node) {
+            self.opener.context.tasks.spawn_until_done("close a replica", async move {
+                replica.service.stop();
+                replica.meta.close().await;
+                // The replica disappears in one step, so that an interruption leaves no damaged one.
+                let delete = move || std::fs::remove_dir_all(move_aside(&replica.dir)?);
+                if deletes && let Ok(Err(error)) = tokio::task::spawn_blocking(delete).await {
+                    tracing::warn!(%error, %node, "failed to delete an unused copy of the metadata");
+                }
+            });
+        }
+    }
+
+    fn identity(&self) -> ClusterIdentity {
+        ClusterIdentity {
+            id: self.cluster,
+            data_groups: DATA_GROUPS,
+        }
     }
 
     /// Returns the replica with the longest logs among `members`, or any replica if none of `members` runs.
@@ -275,15 +302,12 @@ impl Replicas {
         let missing = missing
             .map(|missing| format!(" {missing}"))
             .unwrap_or_default();
-        let identity = ClusterIdentity {
-            id: self.cluster,
-            data_groups: DATA_GROUPS,
-        };
         for replica in &self.running {
-            replica.meta.join(identity).await?;
+            replica.meta.join(self.identity()).await?;
         }
         let mut members = self.voters();
-        if members.is_empty() {
+        let is_new = members.is_empty();
+        if is_new {
             if has_disks {
                 // A new, empty cluster would remove everything on the disks as orphaned data.
                 bail!(
@@ -300,62 +324,20 @@ impl Replicas {
         // Safe to repeat, so an interrupted creation continues here.
         let members = with_addresses(&members);
         let starting = first.meta.genesis(self.cluster, region, members);
-        if present * 2 > count {
+        if is_new || self.has_half(&self.nodes()) {
             return Ok(starting.await?);
         }
         let Ok(started) = tokio::time::timeout(MINORITY_TIMEOUT, starting).await else {
             bail!(
                 "found {present} of the {count} copies of the metadata, but {} are needed: add the missing directories{missing}. \
                  If their metadata is lost, run `cairn admin restore-metadata --from-disks` with all directories",
-                count / 2 + 1
+                count.div_ceil(2)
             );
         };
         Ok(started?)
     }
 
-    /// Starts to replace lost voters by new replicas, and to add voters until there are `count` of them. A
-    /// task in `tasks` logs the result.
-    fn replace_lost(&self, count: usize, tasks: &Tasks) {
-        let voters = self.voters();
-        let Some(target) = replacement(&voters, &self.nodes(), count) else {
-            return;
-        };
-        tracing::info!(?voters, ?target, "adding metadata replicas as voters");
-        for replica in &self.running {
-            replica.meta.keep_voters(with_addresses(&target));
-        }
-        let replicas = self.clone();
-        tasks.spawn("replace lost replicas", async move {
-            let mut checks = 0_u32;
-            while !replicas.all_have_voters(&target) {
-                tokio::time::sleep(REPLACEMENT_INTERVAL).await;
-                checks = checks.wrapping_add(1);
-                if checks.is_multiple_of(CHECKS_BETWEEN_WARNINGS) {
-                    tracing::warn!(?target, "new metadata replicas are not voters yet");
-                }
-            }
-            tracing::info!(voters = ?target, "added the new metadata replicas as voters");
-        });
-    }
-
-    /// Whether every running replica in `target` reports `target` as the voters of every group.
-    fn all_have_voters(&self, target: &BTreeSet<NodeId>) -> bool {
-        let mut members = self
-            .running
-            .iter()
-            .filter(|replica| target.contains(&replica.node));
-        members.all(|replica| {
-            let groups = replica.meta.status();
-            groups.is_ok_and(|groups| {
-                let target = target.iter().map(|node| node.get());
-                groups
-                    .iter()
-                    .all(|group| group.voters.iter().copied().eq(target.clone()))
-            })
-        })
-    }
-
-    fn nodes(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
         self.running.iter().map(|replica| replica.node).collect()
     }
 }
@@ -380,23 +362,6 @@ fn locations(directories: &Directories) -> Vec<(NodeId, PathBuf)> {
 /// for people to compare.
 fn new_node() -> NodeId {
     NodeId::new(u64::from(random::u32()) | 1 << 32)
-}
-
-/// Selects up to `count` of the `present` replicas as voters. Returns `None` if all of those selected are
-/// voters already. Current voters are preferred, so that a replica that comes back after it was replaced does
-/// not displace one.
-fn replacement(
-    voters: &BTreeSet<NodeId>,
-    present: &BTreeSet<NodeId>,
-    count: usize,
-) -> Option<BTreeSet<NodeId>> {
-    let kept = voters.intersection(present);
-    let target: BTreeSet<NodeId> = kept
-        .chain(present.difference(voters))
-        .take(count)
-        .copied()
-        .collect();
-    (!target.is_subset(voters)).then_some(target)
 }
 
 /// Gives each node an empty address: nodes in the same process need no address.

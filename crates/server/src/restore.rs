@@ -2,6 +2,7 @@
 
 mod copies;
 mod disks;
+pub(crate) mod everything;
 mod report;
 
 use std::path::Path;
@@ -113,7 +114,7 @@ async fn prepare_node(
     Ok((restore, restored))
 }
 
-fn new_target(dir: &Path, name: String, address: String) -> RestoreTarget {
+pub(crate) fn new_target(dir: &Path, name: String, address: String) -> RestoreTarget {
     RestoreTarget {
         dir: dir.to_owned(),
         name,

@@ -47,6 +47,7 @@ use discovery::DiscoveredCluster;
 pub(crate) use registration::wait_for_class_support;
 pub(crate) use restore::{check_nobody_runs, offered_disks};
 use stopping::Stop;
+pub(crate) use storage::RegisteredStorage;
 use transport::Transport;
 
 /// Resources that every role has when it starts.
@@ -209,6 +210,7 @@ impl Process {
             config,
             &self.secrets,
             self.write_health.subscribe(),
+            None,
         );
         process.start_monitor(monitor.clone(), clients, tasks);
         services.admin(config, monitor)

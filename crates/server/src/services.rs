@@ -106,12 +106,13 @@ impl Services {
                 root_credential(&roots, key)
             }),
             explainer: explainer(clients.meta.clone(), identities.clone(), config.s3.clone()),
-            monitor,
             manager: ClusterManager {
                 meta: clients.meta.clone(),
                 topology: clients.topology.clone(),
                 shards: clients.shards.clone(),
+                server: monitor.server(),
             },
+            monitor,
             users,
             buckets: BucketAdmin::new(Buckets::new(clients.meta.clone()), bucket_options),
             keys: self.keys.clone(),

@@ -7,6 +7,7 @@ use anyhow::Result;
 use cairn_client::Blobs;
 use cairn_config::Config;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
+use cairn_full_backup::Activity;
 use cairn_lifecycle::Day;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_workers::{
@@ -24,7 +25,8 @@ const BUDGET_BYTES: u64 = 128 * 1024 * 1024;
 const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
 
 impl Clients {
-    /// Starts the workers for the groups that this process is responsible for.
+    /// Starts the workers for the groups that this process is responsible for. With the result, a backup pauses the
+    /// removal of blobs.
     pub(crate) fn start_workers(
         &self,
         config: &Config,
@@ -32,7 +34,7 @@ impl Clients {
         remotes: &Remotes,
         is_responsible: IsResponsible,
         tasks: &Tasks,
-    ) {
+    ) -> Arc<Activity> {
         let converter = Converter {
             is_responsible: Arc::clone(&is_responsible),
             engine: engine.clone(),
@@ -69,8 +71,10 @@ impl Clients {
             away_grace: config.cluster.away_grace.get(),
         };
         tasks.spawn_essential("coordinator", coordinator.run());
+        let activity = Arc::<Activity>::default();
+        let backup = Arc::clone(&activity);
         let workers = Workers::new(
-            is_responsible,
+            Arc::new(move |group| is_responsible(group) && !backup.holds_blobs()),
             Blobs::new(self.meta.clone()),
             self.shards.clone(),
             self.topology.clone(),
@@ -78,6 +82,7 @@ impl Clients {
             self.context.metrics.clone(),
         );
         workers.start(workers_config, tasks);
+        activity
     }
 
     /// Starts the worker for lifecycle rules, and the removal of unreferenced copies from the cold tiers. Both

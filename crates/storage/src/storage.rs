@@ -1,7 +1,7 @@
 //! Disks of a node.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -222,6 +222,19 @@ impl Storage {
     /// Returns the disks whose labels were read so far, in service or not.
     pub fn disks(&self) -> Vec<DiskInfo> {
         self.slots().iter().filter_map(|slot| slot.info()).collect()
+    }
+
+    /// Whether the disk in this directory has failed, hangs or is gone.
+    pub fn has_lost(&self, path: &Path) -> bool {
+        self.find_slot_at(path)
+            .is_some_and(|slot| matches!(slot.health().0, DiskHealth::Failed | DiskHealth::Gone))
+    }
+
+    /// Makes the disk in this directory keep a number of bytes free for other data, if the disk is in service.
+    pub fn leave_free(&self, path: &Path, bytes: u64) {
+        if let Some(Ok(shards)) = self.find_slot_at(path).map(|slot| slot.shards()) {
+            shards.leave_free(bytes);
+        }
     }
 
     /// Whether the label or the index of a disk is still being read.

@@ -1,5 +1,5 @@
 //! Background task that re-encodes blobs to the pool of their storage class: those of fallback pools and of
-//! retiring placement groups by itself, and all others when an operator requests it.
+//! outgrown or retiring placement groups by itself, and all others when an operator requests it.
 //!
 //! The leader of the root group does the work, one blob at a time. A converted blob has left its old
 //! placement group, so repeating any part of the work is harmless. The journal only saves the next leader
@@ -139,13 +139,13 @@ impl Converter {
     ) -> Result<RoundResult, RoundError> {
         let layout = self.topology.current();
         let mut groups = layout.topology().placement_groups.iter();
-        let has_fallback = groups.any(|group| is_fallback(&layout, group));
+        let has_fallback = groups.any(|group| is_provisional(&layout, group));
         let is_due = has_fallback && self.now() >= fallback.not_before;
         if is_due
             && conversion::obstacle(&layout, &self.shards).is_none()
             && backup::has_room(&self.meta).await
         {
-            let is_source = |group: &PlacementGroup| is_fallback(&layout, group);
+            let is_source = |group: &PlacementGroup| is_provisional(&layout, group);
             let (result, done) = self.continue_pass(&layout, is_source, fallback).await?;
             if let Some(Amount { blobs, bytes }) = done {
                 tracing::info!(
@@ -387,6 +387,7 @@ impl Converter {
     }
 }
 
-fn is_fallback(layout: &Layout, group: &PlacementGroup) -> bool {
-    layout.pool(group.pool).is_some_and(|pool| pool.is_fallback)
+/// Whether the blobs of a group are re-encoded without a request, and before all others.
+fn is_provisional(layout: &Layout, group: &PlacementGroup) -> bool {
+    layout.pool(group.pool).is_some_and(|pool| pool.is_fallback) || layout.is_outgrown(group)
 }

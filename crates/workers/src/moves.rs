@@ -197,6 +197,10 @@ async fn replace_one_member(term: &Term<'_>, id: PlacementGroupId) -> Result<Ste
     if !is_written && empty::remove(term, &layout, group, pool.profile).await? {
         return Ok(Step::Nothing);
     }
+    // The blobs of an outgrown group are re-encoded, which needs no operator while they are readable.
+    if layout.is_outgrown(group) && readable_shards(term, &layout, group) >= pool.profile.k() {
+        return Ok(Step::Nothing);
+    }
     Ok(Step::Blocked(obstacle))
 }
 

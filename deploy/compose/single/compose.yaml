@@ -1,21 +1,26 @@
-# One Cairn server with its data in a volume. See docs/operate/cluster.md.
+# One Cairn server with its data in a volume. See docs/operate/one-server.md.
 name: cairn-single
 
 services:
   cairn:
     image: localhost/cairn
+    command: [serve, /data]
     environment:
-      # Taken from your shell or from a file .env. Without them, the server accepts cairnadmin / cairnadmin.
+      # Taken from your shell or from a file .env. Without them, the server generates keys:
+      # docker compose exec cairn cat /state/root-keys.env
       CAIRN_ROOT_ACCESS_KEY:
       CAIRN_ROOT_SECRET_KEY:
-      # Disables the calls that delete all buckets or make requests fail on purpose.
-      CAIRN_DEV_TEST_CONTROLS: "off"
+      CAIRN_SERVE_STATE_DIRECTORY: /state
+      CAIRN_SERVE_PUBLIC_URL: http://127.0.0.1:9000
+      # Created at the first start. Back it up: without it, no object can be read.
+      CAIRN_CLUSTER_MASTER_KEY_FILE: /state/master.key
     ports:
-      # Set your own keys before you publish these ports to a network.
+      # Turn on HTTPS before you publish these ports to a network.
       - 127.0.0.1:9000:9000
       - 127.0.0.1:9001:9001
     volumes:
       - data:/data
+      - state:/state
     healthcheck:
       test: [CMD, cairn, healthcheck]
       interval: 2s
@@ -25,3 +30,4 @@ services:
 
 volumes:
   data:
+  state:

@@ -31,7 +31,7 @@ a StatefulSet. A name that has to be changed to fit gets a hash, so that it stay
 {{- .Values.rootKeys.existingSecret | default (printf "%s-%s" (include "cairn.name" .) $suffix) -}}
 {{- end }}
 
-{{/* Empty if `cairn dev` keeps its own key on its volume. */}}
+{{/* Empty if a single pod keeps its own key on its volume. */}}
 {{- define "cairn.masterKeySecret" -}}
 {{- .Values.masterKey.existingSecret | default (ternary "" (printf "%s-master-key" (include "cairn.name" .)) .Values.dev.enabled) -}}
 {{- end }}
@@ -94,4 +94,17 @@ name: {{ list (include "cairn.name" $root) (index . 1) | compact | join "-" }}
 namespace: {{ quote $root.Release.Namespace }}
 labels:
   {{- include "cairn.labels" (prepend (slice . 2) $root) | nindent 2 }}
+{{- end }}
+
+{{/* Subcommand of a workload. One pod runs `dev` only if it is set up for tests, or has run that before. */}}
+{{- define "cairn.command" -}}
+{{- $root := first . -}}
+{{- $workload := last . -}}
+{{- $isTest := or $workload.inMemory ($workload.settings).dev (has $root.Values.rootKeys.secretKey (list "cairnadmin" "minioadmin" "rustfsadmin")) -}}
+{{- if eq $workload.role "dev" -}}
+  {{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "StatefulSet" $root.Release.Namespace $workload.name) -}}
+    {{- if has "dev" (.command | default list) }}{{ $isTest = true }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- if and (eq $workload.role "dev") (not $isTest) }}serve{{ else }}{{ $workload.role }}{{ end -}}
 {{- end }}

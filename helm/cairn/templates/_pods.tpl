@@ -183,7 +183,7 @@ spec:
   containers:
     - name: cairn
       {{- include "cairn.containerFields" (list $root $workload.resources) | nindent 6 }}
-      command: [cairn, {{ $role }}{{ if $workload.readsZone }}, --config, /etc/cairn/zone/zone.toml{{ end }}]
+      command: [cairn, {{ include "cairn.command" . }}{{ if $workload.readsZone }}, --config, /etc/cairn/zone/zone.toml{{ end }}]
       env:
         {{- include "cairn.env" . | nindent 8 }}
       {{- with $workload.extraEnvFrom }}

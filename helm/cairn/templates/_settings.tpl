@@ -87,6 +87,8 @@ dev:
   in_memory: true
   {{- else }}
   directories: /var/lib/cairn/data
+serve:
+  state_directory: /var/lib/cairn/state
   {{- end }}
 {{- else }}
   {{- if eq $role "gateway" }}

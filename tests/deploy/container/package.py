@@ -94,7 +94,7 @@ class DebianPackage(unittest.TestCase):
         for name in ("cairnadmin", "minioadmin"):
             self.assertEqual(S3(system.port, f"{name}:{name}").request("GET", "/")[0], 403)
         self.assertEqual(system.shell(f"stat -c '%U %a' {KEYS_FILE} /var/lib/cairn"), "root 600\ncairn 700\n")
-        system.shell(f"set -a; . {KEYS_FILE}; cairn admin status")
+        self.assertIn("apart from the disks", system.shell("cairn admin status"))
         self.assertNotRegex(system.shell("journalctl --unit cairn"), "WARN|ERROR")
 
     def test_service_is_confined_and_survives_a_reload(self) -> None:

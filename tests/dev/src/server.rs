@@ -34,6 +34,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Command line and environment of a server. The ports stay the same over restarts.
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// `dev` or `serve`.
+    pub subcommand: &'static str,
     /// Directories, one disk each.
     pub disks: Vec<PathBuf>,
     /// Environment variables in addition to the credentials. Variables of this process that would configure
@@ -51,7 +53,7 @@ pub struct Options {
     pub prefix: Vec<String>,
     /// Whether the server gets [`ACCESS_KEY`] and [`SECRET_KEY`] as its root keys.
     pub has_root_keys: bool,
-    /// Whether `arguments` is the whole command line. If so, `dev`, the directories and the addresses are not
+    /// Whether `arguments` is the whole command line. If so, the subcommand, the directories and the addresses are not
     /// passed, and the test must make the server listen on `s3` and `console` in another way.
     pub is_whole_command: bool,
 }
@@ -107,6 +109,7 @@ impl Options {
         let home = scratch.path().join("home");
         fs::create_dir_all(&home).expect("create the server's home");
         Self {
+            subcommand: "dev",
             disks,
             environment: Vec::new(),
             arguments: Vec::new(),
@@ -159,7 +162,7 @@ impl Options {
             .arg(binary);
         if !self.is_whole_command {
             command
-                .arg("dev")
+                .arg(self.subcommand)
                 .args(&self.disks)
                 .args(["--address", &self.s3.to_string()])
                 .args(["--console-address", &self.console.to_string()]);
@@ -171,6 +174,7 @@ impl Options {
             .stdout(append(&self.home.join("stdout.log"))?)
             .stderr(append(&self.home.join("stderr.log"))?);
         remove_server_variables(&mut command);
+        command.env("XDG_STATE_HOME", self.home.join("state"));
         if self.has_root_keys {
             command
                 .env("CAIRN_ROOT_ACCESS_KEY", ACCESS_KEY)

@@ -1,4 +1,4 @@
-//! Process tests of `cairn dev` from outside: kills, damaged disks, exhausted resources, wrong configuration
+//! Process tests of a single server from outside: kills, damaged disks, exhausted resources, wrong configuration
 //! and common tools.
 
 #![expect(
@@ -41,6 +41,7 @@ mod in_memory;
 mod install;
 mod lifecycle;
 mod listings;
+mod load;
 mod master_key;
 mod master_key_objects;
 mod metadata_damage;
@@ -62,6 +63,7 @@ mod replicas;
 mod replication;
 mod retirement;
 mod s3_port;
+mod serve;
 mod session_tokens;
 mod shutdown;
 mod space;

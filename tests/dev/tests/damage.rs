@@ -18,7 +18,7 @@ use crate::fixture::{
 };
 
 /// Log line after lost metadata replicas have been replaced.
-const REPLACED: &str = "added the new metadata replicas as voters";
+const REPLACED: &str = "changed the voters of the metadata";
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 const HEAL_TIMEOUT: Duration = Duration::from_mins(1);
 /// Maximum length of an inline object.

@@ -58,7 +58,7 @@ impl Store {
         objects.put(OBJECTS);
         let is_settled = || {
             let log = server.log();
-            log.rfind("adding metadata replicas") <= log.rfind("added the new metadata replicas")
+            log.rfind("changing the voters of") <= log.rfind("changed the voters of")
         };
         assert!(until(TIMEOUT, is_settled), "{}", server.log());
         let log = server.log();

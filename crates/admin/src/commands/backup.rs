@@ -1,4 +1,5 @@
-//! `cairn admin backup`: shows the backup of the metadata, and requests snapshots and trial restores.
+//! `cairn admin backup`: shows the backup of the metadata, and requests snapshots and trial restores. On a
+//! single server with `backup.url`, the commands concern the backup of everything.
 
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use super::Admin;
 use crate::inspect::backup::writer;
 pub use crate::inspect::backup::{Backup, NO_BACKUP};
 use crate::inspect::query_meta_nodes;
+use crate::inspect::server::check_backup;
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
 
@@ -33,14 +35,63 @@ pub struct BackupRequest {
 
 /// Returns the state of the backup. Needs no leader.
 pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
-    let manager = &admin.manager;
-    let metadata = query_meta_nodes(&manager.meta, &manager.topology.current()).await;
-    Ok(Backup::of(&metadata))
+    match of_everything(&admin.manager) {
+        Some(backup) => Ok(backup),
+        None => Ok(of_metadata(&admin.manager).await),
+    }
+}
+
+async fn of_metadata(manager: &ClusterManager) -> Backup {
+    Backup::of(&query_meta_nodes(&manager.meta, &manager.topology.current()).await)
+}
+
+fn of_everything(manager: &ClusterManager) -> Option<Backup> {
+    let (full, now_ms) = (
+        manager.server()?.backup?,
+        manager.meta.clock().now().as_millis(),
+    );
+    let is_requested = full.requested_ms > full.served_ms;
+    Some(Backup {
+        findings: check_backup(&full, now_ms),
+        location: Some(full.location),
+        node: Some("this server, with all objects".to_owned()),
+        now_ms,
+        restorable_ms: full.restorable_ms,
+        snapshot_ms: full.restorable_ms,
+        snapshot_bytes: full.len_bytes,
+        verified_ms: full.verified_ms,
+        activity: full.activity,
+        activity_bytes: full.sent_bytes,
+        requested_ms: Some(full.requested_ms).filter(|time| *time > 0),
+        is_requested,
+        request_error: full.error.filter(|_| !is_requested),
+        ..Backup::default()
+    })
 }
 
 /// Passes a request to the node that writes the backup.
 pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup, ChangeError> {
     let clock = admin.manager.meta.clock();
+    if let Some(server) = admin
+        .manager
+        .server
+        .as_ref()
+        .filter(|server| server.borrow().backup.is_some())
+    {
+        // The backup of everything needs that of the metadata, which some failures leave waiting for a request.
+        if of_metadata(&admin.manager).await.log_error.is_some() {
+            try_request(&admin.manager, body).await?;
+        }
+        server.send_modify(|server| {
+            if let Some(full) = &mut server.backup {
+                full.requested_ms = clock.now().as_millis().max(full.requested_ms + 1);
+                if body.is_verify_only {
+                    full.check_requested_ms = full.requested_ms;
+                }
+            }
+        });
+        return show(admin).await;
+    }
     let deadline = clock.monotonic() + REQUEST_TIMEOUT;
     loop {
         match try_request(&admin.manager, body).await {

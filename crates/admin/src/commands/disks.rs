@@ -36,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AddDisk {
-    /// Name or id of the storage node.
+    /// Name or id of the storage node; may be empty on a single server.
     pub node: String,
     /// Absolute path of an empty directory on that node.
     pub path: String,
@@ -104,7 +104,7 @@ async fn check(
     path: String,
     replaces: Option<DiskId>,
 ) -> Result<DiskCheck, ChangeError> {
-    let name = &node.name;
+    let name = name_of(node);
     let held = manager.shards.check_disk(node, &path, replaces).await;
     let held = held.map_err(|error| match error {
         AddDiskError::Refused(reason) => ChangeError::Refused(format!("{name}: {reason}")),
@@ -116,7 +116,7 @@ async fn check(
     let instead = replaces.map_or_else(String::new, |old| format!(" in place of disk {old}"));
     Ok(DiskCheck {
         done: format!("{name} would use {path} as {role}{instead}; nothing was changed"),
-        node: name.clone(),
+        node: node.name.clone(),
         path,
         disk: held.map(|disk| disk.to_string()),
         replaced: replaces.map(|old| old.to_string()),
@@ -130,7 +130,15 @@ async fn find_node(
 ) -> Result<StorageNode, ChangeError> {
     manager.require_maintenance().await?;
     let layout = manager.layout().await?;
-    let node = find_storage(layout.topology(), &request.node)?;
+    let node = match (request.node.as_str(), layout.topology().nodes.as_slice()) {
+        ("", [only]) if layout.is_one_server() => only,
+        ("", _) => {
+            return Err(ChangeError::refused(
+                "name the storage node before the path",
+            ));
+        }
+        (name, _) => find_storage(layout.topology(), name)?,
+    };
     // An unreachable node is reported as such, rather than as an unknown outcome.
     describe(manager, node).await?;
     Ok(node.clone())
@@ -140,10 +148,10 @@ pub(crate) async fn add(admin: &Admin, request: AddDisk) -> Result<DiskChange, C
     let manager = &admin.manager;
     let node = &find_node(manager, &request).await?;
     let AddedDisk { disk, is_new } = bring_into_service(manager, node, &request.path, None).await?;
-    let (name, path) = (&node.name, request.path);
+    let (name, path) = (name_of(node), request.path);
     Ok(DiskChange {
         done: format!("{name} uses {path} as disk {disk}, also after a restart"),
-        node: name.clone(),
+        node: node.name.clone(),
         path,
         disk: disk.to_string(),
         is_new,
@@ -166,8 +174,11 @@ async fn find_replacement(
         .disk
         .split_once(':')
         .map(|(_, path)| path.to_owned());
-    let name = &node.name;
-    let path = match request.path.or(named_path) {
+    let known_path = manager
+        .server()
+        .and_then(|server| Some(server.directory_of(old)?.path.clone()));
+    let name = name_of(node);
+    let path = match request.path.or(known_path).or(named_path) {
         Some(path) => path,
         None if layout.condition(old).is_replaced() => {
             let reason = format!("disk {old} of {name} has been replaced already");
@@ -188,7 +199,7 @@ pub(crate) async fn replace(
 ) -> Result<DiskChange, ChangeError> {
     let manager = &admin.manager;
     let (node, path, old) = find_replacement(manager, request).await?;
-    let name = &node.name;
+    let name = name_of(&node);
     let AddedDisk { disk, is_new } = bring_into_service(manager, &node, &path, Some(old)).await?;
     let marking = manager.maintain(MaintenanceMutation::SetDiskHealth {
         disk: old,
@@ -203,7 +214,7 @@ pub(crate) async fn replace(
     }
     Ok(DiskChange {
         done: format!(
-            "disk {disk} in {name}:{path} has replaced disk {old}; `cairn admin repair --wait` follows the rebuild"
+            "disk {disk} in {path} of {name} has replaced disk {old}; `cairn admin repair --wait` follows the rebuild"
         ),
         node: node.name.clone(),
         path,
@@ -263,15 +274,18 @@ fn directory_of(disk: DiskId, description: &NodeDescription) -> Option<String> {
     }
 }
 
+fn name_of(node: &StorageNode) -> &str {
+    if node.address.is_empty() {
+        "the server"
+    } else {
+        &node.name
+    }
+}
+
 async fn describe(
     manager: &ClusterManager,
     node: &StorageNode,
 ) -> Result<NodeDescription, ChangeError> {
-    if node.address.is_empty() {
-        return Err(ChangeError::refused(
-            "the disks of `cairn dev` are its arguments: start it again with the new directory",
-        ));
-    }
     let description = manager.shards.query_description(node).await;
     description.map_err(|error| {
         let (name, reason) = (&node.name, error.reason);
@@ -286,7 +300,7 @@ async fn bring_into_service(
     path: &str,
     replaces: Option<DiskId>,
 ) -> Result<AddedDisk, ChangeError> {
-    let name = &node.name;
+    let name = name_of(node);
     let added = manager.shards.add_disk(node, path, replaces).await;
     let added = added.map_err(|error| match error {
         AddDiskError::Refused(reason) => ChangeError::Refused(format!("{name}: {reason}")),

@@ -1,5 +1,7 @@
 //! `cairn admin drain`: marks disks as draining. The coordinator then moves their members to other disks.
 
+mod narrowing;
+
 use cairn_census::placement::{PlannedMove, drain_plan, weakened_groups};
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
@@ -82,11 +84,17 @@ pub(crate) async fn run(admin: &Admin, request: DrainRequest) -> Result<DrainSta
     let mut attempt = 1;
     loop {
         count_recent_writes(&mut outlook, &disks);
-        let moves = check(&outlook, &disks)?;
+        let narrowing = narrowing::check(admin, &outlook, &disks).await?;
+        let moves = if narrowing.is_some() {
+            Vec::new()
+        } else {
+            check(&outlook, &disks)?
+        };
         let mut status = status(&outlook, &disks);
         let own = moves.iter().filter(|planned| disks.contains(&planned.from));
         status.moves = outlook.describe(&own.copied().collect::<Vec<_>>());
         status.warnings = warnings(&outlook.layout, &moves);
+        status.warnings.extend(narrowing);
         if request.action == DrainAction::DryRun {
             let groups = counted(status.placement_groups, "placement group");
             let size = Size(status.bytes);

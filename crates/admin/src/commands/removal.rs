@@ -73,9 +73,15 @@ pub(crate) async fn remove_disks(
                 .await?;
         }
         tracing::info!(?disks, "removed disks");
-        removal.done = format!(
-            "removed {subject} from the cluster: take the directories out of storage.directories"
-        );
+        removal.done = if layout.is_one_server() {
+            format!(
+                "removed {subject}: take the directories out of the server's command line or serve.directories"
+            )
+        } else {
+            format!(
+                "removed {subject} from the cluster: take the directories out of storage.directories"
+            )
+        };
     }
     Ok(removal)
 }

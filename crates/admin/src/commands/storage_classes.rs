@@ -90,6 +90,7 @@ pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapp
         meta,
         topology,
         shards,
+        ..
     } = manager;
     match &request.target {
         Some(Target::Pool {

@@ -15,7 +15,7 @@ const FULL_BYTES: u64 = 32 << 20;
 const NEARLY_FULL_PERCENT: u64 = 15;
 
 /// Checks a storage disk that is in service.
-pub(super) fn check_disk(node: &str, summary: &DiskSummary) -> Option<Finding> {
+pub(super) fn check_disk(name: &str, summary: &DiskSummary) -> Option<Finding> {
     let (id, free, size) = (
         summary.disk,
         summary.available_bytes,
@@ -24,12 +24,11 @@ pub(super) fn check_disk(node: &str, summary: &DiskSummary) -> Option<Finding> {
     let left = space_left(&summary.path, free, size);
     let action = "delete objects or add disks";
     if free < FULL_BYTES {
-        let message =
-            format!("disk {id} of {node} is full ({left}), so large writes to it fail: {action}");
+        let message = format!("{name} is full ({left}), so large writes to it fail: {action}");
         return Some(FindingKind::DiskFull.about(id, message));
     }
     is_nearly_full(free, size).then(|| {
-        let message = format!("disk {id} of {node} is nearly full ({left}): {action}");
+        let message = format!("{name} is nearly full ({left}): {action}");
         FindingKind::DiskNearlyFull.about(id, message)
     })
 }

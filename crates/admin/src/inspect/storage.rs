@@ -7,9 +7,10 @@ use cairn_types::time::Timestamp;
 
 use super::blob_counts::BlobCounts;
 use super::inventory::{DiskState, Inventory};
-use super::space;
+use super::{server, space};
 use crate::model::status::{
-    DiskStatus, Finding, FindingKind, NodeRole, NodeState, NodeStatus, PoolStatus,
+    DirectoryStatus, DiskStatus, Finding, FindingKind, NodeRole, NodeState, NodeStatus, PoolStatus,
+    ServerStatus,
 };
 use crate::model::units::counted;
 
@@ -17,6 +18,7 @@ use crate::model::units::counted;
 pub(super) struct StorageReport<'a> {
     inventory: &'a Inventory<'a>,
     counts: &'a BlobCounts,
+    server: Option<&'a ServerStatus>,
     pub(super) nodes: Vec<NodeStatus>,
     pub(super) disks: Vec<DiskStatus>,
     pub(super) pools: Vec<PoolStatus>,
@@ -26,10 +28,15 @@ pub(super) struct StorageReport<'a> {
 impl<'a> StorageReport<'a> {
     /// Creates the report. `counts` holds the number of blobs in each placement group that has an unavailable
     /// disk.
-    pub(super) fn new(inventory: &'a Inventory<'a>, counts: &'a BlobCounts) -> Self {
+    pub(super) fn new(
+        inventory: &'a Inventory<'a>,
+        counts: &'a BlobCounts,
+        server: Option<&'a ServerStatus>,
+    ) -> Self {
         let mut storage = Self {
             inventory,
             counts,
+            server,
             nodes: Vec::new(),
             disks: Vec::new(),
             pools: Vec::new(),
@@ -99,6 +106,14 @@ impl<'a> StorageReport<'a> {
             }
             Ok(description) => {
                 for (path, reason) in &description.unlabelled {
+                    // A single server reports such a directory with its disk.
+                    if self
+                        .server
+                        .and_then(|server| server.find(path))
+                        .is_some_and(|one| one.disk.is_some())
+                    {
+                        continue;
+                    }
                     let reason = reason.trim_start_matches(&format!("{path}: "));
                     let message = format!(
                         "{name} cannot use {path} ({reason}): mount the disk and restart {name}; for a new, empty disk run \
@@ -139,7 +154,7 @@ impl<'a> StorageReport<'a> {
             self.blobs_in(|group| self.inventory.layout.holders(group.id).contains(&id))
         };
         let loss = lost_shards(blobs);
-        let condition = self.condition(id);
+        let (condition, directory) = (self.condition(id), self.directory_of(id));
         let (state, reason, summary) = match self.inventory.state(id) {
             DiskState::Replaced if blobs == Some(0) => return,
             DiskState::Replaced => {
@@ -152,9 +167,11 @@ impl<'a> StorageReport<'a> {
                 ("missing", "replaced", None)
             }
             DiskState::Missing => {
-                let message = format!(
-                    "disk {id} of {node} is missing; {loss}: check that it is mounted, then restart {node}"
+                let advice = directory.map_or_else(
+                    || format!("check that it is mounted, then restart {node}"),
+                    server::advice,
                 );
+                let message = format!("{} is missing; {loss}: {advice}", self.name_of(id, node));
                 self.findings
                     .push(FindingKind::DiskMissing.about(id, message));
                 ("missing", "", None)
@@ -172,6 +189,7 @@ impl<'a> StorageReport<'a> {
             disk: id.to_string(),
             node: node.to_owned(),
             path: summary.map_or_else(String::new, |summary| summary.path.clone()),
+            directory: directory.map(|one| one.path.clone()).unwrap_or_default(),
             state: state.to_owned(),
             reason: reason.to_owned(),
             capacity_bytes: summary.map_or(disk.capacity_bytes, |summary| summary.capacity_bytes),
@@ -186,6 +204,15 @@ impl<'a> StorageReport<'a> {
             condition_reason: condition.reason,
             class: disk.class.clone(),
         });
+    }
+
+    fn directory_of(&self, disk: DiskId) -> Option<&'a DirectoryStatus> {
+        self.server?.directory_of(disk)
+    }
+
+    fn name_of(&self, disk: DiskId, node: &str) -> String {
+        self.directory_of(disk)
+            .map_or_else(|| format!("disk {disk} of {node}"), |one| one.path.clone())
     }
 
     /// Returns the recorded condition of a disk. A loss that the root group has not recorded yet, or cannot
@@ -226,20 +253,26 @@ impl<'a> StorageReport<'a> {
         loss: &str,
     ) {
         let (id, path) = (summary.disk, &summary.path);
+        let name = self.name_of(id, node);
         if let Some(reason) = &summary.out_of_service {
-            let message = format!(
-                "disk {id} of {node} is out of service ({reason}); {loss}: if this persists, repair {path} and restart \
-                 {node}, or replace the disk with `cairn admin replace-disk`"
-            );
+            let in_cluster = || {
+                format!(
+                    "if this persists, repair {path} and restart {node}, or replace the disk with `cairn admin replace-disk`"
+                )
+            };
+            let advice = self
+                .directory_of(id)
+                .map_or_else(in_cluster, server::advice);
+            let message = format!("{name} is out of service ({reason}); {loss}: {advice}");
             self.findings
                 .push(FindingKind::DiskOutOfService.about(id, message));
             return;
         }
-        self.findings.extend(space::check_disk(node, summary));
-        self.findings.extend(check_health(node, condition));
+        self.findings.extend(space::check_disk(&name, summary));
+        self.findings.extend(check_health(&name, condition));
         if summary.damaged_cells > 0 {
             let message = format!(
-                "disk {id} of {node}: reads found {}, so redundancy is not confirmed: repair rewrites them if parity is \
+                "{name}: reads found {}, so redundancy is not confirmed: repair rewrites them if parity is \
                  left; check the disk for hardware errors",
                 counted(summary.damaged_cells, "damaged cell")
             );
@@ -248,7 +281,7 @@ impl<'a> StorageReport<'a> {
         }
         if summary.scrub.is_unconfirmed {
             let message = format!(
-                "disk {id} of {node} had damage, so redundancy is not confirmed until its scrub has ended: take no other \
+                "{name} had damage, so redundancy is not confirmed until its scrub has ended: take no other \
                  disk or node away; `cairn admin scrub` shows the progress"
             );
             self.findings
@@ -271,7 +304,7 @@ impl<'a> StorageReport<'a> {
             // Other pools receive no new blobs. Problems of existing blobs are reported per disk.
             if whole == 0 && written.contains(&pool.id) {
                 let message = format!(
-                    "pool {}: every placement group has a disk that is not in service: bring back nodes and disks, or add new ones",
+                    "pool {}: every placement group has a disk that is not in service: bring back what is away, or add new disks",
                     pool.name
                 );
                 self.findings
@@ -293,7 +326,7 @@ impl<'a> StorageReport<'a> {
 }
 
 /// Checks a disk that is in service for the conditions that no other finding covers.
-fn check_health(node: &str, condition: &DiskCondition) -> Option<Finding> {
+fn check_health(name: &str, condition: &DiskCondition) -> Option<Finding> {
     let (kind, state, action) = match condition.health {
         DiskHealth::Slow => (
             FindingKind::DiskSlow,
@@ -308,10 +341,7 @@ fn check_health(node: &str, condition: &DiskCondition) -> Option<Finding> {
         DiskHealth::In | DiskHealth::Full | DiskHealth::Failed | DiskHealth::Gone => return None,
     };
     let (id, reason) = (condition.disk, &condition.reason);
-    Some(kind.about(
-        id,
-        format!("disk {id} of {node} is {state} ({reason}): {action}"),
-    ))
+    Some(kind.about(id, format!("{name} is {state} ({reason}): {action}")))
 }
 
 /// Returns the time at which a disk entered the state that operators see.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use cairn_client::topology::Layout;
+use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::storage_class::StorageClass;
 
@@ -11,7 +12,7 @@ use crate::model::status::Writes;
 /// Returns how shards of a storage class are written if `is_live` selects the writable disks. Either a placement
 /// group of the class's pool must have enough writable disks for a write quorum, or there must be two writable
 /// disks of the default class to form a fallback group. If several nodes have such disks, those two must be on
-/// different nodes.
+/// different nodes. A single server also writes to its last disk.
 pub(crate) fn predict(
     layout: &Layout,
     class: StorageClass,
@@ -32,9 +33,13 @@ pub(crate) fn predict(
     } else {
         live.map(|disk| disk.node).collect::<BTreeSet<_>>().len()
     };
+    let mut others = layout.disks_of_class("").filter(|disk| !is_live(disk.id));
+    let is_last_disk = layout.is_one_server()
+        && fallback_width == 1
+        && others.all(|disk| layout.condition(disk.id).health != DiskHealth::Full);
     if most_live == pool.profile.width() {
         Writes::Full
-    } else if most_live >= pool.profile.write_quorum() || fallback_width >= 2 {
+    } else if most_live >= pool.profile.write_quorum() || fallback_width >= 2 || is_last_disk {
         Writes::Reduced
     } else {
         Writes::Stopped

@@ -11,6 +11,7 @@ use super::{ClusterManager, NODE_TIMEOUT};
 use crate::inspect::all_groups;
 use crate::inspect::metadata::{MetaNodeReport, MetadataReport};
 use crate::model::error::ChangeError;
+use crate::model::status::DirectoryStatus;
 
 /// Fewest digits that stand for the id of a disk.
 const PREFIX_LEN_MIN: usize = 4;
@@ -145,12 +146,25 @@ impl ClusterManager {
     }
 
     /// Returns the disk with this id, with this beginning of an id, or at `NODE:PATH`. Only a running node
-    /// reports its paths.
+    /// reports its paths. A single server also finds a disk by its directory.
     pub(crate) async fn find_disk(
         &self,
         layout: &Layout,
         text: &str,
     ) -> Result<DiskId, ChangeError> {
+        if let Some(server) = self.server() {
+            if let Some(disk) = server.find(text).and_then(DirectoryStatus::disk_id) {
+                return Ok(disk);
+            }
+            if text.contains('/') && !text.starts_with("dev:") {
+                let paths = server.directories.iter().filter(|one| one.disk.is_some());
+                let paths: Vec<_> = paths.map(|one| one.path.as_str()).collect();
+                return Err(ChangeError::NoSuch(format!(
+                    "{text} is not among the data directories: {}",
+                    paths.join(", ")
+                )));
+            }
+        }
         let Some((node, path)) = text.split_once(':') else {
             return disk_by_prefix(layout.topology(), text);
         };
@@ -189,7 +203,7 @@ impl ClusterManager {
             let reason = format!("{text} is a metadata node, which stores no shards");
             return Err(ChangeError::Refused(reason));
         }
-        if text.contains(':') || text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        if text.contains([':', '/']) || text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Ok(vec![self.find_disk(layout, text).await?]);
         }
         let names = topology.nodes.iter().map(|node| node.name.clone());

@@ -1,6 +1,7 @@
 //! State of a cluster, in the format of `cairn admin status --json`.
 
 mod finding;
+mod safety;
 
 use std::fmt;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use cairn_census::reports::Counts;
 use serde::{Deserialize, Serialize};
 
 pub use finding::{Finding, FindingKind};
+pub use safety::{DirectoryStatus, FullBackup, ServerStatus, Survival};
 
 /// Timeout for each response of a group or a node while a status is collected.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -76,6 +78,12 @@ pub struct ClusterStatus {
     /// Backup of the metadata; `None` if no reachable metadata node has one.
     #[serde(default)]
     pub backup: Option<BackupSummary>,
+    /// Further losses that all objects survive; `None` if the root group is unreachable, or there is no pool.
+    #[serde(default)]
+    pub survives: Option<Survival>,
+    /// Directories of a single server; `None` for a cluster.
+    #[serde(default)]
+    pub server: Option<ServerStatus>,
 }
 
 /// Place and age of the metadata's backup.
@@ -298,6 +306,9 @@ pub struct DiskStatus {
     pub node: String,
     /// Directory on the node; empty if the node is unreachable or does not have the disk.
     pub path: String,
+    /// Directory that a single server was given for the disk, even if it is missing; empty in a cluster.
+    #[serde(default)]
+    pub directory: String,
     /// `in service`, `out of service` or `missing`. A missing disk is registered, but its node does not
     /// report it.
     pub state: String,

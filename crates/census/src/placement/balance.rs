@@ -33,7 +33,8 @@ const MOVES_MAX: usize = 1024;
 /// class. `is_usable` returns whether a disk may receive shards now.
 ///
 /// Each move is also safe without the others. A group with a member that is draining, not working or of
-/// another class is left alone, and so is a member that is moving already.
+/// another class is left alone, and so is a member that is moving already. An outgrown group stays too, because
+/// its blobs would depend on more disks until they are re-encoded.
 ///
 /// Cost per move: usually that of sorting the disks; at worst, the number of members times that of disks.
 pub fn balance(
@@ -49,7 +50,8 @@ pub fn balance(
     let groups = layout.topology().placement_groups.iter();
     let whole = groups.filter(|group| {
         let mut members = group.members.iter();
-        members.all(|disk| is_settled(disk) && !layout.is_foreign(group, *disk))
+        !layout.is_outgrown(group)
+            && members.all(|disk| is_settled(disk) && !layout.is_foreign(group, *disk))
     });
     let classes: BTreeSet<&str> = forecast.disks.values().map(|disk| disk.class).collect();
     let mut balancer = Balancer {

@@ -21,9 +21,11 @@ pub(crate) struct BackupArguments {
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Show up to which time the metadata can be restored (the default).
+    /// Show up to which time the backup can be restored (the default).
     Status,
     /// Back up the newest changes, take a new snapshot, and verify it.
+    ///
+    /// A single server with backup.url sends all that has changed, and verifies it only with `verify`.
     Now(WaitArguments),
     /// Test the backup by restoring it into a temporary directory.
     ///

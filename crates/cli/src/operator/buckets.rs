@@ -3,10 +3,11 @@
 use std::convert::Infallible;
 use std::fmt;
 
-use anyhow::Result;
-use cairn_admin::buckets::{Bucket, QuotaEdit, ROOT_NAME};
+use anyhow::{Result, ensure};
+use cairn_admin::buckets::{Bucket, BucketSpec, LockSpec, QuotaEdit, ROOT_NAME, VersioningSpec};
 use cairn_admin::feeds::limits::{EDIT_PATH, FeedEdit, FeedStatus};
 use cairn_admin::listener::api;
+use cairn_admin::provision::{Declaration, Provisioned};
 use cairn_admin::units::{Seconds, Size, counted};
 use cairn_admin::usage::{BUCKET_PATH, BucketUsage, UsageRequest};
 use cairn_config::{Period, values};
@@ -20,6 +21,18 @@ use crate::text::{Table, Text};
 
 #[derive(Debug, PartialEq, Eq, Subcommand)]
 pub(crate) enum BucketCommand {
+    /// Create a bucket of the root user.
+    Create {
+        /// Name of the bucket.
+        #[arg(value_parser = parse_name)]
+        name: String,
+        /// Keep old versions of the objects.
+        #[arg(long)]
+        versioning: bool,
+        /// Allow Object Lock, which includes versioning and cannot be turned off.
+        #[arg(long)]
+        lock: bool,
+    },
     /// Show the buckets of all users, with their owners, sizes and quotas.
     ///
     /// SIZE is the size of the current objects. STORED also includes older versions and the parts of
@@ -60,9 +73,30 @@ pub(crate) enum BucketCommand {
     },
 }
 
+fn create(cli: &Cli, name: &str, has_versions: bool, has_lock: bool) -> Result<()> {
+    let buckets: Vec<Bucket> = request(cli.api.query(api::BUCKETS))?;
+    ensure!(
+        buckets.iter().all(|bucket| bucket.name != name),
+        "bucket {name} exists already"
+    );
+    let bucket = Declaration::Bucket(Box::new(BucketSpec {
+        name: name.to_owned(),
+        versioning: has_versions.then_some(VersioningSpec::Enabled),
+        lock: has_lock.then_some(LockSpec::On(None)),
+        ..BucketSpec::default()
+    }));
+    let done: Provisioned = request(cli.api.post(api::PROVISION, &bucket))?;
+    cli.print(&done, || done.done().to_owned())
+}
+
 /// Runs a subcommand of `cairn admin bucket`.
 pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<()> {
     match command {
+        BucketCommand::Create {
+            name,
+            versioning,
+            lock,
+        } => create(cli, name, *versioning, *lock),
         BucketCommand::List => {
             let buckets: Vec<Bucket> = request(cli.api.query(api::BUCKETS))?;
             cli.print(&buckets, || buckets_table(&buckets))

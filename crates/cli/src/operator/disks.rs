@@ -11,9 +11,10 @@ use super::{Cli, request};
 
 /// Arguments of `cairn admin add-disk`.
 #[derive(Debug, Args)]
+#[command(allow_missing_positional = true)]
 pub(crate) struct AddDiskArguments {
-    /// Name or id of the storage node.
-    node: String,
+    /// Name or id of the storage node. Leave it out on a single server.
+    node: Option<String>,
     /// Absolute path of an empty directory on that node, usually the mount point of the disk.
     path: String,
     /// Check the directory, and change nothing.
@@ -24,7 +25,8 @@ pub(crate) struct AddDiskArguments {
 /// Arguments of `cairn admin replace-disk`.
 #[derive(Debug, Args)]
 pub(crate) struct ReplaceDiskArguments {
-    /// The old disk: its id from `cairn admin disks`, the beginning of the id, or NODE:PATH.
+    /// The old disk: its id from `cairn admin disks`, the beginning of the id, or NODE:PATH. On a single
+    /// server, its directory is enough.
     disk: String,
     /// Empty directory of the new disk [default: the directory of the old disk].
     #[arg(long)]
@@ -36,7 +38,7 @@ pub(crate) struct ReplaceDiskArguments {
 
 pub(super) fn add(cli: &Cli, arguments: &AddDiskArguments) -> Result<()> {
     let body = AddDisk {
-        node: arguments.node.clone(),
+        node: arguments.node.clone().unwrap_or_default(),
         path: arguments.path.clone(),
     };
     if arguments.dry_run {

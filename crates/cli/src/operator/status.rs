@@ -1,5 +1,6 @@
 //! Text output of `cairn admin status`: a summary, the rows that need attention, and the findings.
 
+pub(super) mod safety;
 pub(super) mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,8 +111,12 @@ impl Text for ClusterStatus {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_summary(self, f)?;
         let is_down = |node: &NodeStatus| node.state == NodeState::Down;
-        write_some(f, &self.nodes, is_down, nodes_table)?;
-        write_some(f, &self.disks, DiskStatus::needs_attention, disks_table)?;
+        if let Some(server) = &self.server {
+            write!(f, "\n{}", safety::directories_table(self, server))?;
+        } else {
+            write_some(f, &self.nodes, is_down, nodes_table)?;
+            write_some(f, &self.disks, DiskStatus::needs_attention, disks_table)?;
+        }
         let is_leaderless = |group: &GroupStatus| group.leader.is_none();
         write_some(f, &self.groups, is_leaderless, groups_table)?;
         let mut keys = self.master_keys.iter();
@@ -146,6 +151,12 @@ pub(super) fn headlines(status: &ClusterStatus) -> Vec<(String, String)> {
         ("nodes".to_owned(), nodes_line(status)),
         ("disks".to_owned(), disks_line(status)),
     ];
+    lines.extend(
+        safety::safety_lines(status)
+            .into_iter()
+            .take(1)
+            .map(|line| ("survival".to_owned(), line)),
+    );
     let census = status.census.as_ref();
     let census = census.map(|census| format!("census: {}", summary(&census.counts)));
     lines.extend(census.map(|line| ("census".to_owned(), line)));
@@ -170,14 +181,29 @@ pub(super) fn headlines(status: &ClusterStatus) -> Vec<(String, String)> {
 }
 
 fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    writeln!(f, "cluster {} (cairn {})", status.cluster, status.version)?;
+    for line in safety::safety_lines(status) {
+        writeln!(f, "{line}")?;
+    }
+    let kind = if status.server.is_some() {
+        "server"
+    } else {
+        "cluster"
+    };
+    writeln!(f, "{kind} {} (cairn {})", status.cluster, status.version)?;
     if let Some(format) = &status.format {
         writeln!(f, "metadata format {}", format.active)?;
     }
     writeln!(f, "{}", nodes_line(status,))?;
     write_space(status, f)?;
-    for pool in status.pools.iter().filter(|pool| pool.placement_groups > 0) {
+    let is_shown = |pool: &&PoolStatus| {
+        pool.placement_groups > 0 && (status.server.is_none() || !pool.storage_classes.is_empty())
+    };
+    for pool in status.pools.iter().filter(is_shown) {
         writeln!(f, "{}", pool.text())?;
+    }
+    if let Some(server) = &status.server {
+        writeln!(f, "{}", safety::master_key_line(server))?;
+        writeln!(f, "{}", safety::backup_line(server))?;
     }
     match &status.encryption {
         Some(state) if state.is_on => writeln!(f, "encryption of new objects: on")?,
@@ -287,6 +313,13 @@ fn conversion_line(status: &ClusterStatus) -> Option<String> {
 }
 
 fn nodes_line(status: &ClusterStatus) -> String {
+    if let Some(server) = &status.server {
+        return format!(
+            "copies of the metadata: {} of {}",
+            server.metadata_copies(),
+            server.metadata_copies_wanted
+        );
+    }
     let up = |role| {
         let nodes = || status.nodes.iter().filter(|node| node.role == role);
         let up = nodes().filter(|node| node.state == NodeState::Up);

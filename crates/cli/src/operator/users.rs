@@ -1,6 +1,6 @@
 //! `cairn admin user`.
 
-use std::io;
+use std::io::{self, IsTerminal};
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::listener::users::{
@@ -40,6 +40,12 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
             tenant,
             key,
         } => {
+            // Scripts may rely on a random id, but a person has forgotten the name.
+            if id.is_none() && display_name.is_none() && !cli.json && io::stdout().is_terminal() {
+                bail!(
+                    "name the user, as in `cairn admin user add alice`; to give a person a bucket, see `cairn admin grant --help`"
+                );
+            }
             let spec = UserSpec {
                 id: id.clone(),
                 tenant: tenant.clone(),

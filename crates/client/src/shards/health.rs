@@ -178,6 +178,14 @@ impl KnownDisks {
         })
     }
 
+    pub(super) fn is_away(&self, disk: DiskId) -> bool {
+        let now = self.clock.monotonic();
+        let disks = self.disks.lock();
+        disks.get(&disk).is_some_and(|state| {
+            state.out_of_service || state.is_read_only || state.unavailable_until > now
+        })
+    }
+
     pub(super) fn is_full(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
         let disks = self.disks.lock();

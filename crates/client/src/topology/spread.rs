@@ -108,7 +108,8 @@ impl Layout {
     /// Whether a blob of a storage class may be re-encoded from the group `old` to the group `new`.
     ///
     /// The new group must be in the pool of the class, and protect the blob as well. A mapped pool may protect it
-    /// less, because the operator has chosen that pool for the class; but not by a crowded group.
+    /// less, because the operator has chosen that pool for the class; but not by a crowded group. So may the
+    /// write pool of a server whose operator gives up a disk of the old group.
     pub fn may_recode(
         &self,
         class: StorageClass,
@@ -116,7 +117,37 @@ impl Layout {
         old: PlacementGroupId,
     ) -> bool {
         let is_chosen = self.mapped_pool(class).is_some() && !self.is_crowded(new);
-        self.is_home(class, new) && (is_chosen || self.protects_as_well(new, old))
+        let is_outgrown = self
+            .placement_group(old)
+            .is_some_and(|old| self.is_outgrown(old));
+        self.is_home(class, new) && (is_chosen || is_outgrown || self.protects_as_well(new, old))
+    }
+
+    /// Whether one process runs all roles. Its storage node has no address.
+    pub fn is_one_server(&self) -> bool {
+        matches!(self.topology().nodes.as_slice(), [node] if node.address.is_empty())
+    }
+
+    /// Whether a single server re-encodes the blobs of a group by itself, because its number of disks has changed:
+    /// the write pool has more parity, or a member is drained and too few disks stay for the group's profile.
+    pub fn is_outgrown(&self, group: &PlacementGroup) -> bool {
+        let pools = self
+            .pool(group.pool)
+            .zip(self.pool(self.topology().write_pool));
+        let Some((old, new)) = pools.filter(|_| self.is_one_server()) else {
+            return false;
+        };
+        let is_draining = |disk: &DiskId| self.condition(*disk).is_draining();
+        let staying = || {
+            self.disks_of_class("")
+                .filter(|disk| !is_draining(&disk.id))
+                .count()
+        };
+        let is_too_wide =
+            || group.members.iter().any(is_draining) && staying() < old.profile.width();
+        old.id != new.id
+            && old.disk_class.is_none()
+            && (old.profile.m() < new.profile.m() || is_too_wide())
     }
 
     /// Whether the loss of one node can make even the best spread groups of a pool unreadable.

@@ -12,7 +12,7 @@ const LEN_MAX: u64 = 64 * 1024;
 /// # Errors
 /// When the file cannot be read or has an invalid line. The message never quotes the line, because it may
 /// contain a secret.
-pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, String> {
+pub(crate) fn read(path: &Path) -> Result<Vec<(String, String)>, String> {
     let content = text::read_file(path, LEN_MAX)
         .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     let lines = (1..).zip(content.lines().map(text::trim));

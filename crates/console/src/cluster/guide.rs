@@ -105,6 +105,7 @@ guides! {
     PoolDegraded => pool_degraded, Effect, weaker_writes, Resumes, "placement-groups";
     CensusOutdated => census_outdated, Effect, unknown_losses, Automatic, "census";
     DiskNearlyFull => disk_nearly_full, Warning, soon_full, Operator, "capacity";
+    DisksShared => disks_shared, Warning, fail_together, Operator, "status";
     DiskSlow => disk_slow, Warning, slower, Resumes, "disks";
     RepairStuck => repair_stuck, Warning, no_repair, Resumes, "repair";
     RepairPaused => repair_paused, Warning, no_repair, Operator, "repair resume";

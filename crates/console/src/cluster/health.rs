@@ -42,10 +42,16 @@ impl HealthPage<'_> {
         [
             (text::health::reads(), reads.to_owned()),
             (text::health::writes(), writes.to_owned()),
-            (
-                text::health::nodes_up(),
-                text::health::part(up.count(), nodes.len()),
-            ),
+            match &self.status.server {
+                Some(server) => (
+                    text::health::metadata_copies(),
+                    text::health::part(server.metadata_copies(), server.metadata_copies_wanted),
+                ),
+                None => (
+                    text::health::nodes_up(),
+                    text::health::part(up.count(), nodes.len()),
+                ),
+            },
             (
                 text::health::disks_in_service(),
                 text::health::part(in_service.count(), disks.len()),
@@ -66,24 +72,19 @@ impl HealthPage<'_> {
         }
     }
 
-    /// Returns a lower bound of the parity that objects have left, because the census does not count by pool.
-    /// `None` unless it is current, and has found lost shards but no unreadable object.
-    fn spare_shards(&self) -> Option<usize> {
-        let counts = &self
-            .status
-            .census
-            .as_ref()
-            .filter(|census| !census.is_outdated)?
-            .counts;
-        let most_lost = counts
-            .versions_by_lost_shards
-            .iter()
-            .rposition(|versions| *versions > 0)?;
-        let pools = self.status.pools.iter();
-        let parity: usize = pools
-            .map(|pool| pool.profile.split_once('+')?.1.parse().ok())
-            .min()??;
-        (most_lost > 0 && counts.unreadable_versions == 0).then(|| parity.saturating_sub(most_lost))
+    /// Returns the sentences on the losses that all objects survive and on the space that is left, with their color.
+    fn survival(&self) -> Option<(String, &'static str)> {
+        let survives = self.status.survives?;
+        let mut sentences = vec![text::health::survives_disks(survives.disks)];
+        sentences.extend(survives.nodes.map(text::health::survives_nodes));
+        sentences.extend(survives.zones.map(text::health::survives_zones));
+        sentences.push(text::health::storable(format::size(
+            survives.storable_bytes,
+        )));
+        Some((
+            sentences.join(" "),
+            if survives.disks == 0 { "warn" } else { "info" },
+        ))
     }
 
     fn effect_titles(&self) -> String {
@@ -100,7 +101,7 @@ impl HealthPage<'_> {
         let Some(repair) = &self.status.repair else {
             return Vec::new();
         };
-        vec![
+        let mut switches = vec![
             if repair.is_paused {
                 Action::ResumeRepair
             } else {
@@ -111,7 +112,11 @@ impl HealthPage<'_> {
             } else {
                 Action::PauseRebalancing
             },
-        ]
+        ];
+        switches.retain(|switch| {
+            self.status.disks.len() > 1 || !matches!(switch, Action::PauseRebalancing)
+        });
+        switches
     }
 }
 

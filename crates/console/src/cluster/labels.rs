@@ -18,6 +18,9 @@ pub(super) fn short_id(disk: &str) -> String {
 }
 
 pub(super) fn disk_name(disk: &DiskStatus) -> String {
+    if !disk.directory.is_empty() {
+        return disk.directory.clone();
+    }
     text::nodes::disk_name(short_id(&disk.disk), &disk.node)
 }
 

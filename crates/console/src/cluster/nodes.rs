@@ -80,6 +80,8 @@ pub(super) async fn overview(context: &Context) -> Result<Response, PageError> {
     let status = &super::status(context).await?;
     let classes: Vec<Capacity> = context.admin_get(CAPACITY_PATH).await?;
     let mut nodes: Vec<_> = status.nodes.iter().chain(&status.gateways).collect();
+    // The replicas of a single server are no machines.
+    nodes.retain(|node| status.server.is_none() || node.role == NodeRole::Storage);
     nodes.sort_by_key(|node| node.state == NodeState::Up);
     let mut disks: Vec<_> = status.disks.iter().collect();
     disks.sort_by_key(|disk| !disk.needs_attention());

@@ -107,7 +107,7 @@ impl<'a, S: Source> BodyWriter<'a, S> {
     }
 
     /// Writes `len` bytes of the source to disks, in blobs of at most `BLOB_LEN_MAX` bytes.
-    pub(super) async fn write_blobs(
+    pub(crate) async fn write_blobs(
         &mut self,
         len: u64,
     ) -> Result<Vec<Extent>, StageError<S::Error>> {

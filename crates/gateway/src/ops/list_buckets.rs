@@ -28,8 +28,14 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     };
     let (owner, engine) = (signer.id.as_str(), context.engine());
     let buckets = engine.buckets();
-    let page = buckets.list_owned(owner, &input.after, &input.prefix, input.limit);
-    let mut page = page.await?;
+    let (after, prefix) = (&input.after, &input.prefix);
+    let mut page = if signer.is_root && context.gateway.config.root_lists_all_buckets {
+        buckets.list(after, prefix, input.limit).await?
+    } else {
+        buckets
+            .list_owned(owner, after, prefix, input.limit)
+            .await?
+    };
     // All buckets are in one region; other regions have none.
     if input
         .region

@@ -1,13 +1,54 @@
 //! Methods of `Meta` about the node's cluster, the cluster's members, and the groups that the node leads.
 
+use std::collections::BTreeSet;
+
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::BoxFuture;
 use futures::future::join_all;
+use openraft::async_runtime::WatchReceiver;
 
 use super::{HAND_OVER_TIMEOUT, Meta};
 use crate::label::ClusterIdentity;
 
+/// Members of a group according to one node's log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupMembers {
+    /// Id of the group.
+    pub group: GroupId,
+    /// Term, leader and index of the entry that set the members. Newer members have a greater position.
+    pub position: Option<(u64, u64, u64)>,
+    /// The set of voters, or the old and the new set while they change; none before the node has a log.
+    pub voters: Vec<BTreeSet<NodeId>>,
+    /// Whether the group also has members without a vote.
+    pub has_learners: bool,
+}
+
 impl Meta {
+    /// Returns the members of all running groups. Does not block.
+    pub fn group_members(&self) -> Vec<GroupMembers> {
+        let groups = self.node.groups();
+        let members = groups.iter().map(|group| {
+            let stored = group
+                .raft()
+                .metrics()
+                .borrow_watched()
+                .membership_config
+                .clone();
+            let sets = stored.membership().get_joint_config().iter();
+            GroupMembers {
+                group: group.id(),
+                position: stored
+                    .log_id()
+                    .map(|id| (id.leader_id.term, id.leader_id.node_id, id.index)),
+                voters: sets
+                    .map(|set| set.iter().copied().map(NodeId::new).collect())
+                    .collect(),
+                has_learners: stored.membership().learner_ids().next().is_some(),
+            }
+        });
+        members.collect()
+    }
+
     /// Returns the cluster that this node created, joined or was invited to.
     pub fn cluster_identity(&self) -> Option<ClusterIdentity> {
         self.node.cluster_identity()

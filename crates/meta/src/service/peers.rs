@@ -36,6 +36,7 @@ use crate::config::Dial;
 use crate::consensus::{Snapshot, TypeConfig, Vote};
 use crate::skew::ClockSkew;
 use crate::space::PeerRooms;
+use crate::stand_ins::StandIns;
 use crate::state::SnapshotData;
 use snapshots::SnapshotTransfers;
 
@@ -67,6 +68,7 @@ struct SharedPeers {
     channels: RwLock<Channels>,
     heartbeats: HeartbeatBatches,
     transfers: SnapshotTransfers,
+    stand_ins: StandIns,
 }
 
 /// Addresses and open channels. Each group uses the addresses from its own membership, so the groups may
@@ -95,7 +97,7 @@ struct OpenChannel {
 
 impl Peers {
     /// Creates an empty set of connections. `dial` opens them on demand.
-    pub(crate) fn new(dial: Dial, skew: Arc<ClockSkew>) -> Self {
+    pub(crate) fn new(dial: Dial, skew: Arc<ClockSkew>, stand_ins: StandIns) -> Self {
         Self {
             shared: Arc::new(SharedPeers {
                 dial,
@@ -105,6 +107,7 @@ impl Peers {
                 channels: RwLock::default(),
                 heartbeats: HeartbeatBatches::default(),
                 transfers: SnapshotTransfers::new(),
+                stand_ins,
             }),
         }
     }
@@ -334,6 +337,9 @@ impl GroupRouter<TypeConfig, u16> for Peers {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+        if self.shared.stand_ins.contains(group, target) {
+            return Ok(AppendEntriesResponse::Success);
+        }
         if request.entries.is_empty() {
             return self
                 .send_heartbeat((group, target), &request, option.soft_ttl())
@@ -361,6 +367,9 @@ impl GroupRouter<TypeConfig, u16> for Peers {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        if self.shared.stand_ins.contains(group, target) {
+            return Ok(VoteResponse::new(request.vote, None, true));
+        }
         let mut client = self.client(Purpose::Messages, group, target)?;
         let request = self.shared.request(messages::vote_request(group, &request));
         let (timeout, call) = (option.hard_ttl(), client.vote(request));
@@ -375,6 +384,9 @@ impl GroupRouter<TypeConfig, u16> for Peers {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        if self.shared.stand_ins.contains(group, target) {
+            return Ok(VoteResponse::new(request.vote, None, true));
+        }
         let mut client = self.client(Purpose::Messages, group, target)?;
         let request = self.shared.request(messages::vote_request(group, &request));
         let (timeout, call) = (option.hard_ttl(), client.pre_vote(request));
@@ -391,6 +403,9 @@ impl GroupRouter<TypeConfig, u16> for Peers {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        if self.shared.stand_ins.contains(group, target) {
+            return Ok(SnapshotResponse::new(vote));
+        }
         let SnapshotData::Local(rows) = snapshot.snapshot else {
             let reason = NetworkError::from_string("only a snapshot of this node can be sent");
             return Err(StreamingError::Network(reason));

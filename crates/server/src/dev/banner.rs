@@ -1,11 +1,15 @@
-//! The startup banner. Test libraries wait for its lines, so their text must never change.
+//! The startup banners. Test libraries wait for the lines of `cairn dev`, so their text must never change.
 
 use std::fs;
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 
+use cairn_admin::ClusterStatus;
 use cairn_cli::local_server::local_address;
+use cairn_cli::operator::safety_lines;
 use cairn_config::{Config, LogFormatName};
+
+use super::Plan;
 
 /// Line that the MinIO module of Testcontainers for Java waits for, including its spaces.
 const STATUS: &str = "Status:         1 Online, 0 Offline.";
@@ -20,6 +24,53 @@ pub(super) fn print(config: &Config, s3: SocketAddr, console: SocketAddr, expect
         let _ = io::stderr().write_all(banner.as_bytes());
     }
     let _ = io::stdout().write_all(banner.as_bytes());
+}
+
+/// Prints the banner of `cairn serve`. Blocks.
+pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterStatus) {
+    let Some(server) = &status.server else {
+        return;
+    };
+    let keys = plan
+        .secrets
+        .root
+        .file
+        .as_ref()
+        .map(|file| file.display().to_string());
+    let mut lines = vec![
+        format!("API: {}", server.endpoint),
+        format!("Console: http://{}", external_address(console)),
+        format!(
+            "Root keys: in {}",
+            keys.as_deref()
+                .unwrap_or("CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY")
+        ),
+    ];
+    lines.extend(
+        safety_lines(status)
+            .iter()
+            .map(|line| format!("Store: {line}")),
+    );
+    let on_disk = server.directories.iter().find(|one| one.has_master_key);
+    let key = server
+        .master_key_source
+        .clone()
+        .or(on_disk.map(|one| format!("{}/master.key", one.path)));
+    lines.extend(
+        key.map(|key| format!("Back up: {key}; without this master key, no object can be read")),
+    );
+    let missing = server.directories.iter().filter(|one| !one.is_present);
+    lines.extend(missing.map(|one| format!("Missing: {}; see `cairn admin status`", one.path)));
+    // The server runs even if its output is closed.
+    let _ = writeln!(io::stdout(), "{}\nReady.", lines.join("\n"));
+}
+
+/// Returns the URL for clients of a server that listens on `s3`. Blocks.
+pub(super) fn endpoint(config: &Config, s3: SocketAddr) -> String {
+    match config.dev.public_url.as_str() {
+        "" => config.s3.url(external_address(s3)),
+        url => url.to_owned(),
+    }
 }
 
 fn text(config: &Config, s3: SocketAddr, console: SocketAddr, expects_rustfs: bool) -> String {

@@ -1,11 +1,11 @@
-//! Life of a `cairn dev` server: the order in which it starts, opens its ports, becomes ready and stops.
+//! Life of a single server: the order in which it starts, opens its ports, becomes ready and stops.
 
 use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use cairn_admin::Admin;
 use cairn_admin::listener::{AdminListener, Probe};
 use cairn_admin::status::Readiness;
@@ -18,6 +18,7 @@ use cairn_gateway::{DevOptions, Gateway};
 use cairn_request_log::AuditLog;
 use cairn_runtime::{SystemClock, Tasks};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
 
 use super::init_directory::ScriptTarget;
 use super::ports::ReservedPort;
@@ -25,14 +26,14 @@ use super::setup::Setup;
 use super::{Plan, banner, reaper};
 use crate::clients::{self, DRAIN_TIMEOUT, ProcessContext};
 use crate::composition::Roles;
-use crate::directories::Directories;
+use crate::directories::{Directories, replica_count};
 use crate::gateway::{GatewayParts, trusted_proxies};
 use crate::open_files::{self, ReservedFiles};
 use crate::replicas::Replicas;
 use crate::services::Services;
 use crate::signals::Signals;
 use crate::web_pages::WebPages;
-use crate::{certificate, monitoring, testing};
+use crate::{certificate, monitoring, restore, testing};
 
 /// Timeout for the console's connections to end.
 const CONSOLE_STOP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -45,7 +46,7 @@ struct Frontend {
     pages: Option<Arc<WebPages>>,
     probe: Probe,
     /// Metadata replicas that the probe checks. They are set when the start is complete.
-    replicas: Arc<OnceLock<Replicas>>,
+    replicas: Arc<OnceLock<watch::Receiver<Replicas>>>,
     faults: Faults,
     audit: AuditLog,
     s3_tasks: Tasks,
@@ -85,21 +86,21 @@ async fn serve_until_stopped(
     if let (Some(pages), Some(tls)) = (&frontend.pages, &tls) {
         pages.use_certificate(tls);
     }
-    let directories = Directories {
-        memory: plan.memory.clone(),
-        ..prepare_directories(&plan.config)?
-    };
+    let mut directories = prepare_directories(&plan.config)?;
+    (directories.memory, directories.accepts_outdated) =
+        (plan.memory.clone(), plan.accepts_outdated);
+    protect_real_store(&mut plan, &directories)?;
     plan.secrets = plan.secrets.with_stored_key(&directories)?;
     let slots = connection_limit(&plan.config, &directories, extra_ports.len())?;
-    let Some((roles, services, admin)) =
-        start_unless_stopped(&mut plan, &directories, &federation, context, &mut signals).await?
+    let Some((mut roles, services, admin)) =
+        start_unless_stopped(&mut plan, directories, &federation, context, &mut signals).await?
     else {
         return Ok(());
     };
 
+    let gateway = frontend.create_gateway(&plan, &roles, (&services, &admin), federation, context);
+    let replicas = roles.machine.running.subscribe();
     let opening = async {
-        let gateway =
-            frontend.create_gateway(&plan, &roles, (&services, &admin), federation, context);
         for port in [main_port].into_iter().chain(extra_ports) {
             let (proxies, kind) = (trusted_proxies(&plan.config.s3), port.kind);
             let listener = Listener::new(port.listen()?, tls.clone());
@@ -110,12 +111,12 @@ async fn serve_until_stopped(
                 .s3_tasks
                 .spawn_essential_until_done("s3 listener", serving);
         }
-        frontend.become_ready(&plan, &roles).await?;
+        frontend.become_ready(&plan, &admin, replicas).await?;
         reload_on_hangups(hangups, &plan.setup, &admin).await
     };
     let reason = tokio::select! {
         stop = signals.stop_requested() => stop.map_err(Into::into),
-        failure = roles.replicas.failed() => Err(failure),
+        failure = Box::pin(roles.machine.supervise(&plan.secrets)) => Err(failure),
         Err(error) = opening => Err(error),
     };
     if let Ok(signal) = &reason {
@@ -191,6 +192,10 @@ impl Frontend {
             tasks: self.console_tasks.clone(),
         });
 
+        roles.machine.status.send_modify(|status| {
+            status.endpoint = banner::endpoint(config, self.s3_address);
+            status.region.clone_from(&config.s3.region);
+        });
         self.console.open_controls(Arc::clone(&controls));
         let probe = Arc::clone(&self.probe);
         let options = DevOptions {
@@ -220,7 +225,12 @@ impl Frontend {
     }
 
     /// Runs the init scripts. Then lets the health checks succeed, and prints the banner.
-    async fn become_ready(&self, plan: &Plan, roles: &Roles) -> Result<()> {
+    async fn become_ready(
+        &self,
+        plan: &Plan,
+        admin: &Admin,
+        replicas: watch::Receiver<Replicas>,
+    ) -> Result<()> {
         let (config, console) = (&plan.config, self.console_address);
         let target = ScriptTarget {
             config,
@@ -245,8 +255,12 @@ impl Frontend {
         reaper::start(&self.console_tasks).context("install the handler of SIGCHLD")?;
         tracing::info!(address = %console, web_pages = config.console.pages, "the console serves health checks (/-/ready), metrics (/metrics) and `cairn admin`");
         // Cannot fail, because the replicas are set only here.
-        let _ = self.replicas.set(roles.replicas.clone());
-        banner::print(config, self.s3_address, console, plan.expects_rustfs);
+        let _ = self.replicas.set(replicas);
+        if config.is_for_real_data {
+            banner::print_summary(plan, console, &admin.monitor.check().await);
+        } else {
+            banner::print(config, self.s3_address, console, plan.expects_rustfs);
+        }
         Ok(())
     }
 }
@@ -275,11 +289,25 @@ async fn reload_on_hangups(
 
 /// Prepares the directories, and checks the region if they contain no cluster yet.
 fn prepare_directories(config: &Config) -> Result<Directories> {
-    let directories = Directories::prepare(&config.dev.directories)?;
-    if directories.cluster.is_none() && !directories.has_disks {
+    restore::everything::check_complete(config)?;
+    let directories = Directories::prepare(config)?;
+    if directories.are_new() {
         config.check_new_region()?;
     }
     Ok(directories)
+}
+
+/// Keeps a forgotten variable from opening a store that has had real keys.
+fn protect_real_store(plan: &mut Plan, directories: &Directories) -> Result<()> {
+    if directories.roster.has_own_keys {
+        ensure!(
+            !plan.secrets.root.primary.is_well_known(),
+            "this store has had root keys of its own, so it refuses the well-known ones: set CAIRN_ROOT_ACCESS_KEY and \
+             CAIRN_ROOT_SECRET_KEY, or start it with `cairn serve`"
+        );
+        plan.config.dev.require_explicit_test_controls();
+    }
+    Ok(())
 }
 
 /// Returns the limit on client connections. It may be lower than the configured one, because file descriptors
@@ -290,8 +318,8 @@ fn connection_limit(
     extra_listeners: usize,
 ) -> Result<ConnectionSlots> {
     let reserved = ReservedFiles {
-        disks: directories.disks.len(),
-        replicas: directories.replica_count,
+        disks: directories.data().count(),
+        replicas: replica_count(directories.for_metadata().count()),
         ..ReservedFiles::default()
     };
     let limit = open_files::raise();
@@ -304,7 +332,7 @@ fn connection_limit(
 /// Calls `start`. Returns `None` if the process receives a stop signal first.
 async fn start_unless_stopped(
     plan: &mut Plan,
-    directories: &Directories,
+    directories: Directories,
     federation: &Federation,
     context: &ProcessContext,
     signals: &mut Signals,
@@ -330,12 +358,16 @@ async fn start_unless_stopped(
 /// the region that the store really has.
 async fn start(
     plan: &mut Plan,
-    directories: &Directories,
+    directories: Directories,
     federation: &Federation,
     context: &ProcessContext,
 ) -> Result<(Roles, Services, Admin)> {
-    let roles = Roles::start(&plan.config, directories, &plan.remotes, context).await?;
-    plan.config.s3.region = roles.replicas.region(&plan.config);
+    let is_new = directories.are_new() && directories.memory.is_none();
+    let mut roles = Roles::start(&plan.config, directories, &plan.secrets, context).await?;
+    if is_new {
+        tracing::info!(directories = ?plan.config.dev.directories, "created a new, empty store");
+    }
+    plan.config.s3.region = roles.machine.replicas.region(&plan.config);
     let opening = async {
         let (services, admin) = roles
             .open_admin(&plan.config, &plan.secrets, &plan.remotes, federation)
@@ -345,6 +377,7 @@ async fn start(
         roles
             .start_watching(&services, &admin, &plan.secrets)
             .await?;
+        roles.start_workers(&plan.config, &plan.secrets, &plan.remotes)?;
         anyhow::Ok((services, admin))
     };
     let opened = tokio::select! {
@@ -363,14 +396,14 @@ async fn start(
 
 /// Creates the readiness probe. The process is ready when `replicas` has been set, the S3 API is not shutting
 /// down, and the metadata groups have leaders.
-fn readiness_probe(replicas: Arc<OnceLock<Replicas>>, s3_tasks: Tasks) -> Probe {
+fn readiness_probe(replicas: Arc<OnceLock<watch::Receiver<Replicas>>>, s3_tasks: Tasks) -> Probe {
     Arc::new(move || {
         if s3_tasks.is_stopping() {
             return Readiness::NotReady("stopping");
         }
         match replicas.get() {
             None => Readiness::NotReady("starting"),
-            Some(replicas) if replicas.is_ready() => Readiness::Ready,
+            Some(replicas) if replicas.borrow().is_ready() => Readiness::Ready,
             Some(_) => Readiness::NotReady("no-metadata-leader"),
         }
     })
@@ -379,16 +412,18 @@ fn readiness_probe(replicas: Arc<OnceLock<Replicas>>, s3_tasks: Tasks) -> Probe 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cairn_config::Environment;
+    use cairn_config::{Aliases, Environment, RootKeys};
 
-    async fn start_and_stop(config: &Config, directories: &Directories) {
+    async fn start_and_stop(config: &Config, directories: Directories) {
         let context = ProcessContext {
             clock: SystemClock::shared(),
             metrics: monitoring::DEV.metrics(),
             tasks: Tasks::new(),
         };
-        let remotes = crate::remotes::Remotes::default();
-        let roles = Box::pin(Roles::start(config, directories, &remotes, &context)).await;
+        let environment = Environment::default();
+        let root = RootKeys::of_dev(config, &environment, &Aliases::default()).unwrap();
+        let secrets = crate::master_key::Secrets::configured(root, config, &environment).unwrap();
+        let roles = Box::pin(Roles::start(config, directories, &secrets, &context)).await;
         roles.unwrap().stop().await;
         clients::stop(&context.tasks).await;
     }
@@ -402,10 +437,10 @@ mod tests {
             config.dev.directories.push(root.path().to_owned());
             let mut unchecked = config.clone();
             unchecked.s3.region = typed.to_owned();
-            let empty = Directories::prepare(&config.dev.directories).unwrap();
-            start_and_stop(&unchecked, &empty).await;
+            let empty = Directories::prepare(&config).unwrap();
+            start_and_stop(&unchecked, empty).await;
 
-            start_and_stop(&config, &prepare_directories(&config).unwrap()).await;
+            start_and_stop(&config, prepare_directories(&config).unwrap()).await;
         }
     }
 }

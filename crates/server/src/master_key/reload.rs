@@ -17,7 +17,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 impl LoadedKeys {
     /// Starts the task that reloads the keys. Does nothing if they do not come from a file.
     pub(crate) fn watch(&self, meta: MetaClient, tasks: &Tasks) {
-        if self.files.is_empty() {
+        if self.files.lock().is_empty() {
             return;
         }
         let Self { ring, files } = self.clone();
@@ -25,7 +25,8 @@ impl LoadedKeys {
             let (mut previous, mut logged) = (None, None);
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
-                let rejection = reload(&ring, files.clone(), &meta).await.err();
+let files = files.lock().clone();
+                let rejection = reload(&ring, files, &meta).await.err();
                 let rejection = rejection.map(|error| error_chain(&*error));
                 // A file may be read while it is written, so a rejection is logged only if it is repeated.
                 if rejection == previous && rejection != logged {

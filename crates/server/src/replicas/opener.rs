@@ -1,4 +1,4 @@
-//! Opens the individual metadata replicas of `cairn dev` and connects them to each other.
+//! Opens the individual metadata replicas of a single server and connects them to each other.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,30 +21,54 @@ use crate::directories::Directories;
 const LOG_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Connectors of all replicas, including those that are created later.
-pub(super) type Connectors = Arc<RwLock<BTreeMap<NodeId, InProcess>>>;
+type Connectors = Arc<RwLock<BTreeMap<NodeId, InProcess>>>;
 
 /// Dependencies for opening and serving replicas.
-pub(super) struct Opener<'a> {
-    pub(super) config: &'a Config,
-    pub(super) directories: &'a Directories,
-    pub(super) backup: Option<BackupConfig>,
-    pub(super) connectors: Connectors,
+pub(super) struct Opener {
+    pub(super) config: Config,
     pub(super) frontiers: Frontiers,
-    pub(super) context: &'a ProcessContext,
-    pub(super) tasks: &'a Tasks,
+    pub(super) context: ProcessContext,
+    backup: Option<BackupConfig>,
+    connectors: Connectors,
+    tasks: Tasks,
 }
 
-impl Opener<'_> {
+impl Opener {
+    pub(super) fn new(
+        config: &Config,
+        backup: Option<BackupConfig>,
+        context: &ProcessContext,
+        tasks: &Tasks,
+    ) -> Self {
+        Self {
+            config: config.clone(),
+            frontiers: Frontiers::default(),
+            context: context.clone(),
+            backup,
+            connectors: Connectors::default(),
+            tasks: tasks.clone(),
+        }
+    }
+
     /// Moves the contents of a directory aside and opens a new replica there. Returns the new path of the old
     /// contents, and the replica.
-    pub(super) async fn replace(&self, dir: &Path) -> Result<(PathBuf, Replica)> {
+    pub(super) async fn replace(
+        &self,
+        dir: &Path,
+        directories: &Directories,
+    ) -> Result<(PathBuf, Replica)> {
         let aside = move_aside(dir).context("move the damaged replica aside")?;
-        let replica = self.open(new_node(), dir).await;
+        let replica = self.open(new_node(), dir, directories).await;
         Ok((aside, replica.context("open a new replica")?))
     }
 
     /// Opens a replica and serves it to the others.
-    pub(super) async fn open(&self, node: NodeId, dir: &Path) -> Result<Replica, OpenError> {
+    pub(super) async fn open(
+        &self,
+        node: NodeId,
+        dir: &Path,
+        directories: &Directories,
+    ) -> Result<Replica, OpenError> {
         // A replica that was opened before but never joined a cluster keeps the id that it got then.
         let node = cairn_meta::node_of(dir)?.unwrap_or(node);
         let (connector, listener) = in_process();
@@ -54,14 +78,14 @@ impl Opener<'_> {
         meta_config.data_groups = DATA_GROUPS;
         meta_config.log_bytes = LOG_BYTES;
         meta_config.snapshot_entries = self.config.meta.snapshot_entries;
-        meta_config.nodes_on_disk = self.directories.replicas_beside(dir);
+        meta_config.nodes_on_disk = directories.replicas_beside(dir).max(1);
         meta_config
             .set_election_timeout(Duration::from_millis(self.config.meta.election_timeout_ms));
         meta_config.scrub_period = self.config.meta.scrub_period.get();
         meta_config.backup.clone_from(&self.backup);
-        meta_config.allows_purge = true;
+        meta_config.allows_purge = !self.config.is_for_real_data;
         meta_config.frontiers = Some(self.frontiers.clone());
-        if let Some(memory) = self.directories.memory.clone() {
+        if let Some(memory) = directories.memory.clone() {
             meta_config.memory = Some(Arc::new(move || {
                 let space = memory.space();
                 (space.capacity_bytes, space.available_bytes)
@@ -70,14 +94,14 @@ impl Opener<'_> {
         meta_config.dial = dial(&self.connectors);
         let clock = Arc::clone(&self.context.clock);
         let metrics = &self.context.metrics;
-        let meta = Meta::open(meta_config, clock, self.tasks, metrics).await?;
+        let meta = Meta::open(meta_config, clock, &self.tasks, metrics).await?;
         let (metadata, replication) = meta.services();
         let services = Services::new(metrics)
             .add_service(metadata)
             .add_service(replication)
             .with_direct_metadata(meta.direct_services());
-        self.tasks
-            .spawn_essential("meta service", services.serve(listener));
+        let service = self.tasks.child();
+        service.spawn_essential("meta service", services.serve(listener));
         let meta = Arc::new(meta);
         self.close_on_failure_or_stop(&meta);
         Ok(Replica {
@@ -85,6 +109,7 @@ impl Opener<'_> {
             dir: dir.to_owned(),
             meta,
             connector,
+            service,
         })
     }
 

@@ -1,7 +1,6 @@
 use cairn_runtime::{Metrics, SystemClock};
 
 use super::*;
-use std::path::Path;
 
 fn context() -> ProcessContext {
     ProcessContext {
@@ -12,10 +11,10 @@ fn context() -> ProcessContext {
 }
 
 async fn start(paths: &[PathBuf]) -> Result<(Replicas, Tasks)> {
-    let directories = Directories::prepare(paths)?;
+    let mut directories = Directories::at(paths)?;
     let (config, context) = (Config::default(), context());
     let tasks = context.tasks.child();
-    let replicas = Replicas::start(&config, &directories, &context, &tasks).await?;
+    let replicas = Replicas::start(&config, &mut directories, &context, &tasks).await?;
     Ok((replicas, tasks))
 }
 
@@ -26,7 +25,8 @@ async fn stop((replicas, tasks): (Replicas, Tasks)) {
 
 async fn until_all_vote(replicas: &Replicas) {
     let all = async {
-        while !replicas.all_have_voters(&replicas.nodes()) {
+        let mut change = VoterChange::default();
+        while !replicas.adjust_voters(&replicas.nodes(), 3, &mut change) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -97,9 +97,8 @@ async fn returned_replica_does_not_replace_its_successor() {
     let voters = replicas.0.voters();
     assert_eq!(replicas.0.running.len(), 4);
     assert!(!voters.contains(&replicas.0.running[0].node), "{voters:?}");
-    assert_eq!(replacement(&voters, &replicas.0.nodes(), 3), None);
-    let tasks = replicas.1.len();
-    assert_eq!(tasks, 4, "one service per replica, and no replacement");
+    until_all_vote(&replicas.0).await;
+    assert_eq!(replicas.0.voters(), voters);
     stop(replicas).await;
 }
 
@@ -107,22 +106,17 @@ async fn returned_replica_does_not_replace_its_successor() {
 async fn no_empty_cluster_is_created_over_used_disks() {
     let root = tempfile::tempdir().unwrap();
     let (config, context) = (Config::default(), context());
-    let opener = Opener {
-        backup: None,
-        config: &config,
-        directories: &Directories::prepare(&[]).unwrap(),
-        connectors: Connectors::default(),
-        frontiers: Frontiers::default(),
-        context: &context,
-        tasks: &context.tasks,
-    };
+    let opener = Opener::new(&config, None, &context, &context.tasks);
     // A new replica without a log: the cluster's metadata is elsewhere.
-    let replica = opener.open(new_node(), root.path()).await.unwrap();
+    let replica = opener
+        .open(new_node(), root.path(), &Directories::default())
+        .await
+        .unwrap();
     let replicas = Replicas {
         backup: Arc::new(Backup::new(&Config::default().backup, false).unwrap()),
         cluster: ClusterId::new(7),
         running: vec![replica],
-        voter_count: 1,
+        opener: Arc::new(opener),
     };
     let refused = replicas
         .elect_leaders("us-east-1".to_owned(), true, None)
@@ -135,20 +129,4 @@ async fn no_empty_cluster_is_created_over_used_disks() {
     );
     assert!(replicas.voters().is_empty());
     replicas.close().await;
-}
-
-#[test]
-fn present_voters_are_kept_before_others() {
-    let nodes =
-        |ids: &[u64]| -> BTreeSet<NodeId> { ids.iter().copied().map(NodeId::new).collect() };
-    for (voters, present, target) in [
-        (&[1, 2, 3][..], &[1, 2, 3][..], None),
-        (&[1, 2, 3], &[1, 2], None),
-        (&[1, 2, 3], &[1, 2, 9], Some(&[1, 2, 9][..])),
-        (&[4, 5, 6], &[1, 4, 5, 6], None),
-        (&[4, 5, 6], &[1, 2, 5, 6], Some(&[1, 5, 6])),
-    ] {
-        let replaced = replacement(&nodes(voters), &nodes(present), 3);
-        assert_eq!(replaced, target.map(nodes), "{voters:?} {present:?}");
-    }
 }

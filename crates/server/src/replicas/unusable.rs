@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
 use cairn_meta::{DatabaseError, Failure, LabelError, OpenError};
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 
-use super::opener::Opener;
 use super::{Replica, Replicas};
+use crate::directories::Directories;
 use crate::salvage;
 
 /// Directory whose replica cannot be used.
@@ -18,7 +18,7 @@ pub(super) struct Unusable {
     error: anyhow::Error,
 }
 
-/// Action to take for an unusable replica, provided that the other replicas form a majority.
+/// Action to take for an unusable replica, provided that the other replicas suffice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Remedy {
     /// The stored data is damaged: move it aside and create a new replica.
@@ -69,10 +69,10 @@ impl Unusable {
 
 impl Replicas {
     /// Returns the running replicas that recorded damage in an earlier run, so that they can be replaced. If
-    /// the other replicas are not a majority, returns none: the damaged replicas then stay in use, because
+    /// the other replicas are too few, returns none: the damaged replicas then stay in use, because
     /// their intact rows are needed.
     pub(super) fn known_as_damaged(&self) -> Vec<Unusable> {
-        let (voters, mut intact) = (self.voters(), self.nodes());
+        let mut intact = self.nodes();
         let mut damaged = Vec::new();
         for replica in &self.running {
             if let Some(reason) = cairn_meta::recorded_damage(&replica.dir) {
@@ -80,7 +80,7 @@ impl Replicas {
                 damaged.push((&replica.dir, reason));
             }
         }
-        if voters.intersection(&intact).count() * 2 > voters.len() {
+        if self.has_half(&intact) {
             return damaged
                 .iter()
                 .map(|(dir, reason)| Unusable::damaged(dir, reason))
@@ -119,22 +119,30 @@ impl Replicas {
         unusable
     }
 
-    /// Replaces damaged replicas and leaves out inaccessible ones, if the others are a majority.
+    /// Replaces damaged replicas and leaves out inaccessible ones, if the others have all changes.
     pub(super) async fn continue_without(
         &mut self,
-        opener: &Opener<'_>,
+        directories: &mut Directories,
         unusable: Vec<Unusable>,
     ) -> Result<()> {
-        let voters = self.voters();
         let is_unusable = |dir: &Path| unusable.iter().any(|replica| replica.dir == dir);
+        let usable = self
+            .running
+            .iter()
+            .filter(|replica| !is_unusable(&replica.dir));
+        let usable = usable.map(|replica| replica.node).collect();
+        let has_half = self.has_half(&usable);
         for replica in &self.running {
             if is_unusable(&replica.dir) {
                 replica.meta.close().await;
             }
         }
         self.running.retain(|replica| !is_unusable(&replica.dir));
-        let available = voters.intersection(&self.nodes()).count();
-        if !unusable.is_empty() && available * 2 <= voters.len() {
+        if has_half {
+            let now = self.opener.context.clock.now();
+            directories.check_up_to_date(&usable, !self.ties().is_empty(), now)?;
+            self.break_ties(directories).await?;
+        } else if !unusable.is_empty() {
             return Err(no_majority(&unusable));
         }
         for Unusable { dir, remedy, error } in unusable {
@@ -143,7 +151,7 @@ impl Replicas {
                 tracing::warn!(error = text, dir = %dir_text, "failed to open a metadata replica; starting without it");
                 continue;
             }
-            match opener.replace(&dir).await {
+            match self.opener.replace(&dir, directories).await {
                 Ok((aside, replica)) => {
                     let aside = aside.display();
                     tracing::warn!(error = text, dir = %dir_text, %aside, "replaced a damaged metadata replica");
@@ -155,7 +163,6 @@ impl Replicas {
                 }
             }
         }
-        self.voter_count = self.running.len().max(voters.len());
         Ok(())
     }
 
@@ -169,21 +176,40 @@ impl Replicas {
     }
 
     /// Waits until so many replicas have failed that the others are no longer a majority, and returns their
-    /// errors. Cancel safe, but a repeated call logs the same failures again.
+    /// errors. This is for the start, before `remove_failed` is called. Cancel safe.
     pub(crate) async fn failed(&self) -> anyhow::Error {
-        let (mut failures, mut failed) = (self.failures(), Vec::new());
+        let (mut failures, mut failed, voters) = (self.failures(), Vec::new(), self.voters().len());
         while let Some(replica) = failures.next().await {
-            let error = format!("{:#}", replica.error);
             failed.push(replica);
-            if failures.len() * 2 <= self.voter_count {
+            if failures.len() * 2 <= voters {
                 break;
             }
-            tracing::error!(
-                error,
-                "a metadata replica has stopped and the others take over; restart the server to recover or replace it"
-            );
         }
         no_majority(&failed)
+    }
+
+    /// Gives up the replicas that have failed, and returns their directories.
+    ///
+    /// # Errors
+    /// When the others are too few.
+    pub(crate) fn remove_failed(&mut self) -> Result<Vec<PathBuf>> {
+        let mut failed = Vec::new();
+        for replica in self.running.clone() {
+            if let Some(failure) = replica.meta.failed().now_or_never() {
+                failed.push(Unusable::failed(&replica.dir, &failure));
+                self.close_one(replica.node, false);
+            }
+        }
+        if !failed.is_empty() && !self.has_half(&self.nodes()) {
+            return Err(no_majority(&failed));
+        }
+        for Unusable { error, .. } in &failed {
+            tracing::error!(
+                error = format!("{error:#}"),
+                "a metadata replica has stopped and the others take over"
+            );
+        }
+        Ok(failed.into_iter().map(|replica| replica.dir).collect())
     }
 }
 

@@ -56,7 +56,8 @@ impl StoppedServer {
             }
             _ => return Ok(None),
         };
-        let directories = dev::ellipsis::expand_all(typed, false)?;
+        let typed = [typed.as_slice(), &config.serve.meta_directories].concat();
+        let directories = dev::ellipsis::expand_all(&typed, false)?;
         let places: Vec<_> = directories.iter().map(|path| path.join("disk")).collect();
         let (mut disks, mut unusable, mut clusters) = (Vec::new(), Vec::new(), BTreeMap::new());
         for (directory, path) in directories.iter().zip(&places) {

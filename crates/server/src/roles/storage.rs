@@ -1,6 +1,7 @@
 //! `cairn storage`: a storage node with its disks.
 
 mod directories;
+mod registered;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,16 +9,16 @@ use std::time::Duration;
 use self::directories::{DirectoryContents, RegisteredDisks};
 use anyhow::{Context, Result, bail};
 use cairn_admin::status::Readiness;
-use cairn_client::{MetaClient, Peers, ShardClient, TopologyCache};
-use cairn_config::{DiskClasses, Member};
+use cairn_client::{Peers, ShardClient, TopologyCache};
+use cairn_config::Member;
 use cairn_rpc::identity::{
     COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
 };
 use cairn_rpc::socket::{Dialer, Incoming};
 use cairn_runtime::{LowPriorityPool, Tasks, random};
-use cairn_storage::{Compute, DiskInfo, Repair, Storage, identify_all};
-use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
-use cairn_types::id::{ClusterId, DiskId, NodeId};
+use cairn_storage::{Compute, Repair, Storage, identify_all};
+use cairn_types::cluster::{Location, StorageNode, Topology};
+use cairn_types::id::{ClusterId, NodeId};
 use tonic::service::interceptor::InterceptedService;
 
 use super::discovery::DiscoveredCluster;
@@ -26,6 +27,7 @@ use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::clients;
 use crate::open_files::{self, ReservedFiles};
 use crate::signals::Signals;
+pub(crate) use registered::RegisteredStorage;
 
 /// Timeout for reading the disks' labels, which determine the identity of the node. The start does not wait
 /// for slower disks.
@@ -43,19 +45,6 @@ const OPENING_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Time for which a node is not ready while it opens disks. After that, a slow disk no longer holds back the others.
 const OPENING_GRACE: Duration = Duration::from_secs(3);
-
-/// Running storage node, with its last registration.
-struct RegisteredStorage {
-    storage: Arc<Storage>,
-    client: MetaClient,
-    topology: TopologyCache,
-    row: StorageNode,
-    classes: DiskClasses,
-    /// Disks of the last registration that the cluster accepted.
-    accepted_disks: Vec<DiskId>,
-    /// Disks that were sent in the last registration, whether or not the cluster accepted it.
-    registered_disks: Vec<DiskInfo>,
-}
 
 /// Runs the storage node until a stop signal.
 pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()> {
@@ -236,59 +225,6 @@ fn has_disks(topology: &Topology, name: &str) -> bool {
     nodes.any(|node| topology.disks.iter().any(|disk| disk.node == node.id))
 }
 
-impl RegisteredStorage {
-    /// Registers all disks whose labels have been read, including those that are out of service.
-    async fn register(&mut self) -> Result<()> {
-        let labelled = self.storage.disks();
-        let disks = labelled.iter().map(|disk| Disk {
-            id: disk.id,
-            node: self.row.id,
-            capacity_bytes: disk.capacity_bytes,
-            class: self.classes.of(&disk.path).to_owned(),
-        });
-        let row = self.row.clone();
-        let registered = registration::register_storage(&self.client, row, disks.collect()).await;
-        if registered.is_ok() {
-            self.accepted_disks = labelled.iter().map(|disk| disk.id).collect();
-        }
-        // The disks are recorded even if they were rejected, because a retry would be rejected too.
-        self.registered_disks = labelled;
-        registered
-    }
-
-    /// Closes the disks that were removed from the cluster, and registers the others again if they have
-    /// changed since the last registration.
-    ///
-    /// # Errors
-    /// When the cluster rejects the registration permanently.
-    async fn register_changes(&mut self) -> Result<()> {
-        let cached = self.topology.current();
-        let mut accepted = self.accepted_disks.iter();
-        let are_all_known = accepted.all(|disk| cached.disk(*disk).is_some());
-        if are_all_known && self.storage.disks() == self.registered_disks {
-            return Ok(());
-        }
-        // Only a topology from after the registration shows that a disk was removed. Without one, the next
-        // call tries again.
-        let Ok(layout) = self.topology.refresh().await else {
-            return Ok(());
-        };
-        let is_removed = |disk: &mut DiskId| layout.disk(*disk).is_none();
-        let removed: Vec<DiskId> = self.accepted_disks.extract_if(.., is_removed).collect();
-        // A node that was removed as a whole keeps its disks, and joins again at its next start.
-        if layout.node(self.row.id).is_some() {
-            for disk in removed {
-                self.storage.retire(disk).await;
-                self.registered_disks.retain(|info| info.id != disk);
-            }
-        }
-        if self.storage.disks() == self.registered_disks {
-            return Ok(());
-        }
-        self.register().await
-    }
-}
-
 /// Registers disks that respond late or are added, and closes removed ones. Runs forever.
 async fn keep_registered(mut running: RegisteredStorage) {
     loop {
@@ -377,16 +313,18 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 
 #[cfg(test)]
 mod tests {
+    use cairn_client::MetaClient;
     use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
     use cairn_runtime::{Metrics, SystemClock};
     use cairn_storage::StorageConfig;
-    use cairn_types::id::{Epoch, PoolId};
+    use cairn_types::cluster::Disk;
+    use cairn_types::id::{DiskId, Epoch, PoolId};
 
     use super::*;
     use crate::clients::ProcessContext;
     use crate::directories::Directories;
     use crate::replicas::Replicas;
-    use cairn_config::Config;
+    use cairn_config::{Config, DiskClasses};
 
     fn row(id: u64, name: &str, incarnation: u64) -> StorageNode {
         StorageNode {
@@ -408,9 +346,9 @@ mod tests {
             tasks: Tasks::new(),
         };
         let (clock, tasks) = (&context.clock, &context.tasks);
-        let directories = Directories::prepare(&[root.path().join("metadata")]).unwrap();
+        let mut directories = Directories::at(&[root.path().join("metadata")]).unwrap();
         let config = Config::default();
-        let starting = Replicas::start(&config, &directories, &context, tasks);
+        let starting = Replicas::start(&config, &mut directories, &context, tasks);
         let replicas = starting.await.unwrap();
         let (cluster, node) = (replicas.cluster(), NodeId::new(7));
         let caller = CallerIdentity::new(cluster, node, Role::Storage);

@@ -1,6 +1,6 @@
 //! gRPC service that adds disks to a running node.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cairn_rpc::bytes::{disk, from_u128};
 use cairn_rpc::proto::disks::disks_server::{Disks, DisksServer};
@@ -18,6 +18,13 @@ pub struct DisksService {
     storage: Storage,
 }
 
+impl DisksService {
+    async fn place_of(&self, named: &str, creates: bool) -> Result<PathBuf, Status> {
+        let place = self.storage.place_of(Path::new(named), creates).await;
+        place.map_err(|error| Status::failed_precondition(error_chain(&error)))
+    }
+}
+
 #[tonic::async_trait]
 impl Disks for DisksService {
     async fn add_disk(
@@ -26,7 +33,10 @@ impl Disks for DisksService {
     ) -> Result<Response<AddDiskResponse>, Status> {
         let AddDiskRequest { path, replaces } = request.into_inner();
         let replaces = optional_disk(&replaces)?;
-        let added = self.storage.add(Path::new(&path), replaces).await;
+        let added = self
+            .storage
+            .add(&self.place_of(&path, true).await?, replaces)
+            .await;
         let added = added.map_err(|error| Status::failed_precondition(error_chain(&error)))?;
         Ok(Response::new(AddDiskResponse {
             disk: from_u128(added.disk.get()),
@@ -42,7 +52,7 @@ impl Disks for DisksService {
         let replaces = optional_disk(&replaces)?;
         let held = self
             .storage
-            .check_addition(Path::new(&path), replaces)
+            .check_addition(&self.place_of(&path, false).await?, replaces)
             .await;
         let held = held.map_err(|error| Status::failed_precondition(error_chain(&error)))?;
         Ok(Response::new(CheckDiskResponse {

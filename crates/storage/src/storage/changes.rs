@@ -1,5 +1,6 @@
 //! Changes to the set of disks while the node runs.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,6 +56,56 @@ impl Storage {
             self.vacate(&slot);
             tracing::info!(path = %slot.path.display(), %disk, "closed a disk that was removed from the cluster");
         })
+    }
+
+    /// Brings a disk of this node into service again, whose directory has been away. Returns whether it serves.
+    pub fn reopen<'a>(&'a self, path: &'a Path) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let added = self.add(path, None).await;
+            added
+                .inspect_err(|error| tracing::debug!(%error, "failed to open a disk again"))
+                .is_ok()
+        })
+    }
+
+    /// Stops waiting for a disk in a directory that has had none since the start.
+    pub fn forget(&self, path: &Path) {
+        if let Some(slot) = self.find_slot_at(path).filter(|slot| slot.id().is_none()) {
+            self.vacate(&slot);
+        }
+    }
+
+    /// Returns the place of the disk for a directory that an operator has named: see `StorageConfig::subdirectory`.
+    /// A missing subdirectory is created if `creates`; otherwise the result is the directory itself.
+    pub(crate) async fn place_of(&self, named: &Path, creates: bool) -> Result<PathBuf, AddError> {
+        let opener = self.disks.opener.clone();
+        if opener.config.subdirectory.is_empty() || !named.is_absolute() {
+            return Ok(named.to_owned());
+        }
+        let parent = named
+            .parent()
+            .filter(|_| self.find_slot_at(named).is_some());
+        let directory = parent.unwrap_or(named).to_owned();
+        let find = move || {
+            let directory = directory.canonicalize().unwrap_or(directory);
+            let place = directory.join(opener.config.subdirectory);
+            if !place.exists() {
+                check_place(&directory, true)?;
+                opener.check_directory(&directory)?;
+                if !creates {
+                    return Ok(directory);
+                }
+                let created =
+                    fs::create_dir(&place).and_then(|()| fs::File::open(&directory)?.sync_all());
+                created.map_err(|error| OpenError::Unusable {
+                    path: directory,
+                    source: error.into(),
+                })?;
+            }
+            Ok(place)
+        };
+        let found = tokio::task::spawn_blocking(find).await;
+        found.map_err(|_| AddError::Busy(named.to_owned()))?
     }
 
     /// Brings the directory into service, instead of the disk `replaces` if one is given.
@@ -161,7 +212,7 @@ impl Storage {
     }
 
     /// Returns the slot of a directory, even if it is vacant.
-    fn find_slot_at(&self, path: &Path) -> Option<Arc<DiskSlot>> {
+    pub(super) fn find_slot_at(&self, path: &Path) -> Option<Arc<DiskSlot>> {
         let slots = self.disks.lock_slots();
         slots.iter().find(|slot| slot.path == path).cloned()
     }

@@ -167,7 +167,8 @@ impl DiskOpener {
                 if let Some(bytes) = self.config.leave_free.get(&slot.path) {
                     shards.leave_free(*bytes);
                 }
-                tracing::info!(%path, disk = %label.disk, ?report, "opened disk");
+                tracing::info!(%path, disk = %label.disk, "opened disk");
+                tracing::debug!(%path, ?report, "recovered the index of a disk");
                 SlotState::Open(Arc::new(shards))
             }
             Err(error) => {

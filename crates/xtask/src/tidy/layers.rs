@@ -286,6 +286,11 @@ const LAYERS: &[Crate] = &[
         ],
     },
     Crate {
+        folder: "full-backup",
+        layer: 9,
+        may_use: &["client", "crypto", "engine", "meta", "runtime", "types"],
+    },
+    Crate {
         folder: "server",
         layer: 10,
         may_use: &[
@@ -297,6 +302,7 @@ const LAYERS: &[Crate] = &[
             "console",
             "crypto",
             "disk-backup",
+            "full-backup",
             "engine",
             "erasure",
             "events",

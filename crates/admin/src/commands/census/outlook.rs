@@ -1,6 +1,6 @@
 //! Effects of an assumed loss on writes, metadata and placement. Its effects on data are found by a count.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_census::placement::drain_plan;
 use cairn_client::topology::Layout;
@@ -13,7 +13,7 @@ use crate::commands::Admin;
 use crate::inspect::writes;
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
-use crate::model::status::{ClusterStatus, GroupStatus, NodeRole, NodeState, Writes};
+use crate::model::status::{ClusterStatus, GroupStatus, NodeRole, NodeState, Survival, Writes};
 
 /// Path of the endpoint that returns the [`Outlook`] for a list of names. It changes nothing.
 pub const PATH: &str = "/admin/v1/what-if";
@@ -21,6 +21,12 @@ pub const PATH: &str = "/admin/v1/what-if";
 /// Effects of a loss, together with what is unavailable already.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outlook {
+    /// Losses that the cluster survives now.
+    #[serde(default)]
+    pub survives: Option<Survival>,
+    /// Directories of a single server that are assumed to be lost.
+    #[serde(default)]
+    pub lost_directories: Vec<String>,
     /// Ids of the disks that are assumed to be lost.
     pub lost_disks: Vec<String>,
     /// Names of the metadata nodes that are assumed to be lost.
@@ -43,6 +49,8 @@ pub struct Outlook {
 pub(super) struct Losses {
     pub(super) disks: Vec<DiskId>,
     meta_nodes: Vec<MetaNode>,
+    /// Directories that a single server has only for metadata.
+    meta_directories: Vec<String>,
 }
 
 /// Returns the effects of losing the disks, nodes and zones with these names.
@@ -64,9 +72,20 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         .iter()
         .map(|node| node.name.clone())
         .collect();
+    let lost_disks = lost
+        .disks
+        .iter()
+        .filter_map(|disk| Some(&status.server.as_ref()?.directory_of(*disk)?.path));
+    let lost_directories: BTreeSet<&str> = lost_disks
+        .chain(&lost.meta_directories)
+        .map(String::as_str)
+        .collect();
     let groups = status.groups.iter();
     let groups_without_majority: Vec<u16> = groups
-        .filter(|group| !keeps_majority(&status, group, &lost_meta_nodes))
+        .filter(|group| match &status.server {
+            Some(server) => server.spare_directories(&lost_directories).is_none(),
+            None => !keeps_majority(&status, group, &lost_meta_nodes),
+        })
         .map(|group| group.group)
         .collect();
     let is_live = |disk| {
@@ -80,6 +99,8 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         .collect();
     let writes = predict(StorageClass::Standard);
     Ok(Outlook {
+        survives: status.survives,
+        lost_directories: lost_directories.into_iter().map(str::to_owned).collect(),
         lost_disks: lost.disks.iter().map(DiskId::to_string).collect(),
         lost_meta_nodes,
         groups_without_majority,
@@ -98,7 +119,15 @@ pub(super) async fn resolve(
 ) -> Result<Losses, ChangeError> {
     let topology = layout.topology();
     let mut lost = Losses::default();
+    let server = manager.server();
     for name in names {
+        if let Some(server) = &server {
+            match server.find(name).filter(|one| one.is_for_metadata) {
+                Some(directory) => lost.meta_directories.push(directory.path.clone()),
+                None => lost.disks.extend(manager.find_disks(layout, name).await?),
+            }
+            continue;
+        }
         let is_named = |own: &str, id: NodeId| own == name || name.parse() == Ok(id.get());
         let meta_nodes = topology.meta_nodes.iter();
         let meta_nodes: Vec<_> = meta_nodes

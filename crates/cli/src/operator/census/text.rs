@@ -11,6 +11,7 @@ use cairn_census::Census;
 use cairn_census::reports::Counts;
 use serde::Serialize;
 
+use crate::operator::status::safety::survival_lines;
 use crate::text::Table;
 
 /// Text of a census: a table of the buckets, the totals and a verdict.
@@ -168,10 +169,23 @@ impl fmt::Display for LossReport {
         let outlook = &self.outlook;
         let disks = counted(outlook.lost_disks.len() as u64, "disk");
         let meta_nodes = counted(outlook.lost_meta_nodes.len() as u64, "metadata node");
-        writeln!(f, "without {disks} and {meta_nodes}:")?;
+        if let Some(survives) = &outlook.survives {
+            writeln!(f, "now: {}", survival_lines(survives).join("; "))?;
+        }
+        let is_one_server = !outlook.lost_directories.is_empty();
+        if is_one_server {
+            writeln!(f, "without {}:", outlook.lost_directories.join(", "))?;
+        } else {
+            writeln!(f, "without {disks} and {meta_nodes}:")?;
+        }
         writeln!(f, "data: {}", summary(&self.counts))?;
         let groups = outlook.groups_without_majority.iter().map(u16::to_string);
         match groups.collect::<Vec<_>>().join(", ").as_str() {
+            "" if is_one_server => writeln!(f, "metadata and master key: enough copies are left")?,
+            _ if is_one_server => writeln!(
+                f,
+                "metadata or master key: too few copies are left, so no object can be read"
+            )?,
             "" => writeln!(f, "metadata: every group keeps its majority")?,
             groups => writeln!(
                 f,

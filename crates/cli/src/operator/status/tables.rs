@@ -36,12 +36,18 @@ pub(crate) fn disks_table(disks: &[DiskStatus]) -> String {
         .column("USED", |disk| Size(disk.live_bytes))
         .column("FREE", |disk| Size(disk.available_bytes))
         .column("SIZE", |disk| Size(disk.capacity_bytes))
-        .column("PATH", |disk| &disk.path)
+        .column("PATH", |disk| {
+            if disk.directory.is_empty() {
+                &disk.path
+            } else {
+                &disk.directory
+            }
+        })
         .finish()
 }
 
 /// Describes the state of a disk with its condition, its damage, its weight and its class.
-fn disk_state(disk: &DiskStatus) -> String {
+pub(super) fn disk_state(disk: &DiskStatus) -> String {
     let with_reason = |state: &str, reason: &str| match reason {
         "" => state.to_owned(),
         reason => format!("{state} ({reason})"),

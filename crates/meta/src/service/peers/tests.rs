@@ -123,7 +123,11 @@ async fn stalled_snapshots_do_not_delay_heartbeats() {
         server.serve_with_incoming(incoming).await.unwrap();
     });
     let dial: Dial = Arc::new(move |_, _| connect(&address.to_string()));
-    let peers = Peers::new(dial, Arc::new(ClockSkew::new(SystemClock::shared())));
+    let peers = Peers::new(
+        dial,
+        Arc::new(ClockSkew::new(SystemClock::shared())),
+        StandIns::default(),
+    );
     peers.caller(ClusterId::new(1), NodeId::new(1));
     for group in [1, 2] {
         peers.set_address(group, 2, "there");

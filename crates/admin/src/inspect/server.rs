@@ -1,0 +1,78 @@
+//! Problems of the directories of a single server. Does no I/O.
+
+use crate::model::status::{DirectoryStatus, Finding, FindingKind, FullBackup, ServerStatus};
+use crate::model::units::span;
+
+/// Returns the findings that do not concern the disks of the directories.
+pub(super) fn check(server: &ServerStatus, now_ms: u64) -> Vec<Finding> {
+    let mut findings: Vec<_> = server
+        .backup
+        .iter()
+        .flat_map(|backup| check_backup(backup, now_ms))
+        .collect();
+    let directories = || server.directories.iter();
+    for DirectoryStatus { path, .. } in
+        directories().filter(|one| one.is_for_metadata && !one.is_present)
+    {
+        let message = format!(
+            "{path} is missing, with a copy of the metadata: mount it again; if it is lost, mount an empty disk there and \
+             start the server once with --replace-lost"
+        );
+        findings.push(FindingKind::MetaNodeUnreachable.about(path, message));
+    }
+    let (copies, wanted) = (server.metadata_copies(), server.metadata_copies_wanted);
+    if copies < wanted && directories().all(|one| one.is_present) {
+        let message = format!(
+            "{copies} of {wanted} copies of the metadata are up to date: remove no disk while the others catch up; if the log \
+             shows that one has stopped, restart the server"
+        );
+        findings.push(FindingKind::NotVoter.about("", message));
+    }
+    let shared = directories().filter(|one| server.sharing(one) > 1);
+    let shared: Vec<_> = shared.map(|one| one.path.as_str()).collect();
+    if server.is_for_real_data && !shared.is_empty() {
+        let message = format!(
+            "{} are not all on separate file systems, so one failing disk counts as several: mount a disk for each",
+            shared.join(", ")
+        );
+        findings.push(FindingKind::DisksShared.about("", message));
+    }
+    findings
+}
+
+/// Returns the findings about the backup of everything.
+pub(crate) fn check_backup(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
+    const GRACE_MS: u64 = 60 * 60 * 1000;
+    let place = &backup.location;
+    let failure = backup.error.iter().map(|error| {
+        FindingKind::BackupFailing
+            .about(place, format!("the backup at {place} has failed: {error}"))
+    });
+    let age = match backup.restorable_ms.map(|time| now_ms.saturating_sub(time)) {
+        None => Some(FindingKind::BackupMissing.about(
+            place,
+            format!("no backup at {place} is known yet: see `cairn admin backup`"),
+        )),
+        Some(age) => (age > 2 * backup.interval_ms + GRACE_MS).then(|| {
+            FindingKind::BackupStale.about(
+                place,
+                format!(
+                    "the backup at {place} is {} old: run `cairn admin backup now --wait`",
+                    span(age)
+                ),
+            )
+        }),
+    };
+    failure.chain(age).collect()
+}
+
+/// Returns the advice for a directory whose disk is not in service.
+pub(super) fn advice(directory: &DirectoryStatus) -> String {
+    let path = &directory.path;
+    let first = if directory.is_present {
+        format!("repair it and run `cairn admin add-disk {path}`")
+    } else {
+        "mount it again".to_owned()
+    };
+    format!("{first}, or mount an empty disk there and run `cairn admin replace-disk {path}`")
+}

@@ -1,0 +1,253 @@
+//! Counts the losses that the weakest object survives, and the space for further objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_census::Census;
+use cairn_client::Blobs;
+use cairn_client::topology::Layout;
+use cairn_types::cluster::{PlacementGroup, Profile};
+use cairn_types::id::{BlobId, DiskId, GroupId};
+use futures::future::join_all;
+use tokio::time::timeout;
+
+use crate::model::status::{ClusterStatus, GroupStatus, NodeState, STATUS_TIMEOUT, Survival};
+
+/// Numbers of disks, nodes and zones that can be lost; `None` if too many are lost already.
+type Margin = Option<[usize; 3]>;
+
+/// Returns the survival of a cluster whose status is otherwise complete. Takes a second at most.
+pub(super) async fn count(
+    status: &ClusterStatus,
+    layout: &Layout,
+    census: Option<&Census>,
+    blobs: &Blobs,
+) -> Option<Survival> {
+    let topology = layout.topology();
+    let profile = layout.pool(topology.write_pool)?.profile;
+    let serving = status.disks.iter().filter(|disk| disk.is_in_service());
+    let serving: BTreeSet<_> = serving
+        .filter_map(|disk| DiskId::parse(&disk.disk).ok())
+        .collect();
+    let counted = census.iter().flat_map(|census| &census.placement_groups);
+    let most_lost: BTreeMap<_, _> = counted.map(|one| (one.group, one.most_lost)).collect();
+    let margin_of = |group: &PlacementGroup| {
+        let lost = most_lost.get(&group.id.get()).copied().unwrap_or(0);
+        data_margin(
+            layout,
+            group,
+            &serving,
+            lost.max(uncounted_loss(status, layout, group)),
+        )
+    };
+    // Groups that take new objects count even if they are empty. Others count unless they are found empty in time.
+    let (written, mut margin) = (layout.written_pools(), metadata_margin(status));
+    let mut doubtful = Vec::new();
+    for group in &topology.placement_groups {
+        match margin_of(group) {
+            Some(own) if written.contains(&group.pool) && !layout.is_crowded(group.id) => {
+                margin = weaker(margin, Some(own))
+            }
+            own => doubtful.push((own, group)),
+        }
+    }
+    doubtful.sort_by_key(|(own, _)| std::cmp::Reverse(*own));
+    let checking = async {
+        while let Some(&(own, group)) = doubtful.last() {
+            if weaker(margin, own) != margin && !is_empty(blobs, layout, group).await {
+                margin = weaker(margin, own);
+            }
+            doubtful.pop();
+        }
+    };
+    // Both outcomes leave the unchecked groups in the list.
+    let _ = timeout(STATUS_TIMEOUT / 2, checking).await;
+    let margin = doubtful.iter().fold(margin, |margin, (own, _)| {
+        weaker(margin, own.or(Some([0; 3])))
+    });
+    let [disks, nodes, zones] = margin.unwrap_or_default();
+    let names: BTreeSet<_> = topology
+        .nodes
+        .iter()
+        .map(|node| &node.location.zone)
+        .collect();
+    Some(Survival {
+        disks,
+        nodes: status.server.is_none().then_some(nodes),
+        zones: (names.len() > 1).then(|| zones.min(names.len() - 1)),
+        is_exceeded: margin.is_none(),
+        storable_bytes: storable_bytes(free_bytes(status, &[]), profile),
+    })
+}
+
+/// Returns the free space of each disk of the default class that takes data, except for those in `leaving`.
+pub(crate) fn free_bytes(status: &ClusterStatus, leaving: &[DiskId]) -> Vec<u64> {
+    let disks = status.disks.iter();
+    let usable = disks.filter(|disk| {
+        disk.is_in_service()
+            && disk.class.is_empty()
+            && !matches!(&*disk.condition, "draining" | "readonly")
+    });
+    let free = usable.filter_map(|disk| {
+        let id = DiskId::parse(&disk.disk)
+            .ok()
+            .filter(|id| !leaving.contains(id))?;
+        let server = status.server.as_ref();
+        let sharing = server.and_then(|server| Some(server.sharing(server.directory_of(id)?)));
+        Some(disk.available_bytes / sharing.unwrap_or(1) as u64)
+    });
+    free.collect()
+}
+
+/// Returns the bytes of objects that fit. No disk takes two shards of a stripe, so a very large one is not filled.
+pub(crate) fn storable_bytes(mut free: Vec<u64>, profile: Profile) -> u64 {
+    let (data, width) = match free.len() {
+        disks if disks >= profile.write_quorum() => (profile.k(), profile.width().min(disks)),
+        // Fallback groups have as much parity as data.
+        disks => (1, disks.clamp(1, 2)),
+    };
+    free.sort_unstable_by(|one, other| other.cmp(one));
+    let shard_bytes =
+        (0..width).map(|largest| free.iter().skip(largest).sum::<u64>() / (width - largest) as u64);
+    shard_bytes.min().unwrap_or(0) * data as u64
+}
+
+/// Returns the shards that blobs may lack although no census shows it: a write needs only one more than a read.
+fn uncounted_loss(status: &ClusterStatus, layout: &Layout, group: &PlacementGroup) -> usize {
+    let mut backlogs = status
+        .groups
+        .iter()
+        .filter_map(|group| group.backlog.as_ref());
+    let parity = layout.pool(group.pool).map_or(0, |pool| pool.profile.m());
+    let is_outdated = status
+        .census
+        .as_ref()
+        .is_none_or(|census| census.is_outdated);
+    if is_outdated && backlogs.any(|backlog| backlog.degraded_blobs > 0) {
+        parity.saturating_sub(1)
+    } else {
+        0
+    }
+}
+
+/// `counted_loss` is the largest number of shards that a blob of the group is known to lack.
+fn data_margin(
+    layout: &Layout,
+    group: &PlacementGroup,
+    serving: &BTreeSet<DiskId>,
+    counted_loss: usize,
+) -> Margin {
+    let (mut nodes, mut zones, mut lost) = (BTreeMap::new(), BTreeMap::new(), 0);
+    for (member, shard) in group.members.iter().zip(0..=u8::MAX) {
+        // Until a move has ended, old blobs may be only on its source, and new ones are only on the member.
+        let holders = || layout.sources(group.id, shard).iter().chain([member]);
+        if !holders().all(|disk| serving.contains(disk)) {
+            lost += 1;
+            continue;
+        }
+        let owners: BTreeMap<_, _> = holders()
+            .filter_map(|disk| layout.node_of(*disk))
+            .map(|node| (node.id, &node.location.zone))
+            .collect();
+        for zone in owners.values().copied().collect::<BTreeSet<_>>() {
+            *zones.entry(zone).or_default() += 1;
+        }
+        for node in owners.into_keys() {
+            *nodes.entry(node).or_default() += 1;
+        }
+    }
+    let spare = layout
+        .pool(group.pool)?
+        .profile
+        .m()
+        .checked_sub(counted_loss.max(lost))?;
+    Some([
+        spare,
+        domains_within(nodes.into_values(), spare),
+        domains_within(zones.into_values(), spare),
+    ])
+}
+
+/// Returns how many of the domains with these numbers of shards can be lost, the largest first.
+fn domains_within(shards: impl Iterator<Item = usize>, spare: usize) -> usize {
+    let mut shards: Vec<_> = shards.collect();
+    shards.sort_unstable();
+    let left = shards.into_iter().rev().scan(spare, |left, lost| {
+        left.checked_sub(lost).inspect(|rest| *left = *rest)
+    });
+    left.count()
+}
+
+/// Metadata nodes have no zones, so they do not limit that number.
+fn metadata_margin(status: &ClusterStatus) -> Margin {
+    let spare_voters = |group: &GroupStatus| {
+        let is_up = |voter: &&String| {
+            let mut nodes = status.nodes.iter();
+            nodes
+                .find(|node| node.name == **voter)
+                .is_some_and(|node| node.state == NodeState::Up)
+        };
+        group
+            .voters
+            .iter()
+            .filter(is_up)
+            .count()
+            .checked_sub(group.voters.len() / 2 + 1)
+    };
+    let spare = match &status.server {
+        Some(server) => server.spare_directories(&BTreeSet::new()).unwrap_or(0),
+        None => status.groups.iter().map(spare_voters).min()??,
+    };
+    Some([spare, spare, usize::MAX])
+}
+
+fn weaker(one: Margin, other: Margin) -> Margin {
+    let ([disks, nodes, zones], other) = one.zip(other)?;
+    Some([
+        disks.min(other[0]),
+        nodes.min(other[1]),
+        zones.min(other[2]),
+    ])
+}
+
+async fn is_empty(blobs: &Blobs, layout: &Layout, group: &PlacementGroup) -> bool {
+    let first = BlobId::new(group.id, GroupId::ROOT, 0, 0);
+    let counts = layout
+        .topology()
+        .data_groups
+        .iter()
+        .map(|data| blobs.count(*data, first));
+    join_all(counts)
+        .await
+        .iter()
+        .all(|count| matches!(count, Ok((0, None))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn space_is_counted_after_parity_and_without_what_a_large_disk_cannot_use() {
+        for (free, (k, m), storable) in [
+            (&[10; 6][..], (4, 2), 40),
+            (&[100, 10], (1, 1), 10),
+            (&[100, 10, 10], (1, 1), 20),
+            (&[10, 10, 10, 10], (4, 2), 20),
+            (&[10], (1, 1), 10),
+            (&[], (1, 0), 0),
+        ] {
+            assert_eq!(
+                storable_bytes(free.to_vec(), Profile::new(k, m).unwrap()),
+                storable,
+                "{free:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn largest_domains_are_lost_first() {
+        for (shards, spare, domains) in [([1, 2, 3], 2, 0), ([2, 2, 2], 2, 1), ([1, 1, 2], 3, 2)] {
+            assert_eq!(domains_within(shards.into_iter(), spare), domains);
+        }
+    }
+}

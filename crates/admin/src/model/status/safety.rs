@@ -1,0 +1,179 @@
+//! Losses that a cluster survives, and the directories of a single server.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use cairn_types::id::DiskId;
+use serde::{Deserialize, Serialize};
+
+/// Further losses after which every object is still readable, whichever disks, nodes or zones they hit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Survival {
+    /// Number of disks, counted over data, metadata and master key.
+    pub disks: usize,
+    /// Number of metadata and storage nodes; `None` on a single server.
+    pub nodes: Option<usize>,
+    /// Number of zones of the storage nodes; `None` if there is only one.
+    pub zones: Option<usize>,
+    /// Whether some objects are unreadable already.
+    pub is_exceeded: bool,
+    /// Estimate of the bytes of further objects that fit, after parity.
+    pub storable_bytes: u64,
+}
+
+/// Single server, in which one process runs all roles.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServerStatus {
+    /// URL of the S3 API.
+    pub endpoint: String,
+    /// Region that clients sign for.
+    pub region: String,
+    /// Directories that the server uses or waits for.
+    pub directories: Vec<DirectoryStatus>,
+    /// Number of copies of the metadata without which the server cannot run.
+    pub metadata_copies_needed: usize,
+    /// Number of copies that the directories should have.
+    pub metadata_copies_wanted: usize,
+    /// Configured file or variable with the master key; `None` if only the directories have it.
+    pub master_key_source: Option<String>,
+    /// Whether the state directory records which directories are up to date.
+    pub has_witness: bool,
+    /// Whether the erasure profile is configured, and so does not follow the number of disks.
+    pub has_fixed_profile: bool,
+    /// Whether the command is `cairn serve`.
+    pub is_for_real_data: bool,
+    /// Backup of everything; `None` if `backup.url` is not set.
+    pub backup: Option<FullBackup>,
+}
+
+/// Backup of everything that a single server stores. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FullBackup {
+    /// Path or URL.
+    pub location: String,
+    /// Time between two backups in milliseconds.
+    pub interval_ms: u64,
+    /// Time of the newest point.
+    pub restorable_ms: Option<u64>,
+    /// Bytes that a restore of that point needs.
+    pub len_bytes: u64,
+    /// Bytes that the running or the last backup has sent.
+    pub sent_bytes: u64,
+    /// Time of the last check that has passed since the server's start.
+    pub verified_ms: Option<u64>,
+    /// `snapshot` or `verify` while that runs.
+    pub activity: Option<String>,
+    /// Time of the last request of an operator.
+    pub requested_ms: u64,
+    /// Time of the last request for a check.
+    pub check_requested_ms: u64,
+    /// Value of `requested_ms` at the start of the last run that has ended.
+    pub served_ms: u64,
+    /// Failure of that run.
+    pub error: Option<String>,
+}
+
+/// Directory of a single server.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub struct DirectoryStatus {
+    /// Absolute path without links.
+    pub path: String,
+    /// Id of the directory's disk; `None` if it has none, or the id is unknown.
+    pub disk: Option<String>,
+    /// Whether the directory is only for metadata.
+    pub is_for_metadata: bool,
+    /// Whether the path leads to the directory's contents.
+    pub is_present: bool,
+    /// Whether the directory has a copy of the metadata that is in use and up to date.
+    pub has_metadata: bool,
+    /// Whether the directory has a file with the master key.
+    pub has_master_key: bool,
+    /// Device number of the directory's file system.
+    pub file_system: Option<u64>,
+}
+
+impl ServerStatus {
+    /// Returns the directory of a disk.
+    pub fn directory_of(&self, disk: DiskId) -> Option<&DirectoryStatus> {
+        self.directories
+            .iter()
+            .find(|one| one.disk_id() == Some(disk))
+    }
+
+    /// Returns the directory that an operator has named: as `PATH`, `PATH/disk`, or either after `dev:`. Blocks
+    /// briefly if the path has links.
+    pub(crate) fn find(&self, text: &str) -> Option<&DirectoryStatus> {
+        let path = Path::new(text.strip_prefix("dev:").unwrap_or(text));
+        let at = |path: &Path| {
+            let mut all = self.directories.iter();
+            all.find(|one| {
+                Path::new(&one.path) == path || Path::new(&one.path).join("disk") == path
+            })
+        };
+        at(path).or_else(|| at(&path.canonicalize().ok().filter(|_| path.is_absolute())?))
+    }
+
+    /// Returns the number of copies of the metadata that are in use and up to date.
+    pub fn metadata_copies(&self) -> usize {
+        self.directories
+            .iter()
+            .filter(|one| one.has_metadata)
+            .count()
+    }
+
+    /// Whether the master key is on no disk of the server.
+    pub fn is_key_apart(&self) -> bool {
+        self.master_key_source.is_some() && self.directories.iter().all(|one| !one.has_master_key)
+    }
+
+    /// Returns the number of further directories that metadata and master key can lose after the `lost` ones;
+    /// `None` if they cannot lose these.
+    pub(crate) fn spare_directories(&self, lost: &BTreeSet<&str>) -> Option<usize> {
+        let left = || {
+            self.directories
+                .iter()
+                .filter(|one| !lost.contains(one.path.as_str()))
+        };
+        let spare = left()
+            .filter(|one| one.has_metadata)
+            .count()
+            .checked_sub(self.metadata_copies_needed)?;
+        let is_outside = |source: &String| {
+            self.directories
+                .iter()
+                .all(|one| !Path::new(source).starts_with(&one.path))
+        };
+        if self.master_key_source.as_ref().is_some_and(is_outside) {
+            return Some(spare);
+        }
+        Some(
+            spare.min(
+                left()
+                    .filter(|one| one.has_master_key)
+                    .count()
+                    .checked_sub(1)?,
+            ),
+        )
+    }
+
+    /// Returns the number of directories of the same kind on the file system of this one, including itself.
+    pub(crate) fn sharing(&self, directory: &DirectoryStatus) -> usize {
+        let same = |one: &&DirectoryStatus| {
+            one.is_for_metadata == directory.is_for_metadata
+                && one.file_system.is_some()
+                && one.file_system == directory.file_system
+        };
+        self.directories.iter().filter(same).count().max(1)
+    }
+}
+
+impl DirectoryStatus {
+    /// Returns the id of the directory's disk.
+    pub fn disk_id(&self) -> Option<DiskId> {
+        DiskId::parse(self.disk.as_ref()?).ok()
+    }
+}

@@ -1,0 +1,93 @@
+//! First lines of the status: the losses that are survived, the space that is left, and the directories of a server.
+
+use cairn_admin::status::{ClusterStatus, DirectoryStatus, ServerStatus, Survival};
+use cairn_admin::units::{Size, Time, counted};
+
+use super::tables::disk_state;
+use crate::text::Table;
+
+/// Returns the lines on the losses that all objects survive, and on the space for more.
+pub fn safety_lines(status: &ClusterStatus) -> Vec<String> {
+    status.survives.iter().flat_map(survival_lines).collect()
+}
+
+pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
+    let counts = [
+        (Some(survives.disks), "disk"),
+        (survives.nodes, "node"),
+        (survives.zones, "zone"),
+    ];
+    let counts = counts
+        .iter()
+        .filter_map(|(count, noun)| Some(counted((*count)? as u64, noun)));
+    let losses = counts.collect::<Vec<_>>().join(", or ");
+    let remark = if survives.is_exceeded {
+        "; some objects are unreadable now"
+    } else {
+        ""
+    };
+    [
+        format!("survives the loss of {losses}{remark}"),
+        format!("can store about {} more", Size(survives.storable_bytes)),
+    ]
+}
+
+pub(super) fn master_key_line(server: &ServerStatus) -> String {
+    match &server.master_key_source {
+        Some(source) if server.is_key_apart() => format!("master key: in {source}, apart from the disks"),
+        Some(source) => format!("master key: in {source}, but also on the disks that are marked below"),
+        None => "master key: on the disks, so encryption does not protect one that is stolen or sent back".to_owned(),
+    }
+}
+
+pub(super) fn backup_line(server: &ServerStatus) -> String {
+    match server
+        .backup
+        .as_ref()
+        .map(|backup| (&backup.location, backup.restorable_ms))
+    {
+        Some((place, Some(time))) => {
+            format!("backup of everything: at {place}, up to {}", Time(time))
+        }
+        Some((place, None)) => format!("backup of everything: at {place}, none yet"),
+        None => "backup of everything: none, because backup.url is not set".to_owned(),
+    }
+}
+
+/// Returns a table with one line for each directory.
+pub(super) fn directories_table(status: &ClusterStatus, server: &ServerStatus) -> String {
+    let disk = |one: &DirectoryStatus| {
+        status
+            .disks
+            .iter()
+            .find(|disk| Some(&disk.disk) == one.disk.as_ref())
+    };
+    let serving = |one: &DirectoryStatus| disk(one).filter(|disk| disk.is_in_service());
+    let contents = |one: &DirectoryStatus| {
+        let parts = [
+            (serving(one).is_some(), "data"),
+            (one.has_metadata, "metadata"),
+            (one.has_master_key, "key"),
+        ];
+        parts
+            .iter()
+            .filter(|part| part.0)
+            .map(|part| part.1)
+            .collect::<Vec<_>>()
+            .join(",")
+    };
+    Table::of(&server.directories)
+        .column("DIRECTORY", |one| &one.path)
+        .column("STATE", |one| match disk(one) {
+            _ if !one.is_present => "missing".to_owned(),
+            Some(disk) => disk_state(disk),
+            None if one.has_metadata => "in service".to_owned(),
+            None => "not in use".to_owned(),
+        })
+        .optional("USED", |one| serving(one).map(|disk| Size(disk.live_bytes)))
+        .optional("FREE", |one| {
+            serving(one).map(|disk| Size(disk.available_bytes))
+        })
+        .column("HOLDS", contents)
+        .finish()
+}

@@ -1,0 +1,123 @@
+//! Settings of a single server: the section `[serve]`, and the settings that such a server cannot use.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::parse_profile;
+use crate::{Config, ConfigError, Switch};
+
+/// Settings of clusters, each with the one that a single server has for that purpose.
+const OF_CLUSTERS: [(&str, &str); 7] = [
+    ("storage.directories", "serve.directories"),
+    ("meta.directory", "serve.meta_directories"),
+    ("pool.profile", "serve.profile"),
+    ("cluster.provision_file", "serve.provision_file"),
+    (
+        "cluster.members",
+        "`cairn meta`, `cairn storage` and `cairn gateway`",
+    ),
+    ("node.address", "s3.address"),
+    (
+        "tls.certificate_file",
+        "s3.tls_certificate_file and s3.tls_key_file",
+    ),
+];
+
+/// Settings of `cairn serve`, which `cairn dev` reads too. They override those of `[dev]` with the same names.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ServeSection {
+    /// Data directories, one per disk.
+    directories: Vec<PathBuf>,
+    /// Directories that hold the copies of the metadata, one per disk. If empty, data directories hold them.
+    pub meta_directories: Vec<PathBuf>,
+    /// Directory apart from the disks, for generated root keys and the record of which disks are up to date.
+    pub state_directory: PathBuf,
+    /// Erasure profile such as `4+2`. Empty selects a profile by the number of directories.
+    profile: String,
+    /// TOML or YAML file with users and buckets, which is applied at startup and on SIGHUP.
+    provision_file: PathBuf,
+    /// URL at which clients reach the S3 API.
+    public_url: String,
+}
+
+impl Config {
+    /// Copies the settings of `[serve]` to `[dev]`, where the server reads them.
+    pub(super) fn apply_serve_section(&mut self) -> Result<(), ConfigError> {
+        fn apply<T: Clone + Default + PartialEq>(from: &T, to: &mut T) {
+            if *from != T::default() {
+                to.clone_from(from);
+            }
+        }
+        let (serve, dev) = (&self.serve, &mut self.dev);
+        apply(&serve.directories, &mut dev.directories);
+        apply(&serve.profile, &mut dev.profile);
+        apply(&serve.provision_file, &mut dev.provision_file);
+        apply(&serve.public_url, &mut dev.public_url);
+        parse_profile("serve.profile", &serve.profile).map(drop)
+    }
+
+    /// Applies the defaults of `cairn serve`.
+    ///
+    /// # Errors
+    /// When a setting is meant for tests.
+    pub fn use_for_real_data(&mut self) -> Result<(), ConfigError> {
+        let dev = &self.dev;
+        for (setting, is_on) in [
+            ("dev.in_memory", dev.in_memory),
+            ("dev.faults_file", !dev.faults_file.as_os_str().is_empty()),
+            ("dev.test_controls", dev.test_controls == Switch::On),
+            ("dev.auto_create_buckets", dev.auto_create_buckets),
+        ] {
+            if is_on {
+                let reason = "is for tests: remove it, or use `cairn dev`";
+                return Err(self.locate(ConfigError::value(setting, reason)));
+            }
+        }
+        (self.is_for_real_data, self.is_drop_in) = (true, false);
+        self.dev.test_controls = Switch::Off;
+        self.s3.root_lists_all_buckets |= !self.is_set("s3.root_lists_all_buckets");
+        Ok(())
+    }
+
+    /// Returns the mistakes of settings that only a cluster uses, for warnings.
+    ///
+    /// # Errors
+    /// The first such mistake if the server is for real data. Any server refuses `[tls]`, with which it would
+    /// speak plain HTTP.
+    pub fn check_one_server(&self) -> Result<Vec<ConfigError>, ConfigError> {
+        let defaults = Self::default();
+        let set = OF_CLUSTERS.iter().filter(|(setting, _)| {
+            self.is_set(setting) && self.value(setting) != defaults.value(setting)
+        });
+        set.map(|(setting, right)| {
+            let reason = format!("is for the processes of a cluster: use {right}");
+            let mistake = self.locate(ConfigError::value(setting, reason));
+            if self.is_for_real_data || setting.starts_with("tls.") {
+                Err(mistake)
+            } else {
+                Ok(mistake)
+            }
+        })
+        .collect()
+    }
+
+    /// Returns `serve.state_directory` or its default; `None` if the user has no home directory.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "this crate reads the environment"
+    )]
+    pub fn state_directory(&self) -> Option<PathBuf> {
+        let configured = &self.serve.state_directory;
+        if configured != Path::new("") {
+            return Some(configured.clone());
+        }
+        let base = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from);
+        let base = base.filter(|base| base.is_absolute());
+        Some(
+            base.or_else(|| Some(std::env::home_dir()?.join(".local/state")))?
+                .join("cairn"),
+        )
+    }
+}

@@ -1,0 +1,224 @@
+//! Checks a point, and restores its metadata and its blobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_client::Blobs;
+use cairn_engine::{Engine, RestoreError, StageError};
+use cairn_meta::{BackupStore, Restore, RestoreTarget};
+use cairn_types::id::BlobId;
+use futures::future::{BoxFuture, join_all};
+use tokio::sync::Mutex;
+
+use crate::volume::{CONCURRENCY, Reader, SMALL_ITEM_LEN, Volume};
+use crate::{Archive, Error, Point};
+
+/// Point with the lists of its volumes.
+pub struct OpenPoint {
+    archive: Archive,
+    volumes: Vec<Arc<Volume>>,
+    /// Volumes whose lists cannot be read.
+    damaged: Vec<String>,
+    metadata: Arc<dyn BackupStore>,
+}
+
+impl OpenPoint {
+    /// Reads the lists of a point's volumes, as far as they are intact.
+    ///
+    /// # Errors
+    /// When the place fails.
+    pub async fn open(archive: &Archive, point: &Point) -> Result<Self, Error> {
+        let (mut volumes, mut damaged, mut places) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for id in &point.volumes {
+            match Volume::load(archive, id).await {
+                Err(Error::Damaged(name)) => damaged.push(name),
+                volume => volumes.push(Arc::new(volume?)),
+            }
+        }
+        for volume in &volumes {
+            for (name, range) in volume
+                .ranges()
+                .filter(|(name, _)| point.metadata_files.contains(*name))
+            {
+                places.insert(name.to_owned(), (Arc::clone(volume), range));
+            }
+        }
+        let metadata = MetadataFiles {
+            location: archive.location(),
+            names: point.metadata_files.clone(),
+            places,
+            reader: Mutex::new(Reader::new(archive)),
+        };
+        Ok(Self {
+            archive: archive.clone(),
+            volumes,
+            damaged,
+            metadata: Arc::new(metadata),
+        })
+    }
+
+    /// Builds a draft of the point's metadata.
+    ///
+    /// # Errors
+    /// When one of its files is damaged, or the target cannot be written.
+    pub async fn restore_metadata(&self, target: &RestoreTarget) -> Result<Restore, Error> {
+        Ok(Restore::from_backup(&self.metadata, Some(self.archive.cluster), target).await?)
+    }
+
+    /// Reads every file, and restores the metadata into `trial`. Marks damaged volumes, so that the next point
+    /// stores their items again.
+    ///
+    /// # Errors
+    /// `Damaged` with the first such file, or the failure of the place.
+    pub fn check<'a>(&'a self, trial: &'a RestoreTarget) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let mut damaged = self.damaged.clone();
+            for volume in &self.volumes {
+                for pack in volume.packs() {
+                    match self.archive.get(&format!("packs/{pack}")).await {
+                        Err(Error::Damaged(name)) => {
+                            damaged.push(name);
+                            self.archive
+                                .put(&format!("damaged/{}", volume.id), Vec::new())
+                                .await?;
+                        }
+                        content => drop(content?),
+                    }
+                }
+            }
+            match damaged.into_iter().next() {
+                Some(name) => Err(Error::Damaged(name)),
+                None => self.restore_metadata(trial).await.map(drop),
+            }
+        })
+    }
+
+    /// Writes the blobs that the restored metadata refers to, except for damaged ones. Reports the percentage that
+    /// is done after each volume.
+    ///
+    /// # Errors
+    /// When the place or the server fails.
+    pub fn restore_blobs<'a>(
+        &'a self,
+        engine: &'a Engine,
+        blobs: &'a Blobs,
+        report: fn(usize),
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            for (done, volume) in (1..).zip(&self.volumes) {
+                self.restore_volume(volume, engine, blobs).await?;
+                report(100 * done / self.volumes.len());
+            }
+            Ok(())
+        })
+    }
+
+    async fn restore_volume(
+        &self,
+        volume: &Volume,
+        engine: &Engine,
+        blobs: &Blobs,
+    ) -> Result<(), Error> {
+        let ranges: BTreeMap<_, _> = volume
+            .ranges()
+            .filter_map(|(name, range)| Some((BlobId::parse(name).ok()?, range)))
+            .collect();
+        let mut entries = Vec::new();
+        for group in ranges
+            .keys()
+            .map(|blob| blob.group())
+            .collect::<BTreeSet<_>>()
+        {
+            let ids: Vec<_> = ranges
+                .keys()
+                .copied()
+                .filter(|blob| blob.group() == group)
+                .collect();
+            let found = blobs.entries(group, &ids).await?.into_iter();
+            entries.extend(
+                found.filter_map(|entry| Some((ranges.get(&entry.extent.blob)?.clone(), entry))),
+            );
+        }
+        entries.sort_by_key(|(range, _)| range.start);
+        let (mut reader, mut writes) = (Reader::new(&self.archive), Vec::new());
+        for (count, (range, entry)) in (1..).zip(&entries) {
+            reader.seek(volume, range.clone());
+            match reader.prefetch().await {
+                Err(Error::Damaged(_)) => {}
+                source => {
+                    writes.push(engine.restore_blob(&entry.extent, entry.storage_class, source?))
+                }
+            }
+            if range.len() > SMALL_ITEM_LEN || writes.len() == CONCURRENCY || count == entries.len()
+            {
+                for written in join_all(std::mem::take(&mut writes)).await {
+                    match written {
+                        Ok(())
+                        | Err(RestoreError::Stage(StageError::Source(Error::Damaged(_)))) => {}
+                        Err(error) => return Err(Error::Write(Box::new(error))),
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Files of the metadata's backup that belong to a point.
+struct MetadataFiles {
+    location: String,
+    names: BTreeSet<String>,
+    places: BTreeMap<String, (Arc<Volume>, Range<usize>)>,
+    reader: Mutex<Reader>,
+}
+
+#[tonic::async_trait]
+impl BackupStore for MetadataFiles {
+    fn location(&self) -> String {
+        self.location.clone()
+    }
+
+    async fn put(&self, _: &str, _: Bytes) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
+        if !self.names.contains(name) {
+            return Ok(None);
+        }
+        // Without one of its files, the metadata would be of another time than the blobs.
+        let (volume, range) = self
+            .places
+            .get(name)
+            .ok_or_else(|| io::Error::other(Error::Damaged(name.to_owned())))?;
+        let mut reader = self.reader.lock().await;
+        reader.seek(volume, range.clone());
+        Ok(Some(
+            reader
+                .read_all()
+                .await
+                .map_err(io::Error::other)?
+                .concat()
+                .into(),
+        ))
+    }
+
+    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let names = self
+            .names
+            .iter()
+            .filter_map(|name| name.strip_prefix(folder)?.split('/').next());
+        Ok(names
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .map(str::to_owned)
+            .collect())
+    }
+
+    async fn delete(&self, _: &str) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+}

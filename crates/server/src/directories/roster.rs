@@ -1,0 +1,172 @@
+//! The roster: the directories of a single server, and which copies of its metadata are up to date.
+//!
+//! Each directory has a copy, and the newest one counts. The witness is one more copy, in the state directory.
+//! If only half of the directories are present, it shows whether the other half has been used without them.
+
+use std::collections::BTreeSet;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use cairn_config::atomic_file;
+use cairn_types::id::{DiskId, NodeId};
+use serde::{Deserialize, Serialize, Serializer};
+
+/// Name of the file in each directory.
+pub(super) const FILE: &str = "cairn-directories.json";
+
+/// Subdirectory of the state directory with one witness for each store.
+const WITNESSES: &str = "stores";
+
+/// Content of the file, in JSON. Earlier releases stored only the list of directories.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Roster {
+    pub(crate) cluster: String,
+    /// Raised when an operator accepts outdated copies. Replicas of an earlier era have another history.
+    pub(crate) era: u64,
+    /// Raised by each change.
+    pub(crate) generation: u64,
+    /// Random id of the witness that receives all changes; 0 if there is none.
+    pub(crate) witness: u64,
+    /// Whether the store has been started with root keys that are not well known.
+    pub(crate) has_own_keys: bool,
+    /// Ids of replicas. Half of the voters have all changes only if one of them is listed here.
+    pub(crate) holders: BTreeSet<u64>,
+    pub(crate) directories: Vec<Directory>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Directory {
+    #[serde(serialize_with = "lossy")]
+    pub(crate) path: PathBuf,
+    /// Id of the directory's disk.
+    pub(crate) disk: Option<String>,
+    /// Node id of the directory's metadata replica.
+    pub(crate) replica: Option<u64>,
+    /// Whether the directory is one of `serve.meta_directories`, and so has no disk.
+    pub(crate) is_for_metadata: bool,
+    /// Whether the directory was added to the running server, and is used although no setting names it.
+    pub(crate) is_added: bool,
+    /// Whether its disk was removed, and is not used although a setting names it.
+    pub(crate) is_removed: bool,
+    #[serde(skip)]
+    pub(crate) presence: Presence,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// The server was started without the directory.
+    #[default]
+    Omitted,
+    /// The path does not lead to the directory's contents. Nothing may be written there.
+    Missing,
+    Present,
+}
+
+impl Roster {
+    /// Reads the copy in a directory; `None` if it is missing or damaged. Blocks.
+    pub(super) fn read(directory: &Path) -> Option<Self> {
+        Self::read_file(&directory.join(FILE))
+    }
+
+    /// Reads the witness of this roster, if the state directory has it. Blocks.
+    pub(super) fn read_witness(&self, state: &Path) -> Option<Self> {
+        Self::read_file(&self.witness_file(state)).filter(|witness| witness.witness == self.witness)
+    }
+
+    /// Reads the witnesses of all stores. Blocks.
+    pub(super) fn all_witnesses(state: &Path) -> impl Iterator<Item = Self> {
+        let files = fs::read_dir(state.join(WITNESSES)).into_iter().flatten();
+        files
+            .flatten()
+            .filter_map(|file| Self::read_file(&file.path()))
+    }
+
+    /// Stores the copy in a directory durably. Blocks.
+    pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
+        atomic_file::write(&directory.join(FILE), 0o644, self.encode())
+    }
+
+    /// Stores the witness durably, or else removes it. Returns the reason why it is not stored. Blocks.
+    ///
+    /// # Errors
+    /// When an outdated witness remains.
+    pub(super) fn write_witness(&self, state: &Path) -> io::Result<Option<io::Error>> {
+        let file = self.witness_file(state);
+        let created = DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(state.join(WITNESSES));
+        let written = created.and_then(|()| atomic_file::write(&file, 0o600, self.encode()));
+        if written.is_err() && file.exists() {
+            fs::remove_file(file)?;
+            fs::File::open(state.join(WITNESSES))?.sync_all()?;
+        }
+        Ok(written.err())
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec_pretty(self).expect("a roster has only strings for keys")
+    }
+
+    fn witness_file(&self, state: &Path) -> PathBuf {
+        state.join(WITNESSES).join(format!("{}.json", self.cluster))
+    }
+
+    fn read_file(file: &Path) -> Option<Self> {
+        let content = fs::read(file).ok()?;
+        let list = serde_json::from_slice(&content).map(|directories| Self {
+            directories,
+            ..Self::default()
+        });
+        list.or_else(|_| serde_json::from_slice(&content)).ok()
+    }
+}
+
+impl Directory {
+    pub(crate) fn disk_path(&self) -> PathBuf {
+        self.path.join(super::DISK)
+    }
+
+    pub(crate) fn meta_path(&self) -> PathBuf {
+        self.path.join("meta")
+    }
+
+    pub(crate) fn disk_id(&self) -> Option<DiskId> {
+        DiskId::parse(self.disk.as_ref()?).ok()
+    }
+
+    pub(crate) fn is_present(&self) -> bool {
+        self.presence == Presence::Present
+    }
+
+    /// Whether the server uses the directory, or waits for it.
+    pub(crate) fn is_expected(&self) -> bool {
+        self.presence != Presence::Omitted && !self.is_removed
+    }
+
+    /// Whether both describe the same medium, wherever it is mounted.
+    pub(super) fn is_same_as(&self, other: &Self) -> bool {
+        (self.disk.is_some() && self.disk == other.disk)
+            || (self.replica.is_some() && self.replica == other.replica)
+    }
+
+    /// Returns this directory with the ids that its labels have now; `None` if a label cannot be read. Blocks.
+    pub(crate) fn read_again(&self) -> Option<Self> {
+        let disk = cairn_storage::identify(&self.disk_path()).ok()?;
+        Some(Self {
+            disk: disk.map(|(_, _, disk)| disk.to_string()),
+            replica: cairn_meta::node_of(&self.meta_path())
+                .ok()?
+                .map(NodeId::get),
+            ..self.clone()
+        })
+    }
+}
+
+fn lossy<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&path.to_string_lossy())
+}

@@ -1,0 +1,316 @@
+//! Follows the directories of a running single server as they come and go, and keeps replicas of the metadata,
+//! copies of the master key and the roster on them.
+//!
+//! No step waits for the metadata, because it may need this module to get a leader again. `pool` does the rest.
+
+pub(crate) mod pool;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use cairn_admin::status::{DirectoryStatus, ServerStatus};
+use cairn_client::{MetaClient, TopologyCache};
+use cairn_storage::Storage;
+use cairn_types::id::NodeId;
+use tokio::sync::watch;
+
+use crate::directories::{Directories, Directory, Presence, device, replica_count};
+use crate::master_key::Secrets;
+use crate::replicas::{Replicas, VoterChange};
+
+/// Pause between two rounds.
+const ROUND_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Number of rounds in which a disk or a replica is opened again after its return. Its files may still be closing.
+const ATTEMPTS: u32 = 20;
+
+/// Directories of a server, with the roles that use them.
+pub(crate) struct Machine {
+    pub(crate) directories: Directories,
+    pub(crate) replicas: Replicas,
+    pub(crate) storage: Storage,
+    pub(crate) meta: MetaClient,
+    pub(crate) topology: TopologyCache,
+    /// State after the last round.
+    pub(crate) status: watch::Sender<ServerStatus>,
+    /// Replicas after the last round.
+    pub(crate) running: watch::Sender<Replicas>,
+    pub(crate) progress: Progress,
+}
+
+/// State that is carried over from one round to the next.
+#[derive(Default)]
+pub(crate) struct Progress {
+    voters: VoterChange,
+    /// Number of failed attempts to open a replica, by its path.
+    replica_failures: BTreeMap<PathBuf, u32>,
+    /// Number of attempts that are left to open a disk that has returned, by its path.
+    returned_disks: BTreeMap<PathBuf, u32>,
+}
+
+impl Machine {
+    /// Runs rounds until the server has to stop, and returns the reason. Cancel safe if the server then stops.
+    pub(crate) async fn supervise(&mut self, secrets: &Secrets) -> anyhow::Error {
+        loop {
+            tokio::time::sleep(ROUND_INTERVAL).await;
+            if let Err(error) = self.run_round(secrets).await {
+                return error;
+            }
+        }
+    }
+
+    /// Brings replicas, roster and status in line with the directories.
+    ///
+    /// # Errors
+    /// When too few replicas are left, or the witness cannot be updated.
+    pub(crate) async fn run_round(&mut self, secrets: &Secrets) -> Result<()> {
+        let before = self.replicas.nodes();
+        let failed = self.replicas.remove_failed()?.into_iter();
+        self.progress
+            .replica_failures
+            .extend(failed.map(|dir| (dir, ATTEMPTS)));
+        self.record_contents();
+        for returned in self.directories.look_again().await {
+            self.progress.replica_failures.remove(&returned.meta_path());
+            if !returned.is_for_metadata {
+                self.progress
+                    .returned_disks
+                    .insert(returned.disk_path(), ATTEMPTS);
+            }
+        }
+        self.close_lost_replicas();
+        self.replicas.break_ties(&mut self.directories).await?;
+        self.reopen_disks().await;
+        self.record_removals();
+        self.place_replicas(secrets).await;
+        if self.replicas.nodes() != before {
+            self.meta.set_channels(self.replicas.channels());
+            self.running.send_replace(self.replicas.clone());
+        }
+        self.directories.store_roster().await?;
+        self.publish(secrets).await;
+        Ok(())
+    }
+
+    /// Enters the open disks and replicas in the roster. `cairn admin` adds disks through the storage role.
+    pub(crate) fn record_contents(&mut self) {
+        let mut has_new_disks = false;
+        let listed = &mut self.directories.roster.directories;
+        for info in self.storage.disks() {
+            let is_here =
+                |one: &Directory| one.presence != Presence::Omitted && one.disk_path() == info.path;
+            if listed
+                .iter()
+                .any(|one| is_here(one) && one.disk_id() == Some(info.id) && !one.is_removed)
+            {
+                continue;
+            }
+            let directory = Directory {
+                path: info.path.parent().unwrap_or(&info.path).to_owned(),
+                disk: Some(info.id.to_string()),
+                is_added: listed
+                    .iter()
+                    .find(|one| is_here(one))
+                    .is_none_or(|one| one.is_added),
+                presence: Presence::Present,
+                ..Directory::default()
+            };
+            self.progress
+                .replica_failures
+                .remove(&directory.meta_path());
+            for moved in listed.extract_if(.., |one| !is_here(one) && one.disk == directory.disk) {
+                self.storage.forget(&moved.disk_path());
+            }
+            match listed.iter_mut().find(|one| is_here(one)) {
+                Some(former) => *former = directory,
+                None => listed.push(directory),
+            }
+            has_new_disks = true;
+        }
+        for directory in listed.iter_mut().filter(|one| one.is_present()) {
+            let running = self.replicas.node_in(&directory.meta_path());
+            directory.replica = running.map(NodeId::get).or(directory.replica);
+        }
+        if has_new_disks {
+            self.reserve_space();
+        }
+    }
+
+    /// Marks the directories whose disks were removed or replaced, and forgets those that the server no longer has.
+    fn record_removals(&mut self) {
+        let (layout, open) = (self.topology.current(), self.storage.disks());
+        let voters = self.replicas.voters();
+        self.directories.roster.directories.retain_mut(|directory| {
+            let has_left = directory.disk_id().map(|disk| {
+                open.iter().all(|info| info.id != disk)
+                    && (layout.disk(disk).is_none() || layout.condition(disk).is_replaced())
+            });
+            if directory.presence == Presence::Omitted {
+                let votes = directory
+                    .replica
+                    .is_some_and(|node| voters.contains(&NodeId::new(node)));
+                return votes
+                    || directory
+                        .disk_id()
+                        .is_some_and(|disk| layout.disk(disk).is_some());
+            }
+            if has_left == Some(true) && !directory.is_for_metadata {
+                directory.is_removed = true;
+                self.storage.forget(&directory.disk_path());
+            }
+            true
+        });
+    }
+
+    /// Closes the replicas whose files are gone or whose disks have failed, as long as half of the voters remain.
+    fn close_lost_replicas(&mut self) {
+        let listed = self.directories.roster.directories.iter();
+        let lost = listed
+            .filter(|one| one.presence != Presence::Omitted)
+            .filter_map(|one| {
+                let node = self.replicas.node_in(&one.meta_path())?;
+                (!self.works(one) || one.replica != Some(node.get())).then_some(node)
+            });
+        let lost: BTreeSet<NodeId> = lost.collect();
+        if !lost.is_empty() && self.replicas.has_half(&(&self.replicas.nodes() - &lost)) {
+            for node in lost {
+                self.replicas.close_one(node, false);
+            }
+        }
+    }
+
+    async fn reopen_disks(&mut self) {
+        for (path, attempts) in std::mem::take(&mut self.progress.returned_disks) {
+            let is_present = self
+                .directories
+                .data()
+                .any(|one| one.is_present() && one.disk_path() == path);
+            if is_present && self.storage.reopen(&path).await {
+                self.reserve_space();
+            } else if attempts > 1 {
+                self.progress.returned_disks.insert(path, attempts - 1);
+            }
+        }
+    }
+
+    fn reserve_space(&self) {
+        for (path, bytes) in self.directories.space_for_metadata() {
+            self.storage.leave_free(&path, bytes);
+        }
+    }
+
+    /// Opens the replicas that are lacking, makes them voters, and then closes all others.
+    async fn place_replicas(&mut self, secrets: &Secrets) {
+        let (voters, mut places) = (self.replicas.voters(), self.places());
+        let count = replica_count(places.len());
+        // Replicas that vote or exist have less to catch up with.
+        places.sort_by_key(|one| {
+            std::cmp::Reverse(one.replica.map(|node| voters.contains(&NodeId::new(node))))
+        });
+        let running = |replicas: &Replicas| -> BTreeSet<NodeId> {
+            places
+                .iter()
+                .filter_map(|one| replicas.node_in(&one.meta_path()))
+                .collect()
+        };
+        for place in &places {
+            if running(&self.replicas).len() < count
+                && self.works(place)
+                && !self.replicas.has_stand_ins()
+            {
+                self.open_replica(place, secrets).await;
+            }
+        }
+        let (eligible, change) = (running(&self.replicas), &mut self.progress.voters);
+        if !self.replicas.adjust_voters(&eligible, count, change) {
+            return;
+        }
+        let (voters, holders) = (self.replicas.voters(), &mut self.directories.roster.holders);
+        let ids: BTreeSet<u64> = voters.iter().map(|node| node.get()).collect();
+        if *holders == ids || holders.is_empty() || self.replicas.are_voters_up_to_date(change) {
+            (*holders, *change) = (ids, VoterChange::default());
+            for node in &self.replicas.nodes() - &voters {
+                if !eligible.contains(&node) || voters.len() >= count {
+                    self.replicas.close_one(node, !eligible.contains(&node));
+                }
+            }
+        }
+    }
+
+    async fn open_replica(&mut self, place: &Directory, secrets: &Secrets) {
+        let dir = place.meta_path();
+        let failures = self
+            .progress
+            .replica_failures
+            .entry(dir.clone())
+            .or_default();
+        if *failures >= ATTEMPTS || self.replicas.node_in(&dir).is_some() {
+            return;
+        }
+        let (secrets, directory) = (secrets.clone(), place.path.clone());
+        let opening = async {
+            // The key is durable before the replica can be the only one.
+            tokio::task::spawn_blocking(move || secrets.copy_master_key_to(&directory)).await??;
+            self.replicas.open(&dir, &self.directories).await
+        };
+        if let Err(error) = Box::pin(opening).await {
+            *failures += 1;
+            if *failures == ATTEMPTS {
+                tracing::warn!(error = format!("{error:#}"), dir = %dir.display(), "failed to open a metadata replica");
+            }
+        }
+    }
+
+    /// Returns the directories that should hold replicas, including the missing ones.
+    fn places(&self) -> Vec<Directory> {
+        let layout = self.topology.current();
+        let stays = |one: &&Directory| {
+            !one.disk_id()
+                .is_some_and(|disk| layout.condition(disk).is_draining())
+        };
+        self.directories
+            .for_metadata()
+            .filter(stays)
+            .cloned()
+            .collect()
+    }
+
+    fn works(&self, directory: &Directory) -> bool {
+        directory.is_present() && !self.storage.has_lost(&directory.disk_path())
+    }
+
+    /// Publishes the state for `cairn admin` and for `pool`.
+    pub(crate) async fn publish(&mut self, secrets: &Secrets) {
+        let keys = secrets.clone();
+        let read =
+            move |one: &Directory| Some((device(&one.path)?, keys.has_master_key_in(&one.path)));
+        let facts = self.directories.in_each(Directory::is_present, read).await;
+        let (voters, holders) = (self.replicas.voters(), &self.directories.roster.holders);
+        let is_current = |node: NodeId| {
+            voters.contains(&node) && (holders.is_empty() || holders.contains(&node.get()))
+        };
+        let directories = self.directories.expected().map(|one| DirectoryStatus {
+            path: one.path.to_string_lossy().into_owned(),
+            disk: one.disk.clone(),
+            is_for_metadata: one.is_for_metadata,
+            is_present: one.is_present(),
+            has_metadata: one.is_present()
+                && self
+                    .replicas
+                    .node_in(&one.meta_path())
+                    .is_some_and(is_current),
+            has_master_key: facts.get(&one.path).is_some_and(|facts| facts.1),
+            file_system: facts.get(&one.path).map(|facts| facts.0),
+        });
+        let directories: Vec<_> = directories.collect();
+        self.status.send_modify(|status| {
+            status.directories = directories;
+            status.metadata_copies_needed = voters.len().div_ceil(2);
+            status.metadata_copies_wanted = replica_count(self.places().len());
+            status.has_witness = self.directories.has_witness();
+            status.master_key_source = secrets.master_key_source();
+        });
+    }
+}

@@ -1,0 +1,112 @@
+//! Disks are added, replaced and removed while the server runs.
+
+use std::fs;
+
+use cairn_dev_tests::server::{Options, Server};
+
+use super::{has, serve, start_with_objects, unmount, wait_for_status, wait_until_safe, write};
+use crate::census::run;
+
+#[test]
+fn store_of_dev_grows_from_one_disk_to_four_and_then_outlives_the_first() {
+    let (scratch, options) = serve(1);
+    start_with_objects(&Options {
+        subcommand: "dev",
+        ..options.clone()
+    })
+    .kill();
+    let server = Server::start(&options);
+    wait_until_safe(&server, 0);
+    let disks = scratch.disks(4);
+    for disk in &disks[1..] {
+        fs::create_dir(disk).unwrap();
+        run(
+            &server,
+            &format!("add-disk {} --dry-run", disk.display()),
+            0,
+        );
+        assert_eq!(fs::read_dir(disk).unwrap().count(), 0);
+        run(&server, &format!("add-disk {}", disk.display()), 0);
+    }
+    wait_until_safe(&server, 2);
+    server.kill();
+
+    unmount(&disks[0]);
+    unmount(&disks[2]);
+    assert!(has(&Server::start(&options), "first"));
+}
+
+#[test]
+fn advice_for_a_missing_disk_replaces_it() {
+    let (_scratch, options) = serve(2);
+    let mut server = start_with_objects(&options);
+    for (disk, restarts) in options.disks.iter().zip([true, false]) {
+        unmount(disk);
+        if restarts {
+            server.kill();
+            server = Server::start(&options);
+        }
+        let command = format!("replace-disk {}", disk.display());
+        wait_for_status(&server, |status| {
+            status["problems"]
+                .to_string()
+                .contains(&format!("`cairn admin {command}`"))
+        });
+        write(&server, "meanwhile");
+        run(&server, &command, 0);
+        wait_until_safe(&server, 1);
+    }
+    server.kill();
+    let server = Server::start(&options);
+    assert!(has(&server, "first") && has(&server, "meanwhile"));
+}
+
+#[test]
+fn one_of_four_disks_is_given_up() {
+    let (_scratch, options) = serve(4);
+    let server = start_with_objects(&options);
+    let disk = options.disks[0].display();
+    let drain = run(&server, &format!("drain {disk}"), 0);
+    assert!(
+        drain["warnings"].to_string().contains("from 2+2 to 2+1"),
+        "{drain}"
+    );
+    let is_drained = || {
+        server
+            .admin(&["remove-disk", &disk.to_string()])
+            .status
+            .success()
+    };
+    assert!(
+        cairn_dev_tests::wait::until(super::TIMEOUT, is_drained),
+        "{}",
+        server.log_tail()
+    );
+    wait_for_status(&server, |status| {
+        status["server"]["directories"][3].is_null()
+    });
+    wait_until_safe(&server, 1);
+    server.kill();
+
+    // The removed disk is still among the arguments.
+    unmount(&options.disks[1]);
+    let server = Server::start(&options);
+    assert!(has(&server, "first"));
+    assert!(run(&server, "status", 2)["disks"][3].is_null());
+}
+
+#[test]
+fn metadata_moves_to_its_own_disks() {
+    let (scratch, options) = serve(4);
+    start_with_objects(&options).kill();
+    let ssds = scratch.path().join("ssd{1...2}");
+    let options = options.args(&["--meta-directory", ssds.to_str().unwrap()]);
+    let server = Server::start(&options);
+    wait_until_safe(&server, 1);
+    wait_for_status(&server, |_| {
+        options.disks.iter().all(|disk| !disk.join("meta").exists())
+    });
+    server.kill();
+    unmount(&scratch.path().join("ssd1"));
+    assert!(has(&Server::start(&options), "first"));
+}
