@@ -150,6 +150,7 @@ helm-test: image ## check the Helm chart, and install it in a Kubernetes cluster
 
 deploy-test: package image ## run the commands of docs/operate/cluster.md: machines with systemd in containers, and Compose
 	@.ci/setup deploy-test
+	$(TEST_AS_ROOT) env GUIDE=one_server tests/deploy/machines/run
 	$(TEST_AS_ROOT) tests/deploy/machines/run
 	$(TEST_AS_ROOT) tests/deploy/compose/run
 

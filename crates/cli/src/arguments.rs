@@ -171,6 +171,10 @@ pub struct ServerArguments {
     /// Start with half of the disks although they may lack changes, and give up those changes.
     #[arg(long)]
     pub accept_outdated: bool,
+    /// Prepare the store for a cluster, and exit: move the metadata into this directory, and print the
+    /// settings of the first metadata node and the first storage node.
+    #[arg(long, value_name = "DIR")]
+    pub hand_over: Option<PathBuf>,
 }
 
 /// Arguments of `cairn gateway`, `cairn meta` and `cairn storage`.

@@ -2,13 +2,14 @@
 
 mod banner;
 pub(crate) mod ellipsis;
+mod hand_over;
 mod init_directory;
 mod ports;
 mod reaper;
 mod serve;
 mod setup;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use cairn_cli::arguments::{DevArguments, ServerArguments};
@@ -18,6 +19,7 @@ use cairn_storage::memory::{Memory, MemoryDirectory};
 use rustix::fs::Access;
 
 use crate::clients::{self, EXIT_TIMEOUT};
+use crate::directories::canonical;
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
 
@@ -34,6 +36,8 @@ struct Plan {
     /// Whether the banner needs the line that callers of `RustFS` wait for.
     expects_rustfs: bool,
     accepts_outdated: bool,
+    /// Directory of `--hand-over`.
+    hand_over: Option<PathBuf>,
 }
 
 /// Runs `cairn serve` until SIGTERM or SIGINT.
@@ -64,6 +68,10 @@ fn run_with(
     );
     config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
     config.serve.meta_directories = ellipsis::expand_all(&config.serve.meta_directories, false)?;
+    let hand_over = arguments.hand_over.as_deref().map(canonical);
+    let meta_directories = &mut config.serve.meta_directories;
+    meta_directories.retain(|path| Some(canonical(path)) != hand_over);
+    meta_directories.extend(hand_over.clone());
     check_disk_classes(&config)?;
     let root = if config.is_for_real_data {
         RootKeys::of_serve(&config, environment)?
@@ -100,6 +108,7 @@ fn run_with(
         memory,
         expects_rustfs: aliases.expects_rustfs,
         accepts_outdated: arguments.accept_outdated,
+        hand_over,
     }));
     runtime.shutdown_timeout(EXIT_TIMEOUT);
     served

@@ -44,6 +44,8 @@ pub(crate) struct Directories {
     pub(crate) memory: Option<Memory>,
     /// Whether the server runs with `--accept-outdated`.
     pub(crate) accepts_outdated: bool,
+    /// Directory that is to hold the only replica, if the server runs with `--hand-over`.
+    pub(crate) hand_over: Option<PathBuf>,
     /// All directories, the configured ones first.
     pub(crate) roster: Roster,
     copies: Copies,

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use cairn_admin::status::{DirectoryStatus, ServerStatus};
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_storage::Storage;
@@ -59,6 +59,30 @@ impl Machine {
                 return error;
             }
         }
+    }
+
+    /// Runs rounds until only the replica in the directory of `--hand-over` is left, and returns its path.
+    pub(crate) async fn gather_metadata(&mut self, secrets: &Secrets) -> Result<PathBuf> {
+        let path = self
+            .places()
+            .first()
+            .context("no directory can take the metadata")?
+            .meta_path();
+        while !self
+            .replicas
+            .nodes()
+            .into_iter()
+            .eq(self.replicas.node_in(&path))
+        {
+            ensure!(
+                self.progress.replica_failures.get(&path) < Some(&ATTEMPTS),
+                "cannot create the metadata in {}: see the log",
+                path.display()
+            );
+            tokio::time::sleep(ROUND_INTERVAL).await;
+            self.run_round(secrets).await?;
+        }
+        Ok(path)
     }
 
     /// Brings replicas, roster and status in line with the directories.
@@ -273,6 +297,12 @@ impl Machine {
         self.directories
             .for_metadata()
             .filter(stays)
+            .filter(|one| {
+                self.directories
+                    .hand_over
+                    .as_ref()
+                    .is_none_or(|only| *only == one.path)
+            })
             .cloned()
             .collect()
     }

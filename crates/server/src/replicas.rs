@@ -113,6 +113,7 @@ impl Replicas {
                 Err(error) => unusable.push(Unusable::unopened(dir, error)?),
             }
         }
+        replicas.refuse_node_of_cluster()?;
         let unlabelled = directories.damaged.iter();
         unusable.extend(
             unlabelled.map(|dir| Unusable::damaged(dir, "the label NODE is invalid or missing")),
@@ -136,6 +137,20 @@ impl Replicas {
             );
         }
         Ok(replicas)
+    }
+
+    /// Fails if a replica has peers on other machines, which may have gone on without it.
+    fn refuse_node_of_cluster(&self) -> Result<()> {
+        for replica in &self.running {
+            let mut members = replica.meta.members().into_iter();
+            if members.any(|(node, address)| node != replica.node && !address.is_empty()) {
+                bail!(
+                    "{} belongs to a cluster of several metadata nodes: start it with `cairn meta`",
+                    replica.dir.display()
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Elects the leaders. If a replica fails meanwhile, returns that replica instead.

@@ -4,16 +4,12 @@ The tests run in the order of their names, and each continues with the cluster t
 logs of the machines are saved in target/machines.
 """
 
-import json
 import os
 import secrets
-import shutil
 import sys
-import tempfile
 import unittest
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import guide
@@ -21,13 +17,13 @@ from capture import Capture
 from harness import run
 from load import Load, client
 from machine import Machine
-from network import Network, isolate
+from machine_test import MachineTest
+from network import isolate
 from paths import REPOSITORY
 from waiting import wait_until
 
 ROLES = ("meta", "storage", "gateway")
 UNITS = " ".join(f"cairn-{role}" for role in ROLES)
-LOGS = REPOSITORY / "target/machines"
 BUCKET = "first"
 LARGE = 3 * 1024 * 1024
 
@@ -45,66 +41,15 @@ def certificate_expiry(machine: Machine) -> list[float]:
     return [float(line.split()[-1]) for line in lines if line.startswith("cairn_rpc_certificate_expiry_time_seconds")]
 
 
-class Cluster(unittest.TestCase):
+class Cluster(MachineTest):
     @classmethod
     def setUpClass(cls) -> None:
-        directory = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        network = Network()
-        disks = {"workstation": 0} | {f"cairn{number}": 2 if number <= 3 else 1 for number in range(1, 13)}
-        everything = []
-        for name, count in disks.items():
-            everything.append(Machine(network.add_host(name), Path(os.environ["MACHINE_ROOT"]), directory, count))
-            cls.addClassCleanup(everything[-1].remove)
-        cls.workstation, *cls.machines = everything
-        cls.three = cls.machines[:3]
-        cls.introduce(everything)
-        checkout = cls.workstation.root / "root/cairn"
-        shutil.copytree(REPOSITORY / "target/package", checkout / "target/package", ignore=lambda *_: ["cairn.debug"])
-        shutil.copy(REPOSITORY / "README.md", checkout)
-        for machine in (cls.workstation, *cls.three):
-            machine.boot()
-        cls.addClassCleanup(cls.save_logs)
+        cls.create_machines(12)
 
         [block] = guide.commands("Three machines")
         cls.workstation.shell(f"cd cairn\n{guide.after_build(block, 'make package')}")
         keys = cls.operate(". ~/my-cluster/root-keys.env; echo $CAIRN_ROOT_ACCESS_KEY $CAIRN_ROOT_SECRET_KEY").split()
         cls.s3 = [client(f"http://{machine.host.address}:9000", *keys) for machine in cls.three]
-
-    @classmethod
-    def introduce(cls, machines: list[Machine]) -> None:
-        """Gives the machines each other's names, and lets the workstation log in everywhere."""
-        ssh = cls.workstation.root / "root/.ssh"
-        ssh.mkdir(exist_ok=True)
-        run("chroot", cls.workstation.root, "sh", "-c", "mknod /dev/null c 1 3 || test -c /dev/null")
-        run("chroot", cls.workstation.root, "ssh-keygen", "-t", "ed25519", "-N", "", "-f", "root/.ssh/id_ed25519")
-        host_key = (cls.workstation.root / "etc/ssh/ssh_host_ed25519_key.pub").read_text()
-        (ssh / "known_hosts").write_text(f"cairn* {host_key}")
-        for machine in machines:
-            others = "".join(f"{other.host.address} {other.name}\n" for other in machines if other is not machine)
-            # Debian's installer gives the machine's own name a loopback address.
-            (machine.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {machine.name}\n{others}")
-            (machine.root / "root/.ssh").mkdir(exist_ok=True)
-            shutil.copy(ssh / "id_ed25519.pub", machine.root / "root/.ssh/authorized_keys")
-
-    @classmethod
-    def save_logs(cls) -> None:
-        shutil.rmtree(LOGS, ignore_errors=True)
-        LOGS.mkdir(parents=True)
-        for machine in cls.machines:
-            if machine.process:
-                (LOGS / f"{machine.name}.log").write_text(machine.attempt("journalctl --unit 'cairn*'").stdout)
-
-    @classmethod
-    def operate(cls, script: str) -> str:
-        """Runs commands in the state in which the first block of the guide leaves the operator's shell."""
-        return cls.workstation.shell(f"cd cairn; PATH=~/.local/bin:$PATH\n{script}")
-
-    def refusal(self, script: str) -> str:
-        """Runs commands of the operator that must fail, and returns their messages."""
-        return self.operate(f"if ({script}) 2>&1; then exit 1; fi")
-
-    def status(self) -> dict[str, Any]:
-        return json.loads(self.three[0].shell("cairn-cluster admin status --json || [ $? -eq 2 ]"))
 
     def wait_for_profile(self, profile: str) -> None:
         def is_used() -> bool:

@@ -1,13 +1,13 @@
-"""Reads the commands of docs/operate/cluster.md, so that the tests run what the guide prints."""
+"""Reads the commands of a page in docs/operate, so that the tests run what the guide prints."""
 
 import re
 
 from paths import REPOSITORY
 
 
-def commands(heading: str) -> list[str]:
+def commands(heading: str, page: str = "cluster.md") -> list[str]:
     """Returns the shell blocks between a heading and the next one."""
-    text = (REPOSITORY / "docs/operate/cluster.md").read_text()
+    text = (REPOSITORY / "docs/operate" / page).read_text()
     [section] = [part for part in re.split(r"(?m)^##+ ", text) if part.startswith(f"{heading}\n")]
     return re.findall(r"(?ms)^```sh\n(.*?)^```$", section)
 

@@ -4,6 +4,7 @@ mod backup;
 mod changes;
 mod grants;
 mod guards;
+mod hand_over;
 mod losses;
 
 use std::fs;

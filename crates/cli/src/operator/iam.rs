@@ -4,7 +4,7 @@ mod table;
 
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use cairn_admin::iam::{IamCall, IamOutput, PATH};
 use cairn_config::toml_file::LEN_MAX;
 use cairn_runtime::text;
@@ -65,6 +65,9 @@ impl FromArgMatches for IamCommand {
 pub(super) fn run(cli: &Cli, command: &IamCommand) -> Result<()> {
     let mut call = command.0.clone();
     for (name, value) in &mut call.parameters {
+        if name == "PolicyArn" && !value.contains(':') {
+            *value = policy_arn(cli, value)?;
+        }
         if name.ends_with("Document")
             && let Some(path) = value.strip_prefix("file://")
         {
@@ -76,6 +79,32 @@ pub(super) fn run(cli: &Cli, command: &IamCommand) -> Result<()> {
     print(cli.json || !output.is_empty(), &output, || {
         "done".to_owned()
     })
+}
+
+/// Returns the ARN of the only managed policy with this name.
+fn policy_arn(cli: &Cli, name: &str) -> Result<String> {
+    let call = IamCall {
+        action: "ListPolicies".to_owned(),
+        parameters: [].into(),
+    };
+    let output = all_pages(cli, call)?;
+    let policies = output
+        .get("Policies")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
+    let arns = policies.filter_map(|policy| policy.get("Arn")?.as_str());
+    let arns: Vec<_> = arns
+        .filter(|arn| arn.rsplit('/').next() == Some(name))
+        .collect();
+    match arns.as_slice() {
+        [arn] => Ok((*arn).to_owned()),
+        [] => bail!("no policy is named {name}: see `cairn admin iam list-policies`"),
+        _ => bail!(
+            "several policies are named {name}: give {}",
+            arns.join(" or ")
+        ),
+    }
 }
 
 /// Repeats a call until a page has no marker, and joins the lists.

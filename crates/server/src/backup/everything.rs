@@ -174,7 +174,13 @@ impl Schedule {
         loop {
             let replicas = self.replicas.borrow().clone();
             replicas.flush_backup().await;
-            match self.origin.blobs.backup().await.map_err(|error| Error::Behind(error.to_string()))? {
+            match self
+                .origin
+                .blobs
+                .backup()
+                .await
+                .map_err(|error| Error::Behind(error.to_string()))?
+            {
                 Some(backup) if backup.restorable_ms >= now_ms => return Ok(now_ms),
                 _ if self.clock.monotonic() > deadline => {
                     return Err(Error::Behind("see `cairn admin status`".to_owned()));

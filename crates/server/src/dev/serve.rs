@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use super::init_directory::ScriptTarget;
 use super::ports::ReservedPort;
 use super::setup::Setup;
-use super::{Plan, banner, reaper};
+use super::{Plan, banner, hand_over, reaper};
 use crate::clients::{self, DRAIN_TIMEOUT, ProcessContext};
 use crate::composition::Roles;
 use crate::directories::{Directories, replica_count};
@@ -90,6 +90,9 @@ async fn serve_until_stopped(
     (directories.memory, directories.accepts_outdated) =
         (plan.memory.clone(), plan.accepts_outdated);
     protect_real_store(&mut plan, &directories)?;
+    if let Some(target) = &plan.hand_over {
+        hand_over::prepare(&mut directories, target)?;
+    }
     plan.secrets = plan.secrets.with_stored_key(&directories)?;
     let slots = connection_limit(&plan.config, &directories, extra_ports.len())?;
     let Some((mut roles, services, admin)) =
@@ -97,6 +100,9 @@ async fn serve_until_stopped(
     else {
         return Ok(());
     };
+    if plan.hand_over.is_some() {
+        return Box::pin(hand_over::finish(&plan, roles, &mut signals)).await;
+    }
 
     let gateway = frontend.create_gateway(&plan, &roles, (&services, &admin), federation, context);
     let replicas = roles.machine.running.subscribe();

@@ -36,6 +36,12 @@ fn card_gives_exactly_the_granted_access_until_it_is_revoked() {
     assert_eq!(statuses(), [403, 403, 200, 200, 200]);
     run(&server, "revoke alice", 0);
     assert_eq!(statuses(), [403; 5]);
+    run(
+        &server,
+        "iam attach-user-policy --user-name alice --policy-arn AmazonS3ReadOnlyAccess",
+        0,
+    );
+    assert_eq!(statuses(), [403, 403, 200, 200, 200]);
 
     let refused = server.admin(&["grant", "bob", "absent", "--json"]).stderr;
     assert!(

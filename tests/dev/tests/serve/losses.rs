@@ -2,10 +2,13 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use cairn_dev_tests::ledger::Ledger;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::server::{Options, Server};
+use cairn_dev_tests::wait;
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
     TIMEOUT, assert_refused, has, mount, serve, start_with_objects, unmount, wait_for_status,
@@ -99,6 +102,39 @@ fn outdated_half_starts_only_on_request_and_then_prevails() {
     wait_until_safe(&server, 1);
     assert!(has(&server, "first") && has(&server, "kept") && !has(&server, "given-up"));
     assert!(fs::exists(other.join("meta.damaged-1/db")).unwrap());
+}
+
+#[test]
+fn snapshot_of_all_directories_at_one_instant_has_every_acknowledged_write() {
+    let (mut rng, runtime) = (Rng::from_environment("snapshot"), runtime());
+    let ((_scratch, options), (_other, copy)) = (serve(3), serve(3));
+    let (server, ledgers) = start_with_ledgers(&options);
+    let load = Load::start(&runtime, &server.client(), ledgers, &mut rng, SMALL_PERCENT);
+    assert!(load.wait_for(20 + rng.below(30), TIMEOUT));
+    kill_process(
+        Pid::from_raw(server.pid().cast_signed()).unwrap(),
+        Signal::STOP,
+    )
+    .unwrap();
+    assert!(wait::until(TIMEOUT, || {
+        let mut threads = fs::read_dir(format!("/proc/{}/task", server.pid())).unwrap();
+        threads.all(|thread| {
+            fs::read_to_string(thread.unwrap().path().join("stat"))
+                .is_ok_and(|stat| stat.contains(") T "))
+        })
+    }));
+    for (from, to) in options.disks.iter().zip(&copy.disks) {
+        assert!(
+            Command::new("cp")
+                .arg("-aT")
+                .args([from, to])
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+    server.kill();
+    wait_until_safe(&start_and_check(&copy, &mut load.end(&runtime)), 1);
 }
 
 fn is_survivable(server: &Server, lost: &[PathBuf]) -> bool {

@@ -1,9 +1,10 @@
 //! Opens a metadata node. If its data is damaged and the rest of the cluster has a quorum, the data is
 //! replaced.
 
+use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, bail};
 use cairn_meta::{Failure, Meta, MetaConfig};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
@@ -40,7 +41,7 @@ pub(super) async fn open(
                 if let Some(reason) = &recorded {
                     salvage::warn_of_damage(dir, reason);
                 }
-                return Ok(meta);
+                return refuse_replica_of_server(meta, dir).await;
             }
             Err(error) if !error.is_damage() => return Err(error.into()),
             Err(error) if others_have_quorum(process, dialer).await? => error.into(),
@@ -52,6 +53,21 @@ pub(super) async fn open(
         cairn_meta::set_aside(dir).with_context(|| format!("{error}; move the files aside"))?;
     tracing::warn!(error, aside = %aside.display(), "moved damaged metadata aside; copying it from the other nodes");
     Ok(open().await?)
+}
+
+/// Fails for one of several replicas of a single server. They have no addresses, so it would wait forever.
+async fn refuse_replica_of_server(meta: Meta, dir: &Path) -> Result<Meta> {
+    let members = meta.members();
+    // A node that is catching up can have such members too, but is not one of them.
+    let is_member = members.iter().any(|(node, _)| *node == meta.node());
+    if is_member && members.len() > 1 && members.iter().all(|(_, address)| address.is_empty()) {
+        meta.close().await;
+        bail!(
+            "{} is one of several copies of a single server's metadata: run `cairn serve --hand-over` first",
+            dir.display()
+        );
+    }
+    Ok(meta)
 }
 
 /// Builds the error for a node that failed while running. If its data is damaged, the error includes recovery

@@ -1,0 +1,54 @@
+//! `--hand-over`: reduces the metadata of a server to one replica, with which `cairn meta` can continue.
+
+use std::io::Write;
+use std::path::Path;
+
+use anyhow::{Result, anyhow, ensure};
+use serde_json::to_string;
+
+use super::Plan;
+use crate::composition::Roles;
+use crate::directories::{Directories, Directory};
+use crate::signals::Signals;
+
+/// Checks that the store is complete, and makes `target` the only place for its metadata.
+pub(super) fn prepare(directories: &mut Directories, target: &Path) -> Result<()> {
+    ensure!(
+        !directories.are_new(),
+        "the directories hold no store to hand over: name those of the server"
+    );
+    for directory in directories.expected() {
+        ensure!(
+            directory.is_present(),
+            "{} is missing: mount, replace or remove its disk before the hand-over",
+            directory.path.display()
+        );
+    }
+    directories.hand_over = Some(target.to_owned());
+    Ok(())
+}
+
+/// Waits until the metadata has moved, stops the roles, and prints the settings for the cluster.
+pub(super) async fn finish(plan: &Plan, mut roles: Roles, signals: &mut Signals) -> Result<()> {
+    let moved = tokio::select! {
+        _ = signals.stop_requested() => Err(anyhow!("the hand-over was interrupted: run the command again")),
+        moved = Box::pin(roles.machine.gather_metadata(&plan.secrets)) => moved,
+    };
+    let disks: Vec<_> = roles
+        .machine
+        .directories
+        .data()
+        .map(Directory::disk_path)
+        .collect();
+    roles.stop().await;
+    // JSON strings and lists are valid TOML.
+    let (meta, disks, region) = (
+        to_string(&moved?)?,
+        to_string(&disks)?,
+        to_string(&plan.config.s3.region)?,
+    );
+    Ok(writeln!(
+        std::io::stdout(),
+        "meta.directory = {meta}\nstorage.directories = {disks}\ns3.region = {region}"
+    )?)
+}
