@@ -149,7 +149,7 @@ impl OpenPoint {
             match reader.prefetch().await {
                 Err(Error::Damaged(_)) => {}
                 source => {
-                    writes.push(engine.restore_blob(&entry.extent, entry.storage_class, source?))
+                    writes.push(engine.restore_blob(&entry.extent, entry.storage_class, source?));
                 }
             }
             if range.len() > SMALL_ITEM_LEN || writes.len() == CONCURRENCY || count == entries.len()

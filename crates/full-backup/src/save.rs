@@ -260,7 +260,7 @@ impl StoredItems {
         for id in ids {
             match Volume::load(archive, &id).await {
                 Ok(volume) if volume.packs().all(|pack| packs.contains(&pack)) => {
-                    stored.add(vec![volume])
+                    stored.add(vec![volume]);
                 }
                 Ok(_) | Err(Error::Damaged(_)) => {}
                 Err(error) => return Err(error),

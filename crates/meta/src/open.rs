@@ -257,7 +257,6 @@ pub(crate) async fn open(
     let activated = Arc::new(AtomicU32::new(1));
     let skew = Arc::new(ClockSkew::new(Arc::clone(&clock)));
     let shared = config.frontiers.clone().unwrap_or_default();
-    let peers = Peers::new(config.dial, Arc::clone(&skew), shared.stand_ins);
     let database = Arc::clone(&recovered.storage.database);
     let starter = GroupStarter::new(StarterParts {
         storage: recovered.storage,
@@ -278,7 +277,7 @@ pub(crate) async fn open(
         started_without_cluster: recovered.label.cluster.is_none(),
         leases: shared.leases,
         dir: config.dir,
-        peers,
+        peers: Peers::new(config.dial, Arc::clone(&skew), shared.stand_ins),
         clock,
         skew,
         pool,

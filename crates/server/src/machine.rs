@@ -172,10 +172,10 @@ impl Machine {
                     && (layout.disk(disk).is_none() || layout.condition(disk).is_replaced())
             });
             if directory.presence == Presence::Omitted {
-                let votes = directory
+                let has_vote = directory
                     .replica
                     .is_some_and(|node| voters.contains(&NodeId::new(node)));
-                return votes
+                return has_vote
                     || directory
                         .disk_id()
                         .is_some_and(|disk| layout.disk(disk).is_some());

@@ -45,7 +45,7 @@ pub(super) async fn count(
     for group in &topology.placement_groups {
         match margin_of(group) {
             Some(own) if written.contains(&group.pool) && !layout.is_crowded(group.id) => {
-                margin = weaker(margin, Some(own))
+                margin = weaker(margin, Some(own));
             }
             own => doubtful.push((own, group)),
         }

@@ -108,7 +108,7 @@ impl Schedule {
             }
             self.update(|backup| {
                 (backup.served_ms, backup.error, backup.activity) =
-                    (state.requested_ms, error, None)
+                    (state.requested_ms, error, None);
             });
         }
     }
@@ -136,7 +136,7 @@ impl Schedule {
         let point = loop {
             self.update(|backup| {
                 (backup.activity, backup.sent_bytes) =
-                    (Some("snapshot".to_owned()), archive.written_bytes())
+                    (Some("snapshot".to_owned()), archive.written_bytes());
             });
             if let Ok(point) = tokio::time::timeout(POLL_INTERVAL, &mut saving).await {
                 break point?;

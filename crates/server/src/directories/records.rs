@@ -225,12 +225,12 @@ impl Directories {
 /// Moves a replica aside that was away when an operator accepted outdated ones. Blocks.
 pub(super) fn set_superseded_aside(directory: &Directory, roster: &Roster) -> Result<()> {
     let meta = directory.meta_path();
-    let is_older = Roster::read(&directory.path)
+    let is_of_earlier_era = Roster::read(&directory.path)
         .is_some_and(|own| own.cluster == roster.cluster && own.era < roster.era);
     let is_holder = directory
         .replica
         .is_some_and(|node| roster.holders.contains(&node));
-    if is_older && !is_holder && meta.exists() {
+    if is_of_earlier_era && !is_holder && meta.exists() {
         let aside =
             move_aside(&meta).with_context(|| format!("cannot move {} aside", meta.display()))?;
         tracing::warn!(aside = %aside.display(), "set aside a copy of the metadata that --accept-outdated has given up");

@@ -221,7 +221,7 @@ async fn fill(
     avoid_old_disks(clients, old).await?;
     let blobs = Blobs::new(clients.meta.clone());
     open.restore_blobs(&roles.engine, &blobs, |percent| {
-        print(&format!("{percent} %"))
+        print(&format!("{percent} %"));
     })
     .await?;
     let missing = remove_old_disks(clients, old).await?;

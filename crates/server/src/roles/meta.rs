@@ -618,12 +618,9 @@ mod tests {
             let stop = Stop::new(Arc::clone(&context.clock));
             let root = RootKeys::of_dev(&config, &Environment::default(), &Aliases::default());
             let process = Process {
+                secrets: Secrets::configured(root.unwrap(), &config, &Environment::default())
+                    .unwrap(),
                 config,
-                secrets: Secrets {
-                    root: root.unwrap(),
-                    master_key: None,
-                    missing_key_files: Vec::new(),
-                },
                 remotes: crate::remotes::Remotes::default(),
                 audit: cairn_request_log::AuditLog::default(),
                 console: AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone())),

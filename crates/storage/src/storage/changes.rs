@@ -95,9 +95,9 @@ impl Storage {
                 if !creates {
                     return Ok(directory);
                 }
-                let created =
+                let synced =
                     fs::create_dir(&place).and_then(|()| fs::File::open(&directory)?.sync_all());
-                created.map_err(|error| OpenError::Unusable {
+                synced.map_err(|error| OpenError::Unusable {
                     path: directory,
                     source: error.into(),
                 })?;

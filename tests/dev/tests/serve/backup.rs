@@ -129,22 +129,6 @@ fn back_up_and_restore(count: u64, large_len: u64) {
             part_bytes: None,
         }
     };
-    let put = |objects: &[TestObject]| {
-        let client = server.client();
-        runtime.block_on(in_batches(objects, 32, |object| {
-            let client = client.clone();
-            async move {
-                assert_eq!(
-                    client
-                        .put(BUCKET, &object.key, object.pattern.bytes())
-                        .await
-                        .unwrap()
-                        .status,
-                    200
-                )
-            }
-        }));
-    };
     let back_up = || {
         run(&server, "backup now", 0);
         let status = || {
@@ -159,11 +143,11 @@ fn back_up_and_restore(count: u64, large_len: u64) {
             .sum::<u64>()
     };
     let mut objects: Vec<_> = (0..=count).map(|number| object(number, 0)).collect();
-    put(&objects);
+    put(&server, &objects);
     let first = back_up();
     for (number, changed) in (0..count).zip(&mut objects).step_by(100) {
         *changed = object(number, 1);
-        put(std::slice::from_ref(changed));
+        put(&server, std::slice::from_ref(changed));
     }
     let second = back_up() - first;
     println!("backup: first {first} bytes, second {second} bytes");
@@ -191,7 +175,7 @@ fn back_up_and_restore(count: u64, large_len: u64) {
     runtime.block_on(in_batches(&objects, 32, |object| {
         let client = client.clone();
         async move {
-            assert!(client.get(BUCKET, &object.key).await.unwrap().body == object.pattern.bytes())
+            assert!(client.get(BUCKET, &object.key).await.unwrap().body == object.pattern.bytes());
         }
     }));
     for key in runtime
@@ -202,6 +186,23 @@ fn back_up_and_restore(count: u64, large_len: u64) {
     {
         restored.root().send(Request::key("GET", BUCKET, key)).ok();
     }
+}
+
+fn put(server: &Server, objects: &[TestObject]) {
+    let client = server.client();
+    runtime().block_on(in_batches(objects, 32, |object| {
+        let client = client.clone();
+        async move {
+            assert_eq!(
+                client
+                    .put(BUCKET, &object.key, object.pattern.bytes())
+                    .await
+                    .unwrap()
+                    .status,
+                200
+            );
+        }
+    }));
 }
 
 fn with_backup(disks: usize) -> (Scratch, Options) {
