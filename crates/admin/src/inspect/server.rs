@@ -20,10 +20,10 @@ pub(super) fn check(server: &ServerStatus, now_ms: u64) -> Vec<Finding> {
         );
         findings.push(FindingKind::MetaNodeUnreachable.about(path, message));
     }
-    let (copies, wanted) = (server.metadata_copies(), server.metadata_copies_wanted);
-    if copies < wanted && directories().all(|one| one.is_present) {
+    let (copies, required) = (server.metadata_copies(), server.metadata_copies_wanted);
+    if copies < required && directories().all(|one| one.is_present) {
         let message = format!(
-            "{copies} of {wanted} copies of the metadata are up to date: remove no disk while the others catch up; if the log \
+            "{copies} of {required} copies of the metadata are up to date: remove no disk while the others catch up; if the log \
              shows that one has stopped, restart the server"
         );
         findings.push(FindingKind::NotVoter.about("", message));

@@ -13,7 +13,7 @@ use crate::label::ClusterIdentity;
 /// Members of a group according to one node's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMembers {
-    /// Id of the group.
+    /// The root group, or a data group.
     pub group: GroupId,
     /// Term, leader and index of the entry that set the members. Newer members have a greater position.
     pub position: Option<(u64, u64, u64)>,

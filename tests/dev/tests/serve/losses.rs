@@ -47,7 +47,7 @@ fn disks_go_and_come_back_two_hundred_times() {
 }
 
 #[test]
-fn what_if_agrees_with_the_loss_of_any_number_of_directories() {
+fn prediction_matches_the_loss_of_any_number_of_directories() {
     let mut rng = Rng::from_environment("what-if");
     for (count, apart) in [(1, 0), (2, 0), (4, 0), (4, 1), (3, 2)] {
         let (scratch, mut options) = serve(count);
