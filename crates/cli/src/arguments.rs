@@ -173,8 +173,11 @@ pub struct ServerArguments {
     pub accept_outdated: bool,
     /// Prepare the store for a cluster, and exit: move the metadata into this directory, and print the
     /// settings of the first metadata node and the first storage node.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", requires = "node_name")]
     pub hand_over: Option<PathBuf>,
+    /// Name that this machine's storage node will have in the cluster.
+    #[arg(long, value_name = "NAME", requires = "hand_over")]
+    pub node_name: Option<String>,
 }
 
 /// Arguments of `cairn gateway`, `cairn meta` and `cairn storage`.

@@ -298,6 +298,12 @@ async fn register_disks(
         has_fixed_profile: config.profile()?.is_some(),
         ..ServerStatus::default()
     };
+    // With TLS, a node cannot change its own name, because its certificate has to match the registered one.
+    let name = if directories.hand_over.is_some() {
+        &config.node.name
+    } else {
+        DEV.name
+    };
     let mut machine = Machine {
         directories,
         replicas: replicas.clone(),
@@ -316,7 +322,7 @@ async fn register_disks(
         topology,
         row: StorageNode {
             id: NODE,
-            name: DEV.name.to_owned(),
+            name: name.to_owned(),
             address: String::new(),
             admin_address: String::new(),
             incarnation: 0,

@@ -68,6 +68,9 @@ fn run_with(
     );
     config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
     config.serve.meta_directories = ellipsis::expand_all(&config.serve.meta_directories, false)?;
+    if let Some(name) = &arguments.node_name {
+        config.node.name.clone_from(name);
+    }
     let hand_over = arguments.hand_over.as_deref().map(canonical);
     let meta_directories = &mut config.serve.meta_directories;
     meta_directories.retain(|path| Some(canonical(path)) != hand_over);

@@ -15,9 +15,12 @@ use super::{
 fn server_becomes_a_cluster_that_survives_its_loss() {
     let (scratch, options) = serve(2);
     let target = scratch.path().join("metadata");
-    let hand_over = options
-        .clone()
-        .args(&["--hand-over", target.to_str().unwrap()]);
+    let hand_over = options.clone().args(&[
+        "--hand-over",
+        target.to_str().unwrap(),
+        "--node-name",
+        "node0",
+    ]);
     assert_refused(&hand_over, "no store to hand over");
     start_with_objects(&options).kill();
     let members = [(); 3].map(|()| ports::free());
