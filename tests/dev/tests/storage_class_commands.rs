@@ -77,7 +77,7 @@ fn status_convert_drain_and_what_if_keep_classes_of_disks_apart() {
             ids("hdd"),
             ["writes: go on with full", "STANDARD_IA: go on with less"],
         ),
-        (ids(""), ["writes: stop", "STANDARD_IA: go on with full"]),
+        (ids(""), ["too few copies are left", "STANDARD_IA: stop"]),
     ] {
         assert_prints(&server, &[words("what-if lose"), lost].concat(), &lines);
     }

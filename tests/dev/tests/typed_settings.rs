@@ -88,7 +88,7 @@ fn mistakes_in_the_file_name_line_setting_value_and_remedy() {
         ("[s3]\nregoin = 'eu'", &["did you mean region in [s3]"]),
         ("\nregion = 'eu'", &["did you mean region in [s3]"]),
         ("\n```toml", &["Markdown"]),
-        ("\n[S3]", &["[S3]", "s3, storage"]),
+        ("\n[S3]", &["[S3]", "s3, serve, storage"]),
         ("[s3]\nsecret_key = 'canary'", &["CAIRN_ROOT_SECRET_KEY"]),
     ];
     for (file, expected) in cases {

@@ -227,7 +227,7 @@ fn users_survive_restart_and_lost_directory_and_no_secret_is_stored() {
         .find(|disk| disk.join("master.key").exists());
     fs::remove_dir_all(kept.unwrap()).unwrap();
     options.arguments.clear();
-    let server = Server::start(&options);
+    let server = Server::start(&options.clone().args(&["--replace-lost"]));
     let buckets = UserClient(&runtime, client(&server, ALICE)).buckets();
     assert_eq!(buckets, ["of-alice"]);
     for [_, secret] in [ALICE, BOB] {

@@ -195,10 +195,7 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
     }
     writeln!(f, "{}", nodes_line(status,))?;
     write_space(status, f)?;
-    let is_shown = |pool: &&PoolStatus| {
-        pool.placement_groups > 0 && (status.server.is_none() || !pool.storage_classes.is_empty())
-    };
-    for pool in status.pools.iter().filter(is_shown) {
+    for pool in status.pools.iter().filter(|pool| pool.placement_groups > 0) {
         writeln!(f, "{}", pool.text())?;
     }
     if let Some(server) = &status.server {
