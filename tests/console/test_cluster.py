@@ -110,7 +110,7 @@ def test_header_of_an_idle_page_follows_the_cluster(start_cluster: Callable[...,
 
 
 def test_commands_of_the_pages_run(page: Page, server: DevServer):
-    outputs = {"cluster": "nodes up", "nodes": "no forecast yet", "placement-groups": "MEMBERS", "activity": "request"}
+    outputs = {"cluster": "survives", "nodes": "no forecast yet", "placement-groups": "MEMBERS", "activity": "request"}
     for path, expected in outputs.items():
         page.goto(path)
         assert expected in server.shell(page_command(page), exit_codes=(0, 2))

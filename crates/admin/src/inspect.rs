@@ -196,7 +196,11 @@ impl Inspector {
         let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
         findings.extend(self.check_metadata(layout, &metadata, chosen.as_ref()));
         let now_ms = self.meta.clock().now().as_millis();
-        findings.extend(server.iter().flat_map(|one| server::check(one, now_ms)));
+        findings.extend(
+            server
+                .iter()
+                .flat_map(|one| server::check(one, &storage.disks, now_ms)),
+        );
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(layout));
         findings.extend(write_probes::check(&own, list.as_ref(), &findings));
@@ -356,10 +360,12 @@ impl Inspector {
         if self.accepts_shards(layout) {
             return None;
         }
-        let message = if layout.pool(layout.topology().write_pool).is_none() {
+        let message = if layout.pool(layout.topology().write_pool).is_none()
+            && self.server.is_none()
+        {
             "no pool accepts writes yet: start more storage nodes"
         } else {
-            "too few disks accept writes, so only inline objects can be stored: bring back nodes and disks, or make room on them"
+            "too few disks accept writes, so only inline objects can be stored: bring back what is away, or make room on the disks"
         };
         Some(FindingKind::NoWriteQuorum.about("", message))
     }

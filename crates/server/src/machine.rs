@@ -26,6 +26,9 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of rounds in which a disk or a replica is opened again after its return. Its files may still be closing.
 const ATTEMPTS: u32 = 20;
 
+/// Number of rounds between two checks for directories that hang.
+const PROBE_ROUNDS: u64 = 10;
+
 /// Directories of a server, with the roles that use them.
 pub(crate) struct Machine {
     pub(crate) directories: Directories,
@@ -43,6 +46,7 @@ pub(crate) struct Machine {
 /// State that is carried over from one round to the next.
 #[derive(Default)]
 pub(crate) struct Progress {
+    rounds: u64,
     voters: VoterChange,
     /// Number of failed attempts to open a replica, by its path.
     replica_failures: BTreeMap<PathBuf, u32>,
@@ -97,12 +101,15 @@ impl Machine {
             .extend(failed.map(|dir| (dir, ATTEMPTS)));
         self.record_contents();
         for returned in self.directories.look_again().await {
-            self.progress.replica_failures.remove(&returned.meta_path());
             if !returned.is_for_metadata {
                 self.progress
                     .returned_disks
                     .insert(returned.disk_path(), ATTEMPTS);
             }
+        }
+        self.progress.rounds += 1;
+        if before.len() > 1 && self.progress.rounds.is_multiple_of(PROBE_ROUNDS) {
+            self.directories.probe().await;
         }
         self.close_lost_replicas();
         self.replicas.break_ties(&mut self.directories).await?;
@@ -240,10 +247,10 @@ impl Machine {
                 .collect()
         };
         for place in &places {
-            if running(&self.replicas).len() < count
-                && self.works(place)
-                && !self.replicas.has_stand_ins()
-            {
+            if !self.works(place) {
+                // The replica gets new attempts when its directory works again.
+                self.progress.replica_failures.remove(&place.meta_path());
+            } else if running(&self.replicas).len() < count && !self.replicas.has_stand_ins() {
                 self.open_replica(place, secrets).await;
             }
         }
@@ -308,7 +315,9 @@ impl Machine {
     }
 
     fn works(&self, directory: &Directory) -> bool {
-        directory.is_present() && !self.storage.has_lost(&directory.disk_path())
+        directory.is_present()
+            && !self.directories.hangs(directory)
+            && !self.storage.has_lost(&directory.disk_path())
     }
 
     /// Publishes the state for `cairn admin` and for `pool`.

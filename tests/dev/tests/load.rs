@@ -55,6 +55,11 @@ impl Load {
         wait::until(timeout, || self.done.load(Ordering::Relaxed) >= enough)
     }
 
+    /// Stops the writers while the server runs.
+    pub(crate) fn abort(self) {
+        self.writers.iter().for_each(JoinHandle::abort);
+    }
+
     /// Returns the ledgers. The server must have been killed.
     pub(crate) fn end(self, runtime: &Runtime) -> Vec<Ledger> {
         self.writers

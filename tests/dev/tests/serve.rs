@@ -5,6 +5,7 @@ mod changes;
 mod grants;
 mod guards;
 mod hand_over;
+mod hangs;
 mod losses;
 
 use std::fs;

@@ -1,10 +1,12 @@
 //! Problems of the directories of a single server. Does no I/O.
 
-use crate::model::status::{DirectoryStatus, Finding, FindingKind, FullBackup, ServerStatus};
+use crate::model::status::{
+    DirectoryStatus, DiskStatus, Finding, FindingKind, FullBackup, ServerStatus,
+};
 use crate::model::units::span;
 
 /// Returns the findings that do not concern the disks of the directories.
-pub(super) fn check(server: &ServerStatus, now_ms: u64) -> Vec<Finding> {
+pub(super) fn check(server: &ServerStatus, disks: &[DiskStatus], now_ms: u64) -> Vec<Finding> {
     let mut findings: Vec<_> = server
         .backup
         .iter()
@@ -21,10 +23,14 @@ pub(super) fn check(server: &ServerStatus, now_ms: u64) -> Vec<Finding> {
         findings.push(FindingKind::MetaNodeUnreachable.about(path, message));
     }
     let (copies, required) = (server.metadata_copies(), server.metadata_copies_wanted);
-    if copies < required && directories().all(|one| one.is_present) {
+    let has_failed = |one: &DirectoryStatus| {
+        let mut disks = disks.iter();
+        disks.any(|disk| Some(&disk.disk) == one.disk.as_ref() && !disk.is_in_service())
+    };
+    if copies < required && directories().all(|one| one.is_present && !has_failed(one)) {
         let message = format!(
-            "{copies} of {required} copies of the metadata are up to date: remove no disk while the others catch up; if the log \
-             shows that one has stopped, restart the server"
+            "{copies} of {required} copies of the metadata are up to date: remove no disk while the others catch up; if this \
+             lasts, check the disks that hold no metadata, and restart the server"
         );
         findings.push(FindingKind::NotVoter.about("", message));
     }

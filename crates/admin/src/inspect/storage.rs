@@ -48,7 +48,7 @@ impl<'a> StorageReport<'a> {
         storage.add_pools();
         if let Some(blobs @ 1..) = storage.unreadable_blobs() {
             let message = format!(
-                "{} cannot be read, because too many disks are unavailable: bring back the nodes and disks listed above",
+                "{} cannot be read, because too many disks are unavailable: bring back those listed above",
                 counted(blobs, "blob")
             );
             storage

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::{Result, anyhow, ensure};
-use serde_json::to_string;
+use serde_json::to_value;
 
 use super::Plan;
 use crate::composition::Roles;
@@ -41,14 +41,21 @@ pub(super) async fn finish(plan: &Plan, mut roles: Roles, signals: &mut Signals)
         .map(Directory::disk_path)
         .collect();
     roles.stop().await;
-    // JSON strings and lists are valid TOML.
-    let (meta, disks, region) = (
-        to_string(&moved?)?,
-        to_string(&disks)?,
-        to_string(&plan.config.s3.region)?,
-    );
-    Ok(writeln!(
-        std::io::stdout(),
-        "meta.directory = {meta}\nstorage.directories = {disks}\ns3.region = {region}"
-    )?)
+    let (s3, mut output) = (&plan.config.s3, std::io::stdout());
+    for (name, value) in [
+        ("meta.directory", to_value(moved?)?),
+        ("storage.directories", to_value(disks)?),
+        ("s3.region", to_value(&s3.region)?),
+        (
+            "s3.tls_certificate_file",
+            to_value(&s3.tls_certificate_file)?,
+        ),
+        ("s3.tls_key_file", to_value(&s3.tls_key_file)?),
+    ] {
+        // JSON strings and lists are valid TOML.
+        if value != "" {
+            writeln!(output, "{name} = {value}")?;
+        }
+    }
+    Ok(())
 }

@@ -191,6 +191,19 @@ impl Directories {
         returned
     }
 
+    /// Writes the copy of the roster in each directory with a replica again, so that a medium that hangs is noticed.
+    pub(crate) async fn probe(&mut self) {
+        let has_replica = |one: &Directory| one.is_present() && one.replica.is_some();
+        let rewrite = |one: &Directory| Roster::read(&one.path)?.write(&one.path).ok();
+        self.in_each(has_replica, rewrite).await;
+    }
+
+    /// Whether an access to a directory has timed out, and has still not ended.
+    pub(crate) fn hangs(&self, directory: &Directory) -> bool {
+        let turn = self.copies.turns.get(&directory.path);
+        turn.is_some_and(|turn| turn.try_lock().is_err())
+    }
+
     /// Runs blocking `work` for the selected directories at the same time. Returns the results that arrive in time.
     pub(crate) async fn in_each<T: Send + 'static>(
         &mut self,

@@ -144,6 +144,17 @@ fn back_up_and_restore(count: u64, large_len: u64) {
     };
     let mut objects: Vec<_> = (0..=count).map(|number| object(number, 0)).collect();
     put(&server, &objects);
+    let mut rng = Rng::from_environment("backup");
+    let mut start_load = || {
+        let ledgers = vec![Ledger::new(BUCKET)];
+        let load = Load::start(&runtime, &server.client(), ledgers, &mut rng, SMALL_PERCENT);
+        assert!(load.wait_for(50, LONG_TIMEOUT));
+        load
+    };
+    let load = start_load();
+    back_up();
+    load.abort();
+    // Adds the last writes of the load, so that they do not count as the change.
     let first = back_up();
     for (number, changed) in (0..count).zip(&mut objects).step_by(100) {
         *changed = object(number, 1);
@@ -153,15 +164,7 @@ fn back_up_and_restore(count: u64, large_len: u64) {
     println!("backup: first {first} bytes, second {second} bytes");
     assert!(second * 100 <= first * 3);
 
-    let mut rng = Rng::from_environment("backup");
-    let load = Load::start(
-        &runtime,
-        &server.client(),
-        vec![Ledger::new(BUCKET)],
-        &mut rng,
-        SMALL_PERCENT,
-    );
-    assert!(load.wait_for(50, LONG_TIMEOUT));
+    let load = start_load();
     back_up();
     server.kill();
     load.end(&runtime);

@@ -80,6 +80,8 @@ pub(super) fn directories_table(status: &ClusterStatus, server: &ServerStatus) -
         .column("DIRECTORY", |one| &one.path)
         .column("STATE", |one| match disk(one) {
             _ if !one.is_present => "missing".to_owned(),
+            // The reason may be long, and is among the problems.
+            Some(disk) if !disk.is_in_service() => disk.state.clone(),
             Some(disk) => disk_state(disk),
             None if one.has_metadata => "in service".to_owned(),
             None => "not in use".to_owned(),

@@ -1,0 +1,70 @@
+//! One of two disks stops responding without an error.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use cairn_dev_tests::request::Request;
+use cairn_dev_tests::wait;
+
+use super::{TIMEOUT, has, serve, start_with_objects, wait_for_status, write};
+use crate::fixture::{BUCKET, runtime};
+
+/// Shell command on a path that is undone by another one.
+struct Undo(&'static str, PathBuf);
+
+impl Undo {
+    fn after(command: &str, undo: &'static str, path: &Path) -> Self {
+        assert!(shell(command, path), "{command}");
+        Self(undo, path.to_owned())
+    }
+}
+
+impl Drop for Undo {
+    fn drop(&mut self) {
+        shell(self.0, &self.1);
+    }
+}
+
+fn shell(command: &str, path: &Path) -> bool {
+    let status = Command::new("sh").args(["-ec", command]).arg(path).status();
+    status.is_ok_and(|status| status.success())
+}
+
+#[test]
+#[ignore = "needs root and a minute: make endurance"]
+fn writes_go_on_while_one_of_two_file_systems_is_frozen() {
+    const MOUNT: &str =
+        r#"mkdir -p "$0"; mkfs.ext4 -q "$0.image" 4G; mount -o loop "$0.image" "$0""#;
+    for is_for_metadata in [false, true] {
+        let (scratch, mut options) = serve(2);
+        let mut paths = options.disks.clone();
+        if is_for_metadata {
+            paths = ["ssd1", "ssd2"]
+                .map(|name| scratch.path().join(name))
+                .into();
+            for path in &paths {
+                options = options.args(&["--meta-directory", path.to_str().unwrap()]);
+            }
+        }
+        let mount = |path| Undo::after(MOUNT, r#"umount --lazy "$0""#, path);
+        let _mounts = [mount(&paths[0]), mount(&paths[1])];
+        let server = start_with_objects(&options);
+        // The second round always hits the leader.
+        for path in &paths {
+            let frozen = Undo::after(r#"fsfreeze -f "$0""#, r#"fsfreeze -u "$0""#, path);
+            assert!(
+                wait::until(2 * TIMEOUT, || {
+                    let put = Request::key("PUT", BUCKET, "probe").body(vec![0; 100_000]);
+                    let response = runtime().block_on(server.client().send(put));
+                    response.is_ok_and(|response| response.status == 200)
+                }),
+                "{}",
+                server.log_tail()
+            );
+            write(&server, "later");
+            assert!(has(&server, "first") && has(&server, "later"));
+            drop(frozen);
+            wait_for_status(&server, |status| status["problems"][0].is_null());
+        }
+    }
+}
