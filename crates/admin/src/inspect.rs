@@ -196,11 +196,7 @@ impl Inspector {
         let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
         findings.extend(self.check_metadata(layout, &metadata, chosen.as_ref()));
         let now_ms = self.meta.clock().now().as_millis();
-        findings.extend(
-            server
-                .iter()
-                .flat_map(|one| server::check(one, &storage.disks, now_ms)),
-        );
+        findings.extend(server::check(server.as_ref(), &storage.disks, now_ms));
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(layout));
         findings.extend(write_probes::check(&own, list.as_ref(), &findings));

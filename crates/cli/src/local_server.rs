@@ -9,6 +9,7 @@ use std::path::Path;
 use anyhow::Result;
 use cairn_admin::peer::Signer;
 use cairn_config::{Aliases, Config, Environment, RootCredentials, RootKeys};
+use x509_parser::extensions::GeneralName;
 
 use crate::arguments::{Arguments, Command, DevArguments, ServerArguments, is_program_name};
 use crate::configure;
@@ -123,4 +124,22 @@ pub fn local_address(listener: SocketAddr) -> SocketAddr {
         }
         _ => listener,
     }
+}
+
+/// Returns a host name in the certificate of a PEM file that other machines can use. Blocks.
+pub fn certified_name(file: &Path) -> Option<String> {
+    let content = fs::read(file).ok()?;
+    let (_, pem) = x509_parser::pem::parse_x509_pem(&content).ok()?;
+    let certificate = pem.parse_x509().ok()?;
+    let names = &certificate
+        .subject_alternative_name()
+        .ok()??
+        .value
+        .general_names;
+    names.iter().find_map(|name| match name {
+        GeneralName::DNSName(name) if *name != "localhost" && !name.starts_with('*') => {
+            Some((*name).to_owned())
+        }
+        _ => None,
+    })
 }

@@ -128,7 +128,7 @@ pub enum OpenError {
         capacity_bytes: u64,
     },
     /// The directory cannot be created, locked, read or written.
-    #[error("{path}: the directory cannot be used")]
+    #[error("{path}: the directory cannot be used{}", source.remedy())]
     Unusable {
         /// Directory of the disk.
         path: PathBuf,

@@ -4,6 +4,7 @@ import json
 import unittest
 
 import guide
+from harness import run
 from machine_test import MachineTest
 from network import isolate
 from waiting import wait_until
@@ -13,6 +14,7 @@ CLIENT = """. /etc/cairn/root-keys.env
 export AWS_ACCESS_KEY_ID=$CAIRN_ROOT_ACCESS_KEY AWS_SECRET_ACCESS_KEY=$CAIRN_ROOT_SECRET_KEY
 aws --region us-east-1 --endpoint-url http://127.0.0.1:9000 s3"""
 SUDO = 'sudo() { if [ "$1" = -u ]; then runuser -u "$2" -- "${@:3}"; else "$@"; fi; }\n'
+TRUST = "export AWS_CA_BUNDLE=/etc/cairn/certificate.pem\n"
 WAIT = "timeout 60 sh -c 'until cairn healthcheck; do sleep 0.2; done'"
 
 
@@ -28,8 +30,8 @@ class OneServer(MachineTest):
         cls.server.shell(guide.commands("Add a person", PAGE)[0])
         cls.server.shell(f"head -c 3M /dev/urandom >photo; {CLIENT} cp photo s3://photos/")
 
-    def assert_photo(self):
-        self.server.shell(f"{CLIENT} cp s3://photos/photo - | cmp - photo")
+    def assert_photo(self, client=CLIENT):
+        self.server.shell(f"{client} cp s3://photos/photo - | cmp - photo")
 
     def wait_until_safe(self):
         def is_safe():
@@ -55,7 +57,9 @@ class OneServer(MachineTest):
             dpkg --purge cairn; rm -rf /var/lib/cairn /var/lib/cairn-state /etc/cairn
             apt-get install -y ./cairn.deb; {WAIT}
         """)
-        self.server.shell(SUDO + guide.commands("Back up and restore", PAGE)[0] + WAIT)
+        restore = SUDO + guide.commands("Back up and restore", PAGE)[0]
+        self.assertIn("as that user", self.server.attempt(restore.replace("sudo -u cairn", "")).stderr)
+        self.server.shell(restore + WAIT)
         self.assert_photo()
 
     def test_2_disk_is_added_and_replaced(self):
@@ -68,10 +72,34 @@ class OneServer(MachineTest):
         self.server.shell(f"{create}; cairn admin replace-disk {disk}; cairn admin repair status --wait")
         self.wait_until_safe()
 
-    def test_3_server_grows_into_a_cluster(self):
-        self.operate(guide.commands("Grow into a cluster", PAGE)[0])
-        wait_until(lambda: self.status()["survives"].get("nodes") == 1, "a machine may fail", interval_seconds=1)
+    def test_3_server_starts_without_a_directory_of_another_owner(self):
+        self.server.shell(f"chown root: /mnt/cairn/disk1/cairn; systemctl restart cairn; {WAIT}")
         self.assert_photo()
+        self.server.shell("chown cairn: /mnt/cairn/disk1/cairn")
+        self.wait_until_safe()
+
+    def test_4_card_works_over_https(self):
+        files = self.server.root / "etc/cairn"
+        names = ["-subj", "/CN=cairn1", "-addext", "subjectAltName=DNS:localhost,DNS:cairn1,IP:127.0.0.1"]
+        run(
+            "openssl", "req", "-x509", "-nodes", *names, "-keyout", files / "key.pem", "-out", files / "certificate.pem"
+        )
+        card = self.server.shell(f"""
+            chown cairn /etc/cairn/*.pem; sed -i 's/^#tls_/tls_/; s/127.0.0.1:9000/0.0.0.0:9000/' /etc/cairn/cairn.toml
+            systemctl restart cairn; {WAIT}; cairn admin grant bob photos
+        """)
+        commands = card.split("AWS CLI:")[1].split("rclone:")[0]
+        self.assertIn("photo", self.server.shell(TRUST + commands))
+
+    def test_5_server_grows_into_a_cluster(self):
+        forgetful = (
+            "cairn-cluster init ~/other cairn1; cairn-cluster pack ~/other cairn1 | ssh cairn1 cairn-cluster join"
+        )
+        self.assertIn("add --keep-data", self.refusal(forgetful))
+        self.operate(guide.commands("Grow into a cluster", PAGE)[0])
+        self.assertNotEqual(self.server.attempt("systemctl start cairn").returncode, 0)
+        wait_until(lambda: self.status()["survives"].get("nodes") == 1, "a machine may fail", interval_seconds=1)
+        self.assert_photo(TRUST + CLIENT.replace("http:", "https:"))
 
 
 if __name__ == "__main__":

@@ -42,7 +42,20 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
 }
 
 async fn of_metadata(manager: &ClusterManager) -> Backup {
-    Backup::of(&query_meta_nodes(&manager.meta, &manager.topology.current()).await)
+    let metadata = query_meta_nodes(&manager.meta, &manager.topology.current()).await;
+    with_scope(manager, Backup::of(&metadata))
+}
+
+/// Points out that this is not the backup of everything, which the same commands make with `backup.url`.
+fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
+    if manager
+        .server()
+        .is_some_and(|server| server.is_for_real_data)
+    {
+        let scope = "this server, without objects: set backup.url to back them up";
+        backup.node = backup.node.map(|_| scope.to_owned());
+    }
+    backup
 }
 
 fn of_everything(manager: &ClusterManager) -> Option<Backup> {
@@ -122,6 +135,6 @@ async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Ba
         request_error: None,
         // The request causes a new attempt.
         log_error: None,
-        ..Backup::of(&metadata)
+        ..with_scope(manager, Backup::of(&metadata))
     })
 }

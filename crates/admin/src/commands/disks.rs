@@ -1,5 +1,6 @@
 //! `add-disk` and `replace-disk`: bring a directory of a running storage node into service.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -114,13 +115,34 @@ async fn check(
     })?;
     let role = held.map_or_else(|| "a new disk".to_owned(), |disk| format!("disk {disk}"));
     let instead = replaces.map_or_else(String::new, |old| format!(" in place of disk {old}"));
+    let warning = mount_warning(manager, &path).await.unwrap_or_default();
     Ok(DiskCheck {
-        done: format!("{name} would use {path} as {role}{instead}; nothing was changed"),
+        done: format!("{name} would use {path} as {role}{instead}; nothing was changed{warning}"),
         node: node.name.clone(),
         path,
         disk: held.map(|disk| disk.to_string()),
         replaced: replaces.map(|old| old.to_string()),
     })
+}
+
+/// Returns the end of a result, if a directory of a single server does not seem to be on a disk of its own.
+async fn mount_warning(manager: &ClusterManager, path: &str) -> Option<String> {
+    let server = manager.server().filter(|server| server.is_for_real_data)?;
+    let paths = [path.to_owned(), "/".to_owned()];
+    let read = move || paths.map(|path| Some(std::fs::metadata(path).ok()?.dev()));
+    let [own, system] = tokio::task::spawn_blocking(read).await.ok()?;
+    let mut others = server
+        .directories
+        .iter()
+        .filter(|one| Path::new(&one.path) != Path::new(path));
+    let other = others.find(|one| own.is_some() && one.file_system == own);
+    let other = other
+        .map(|one| one.path.as_str())
+        .or((own == system).then_some("/"))?;
+    Some(format!(
+        ". Warning: it is on the same file system as {other}; if its disk is not mounted, do not use it, or run \
+         `cairn admin remove-disk {path}`"
+    ))
 }
 
 /// Returns the node of a request, provided that it is reachable.
@@ -149,8 +171,9 @@ pub(crate) async fn add(admin: &Admin, request: AddDisk) -> Result<DiskChange, C
     let node = &find_node(manager, &request).await?;
     let AddedDisk { disk, is_new } = bring_into_service(manager, node, &request.path, None).await?;
     let (name, path) = (name_of(node), request.path);
+    let warning = mount_warning(manager, &path).await.unwrap_or_default();
     Ok(DiskChange {
-        done: format!("{name} uses {path} as disk {disk}, also after a restart"),
+        done: format!("{name} uses {path} as disk {disk}, also after a restart{warning}"),
         node: node.name.clone(),
         path,
         disk: disk.to_string(),
@@ -212,9 +235,10 @@ pub(crate) async fn replace(
     {
         return Err(error);
     }
+    let warning = mount_warning(manager, &path).await.unwrap_or_default();
     Ok(DiskChange {
         done: format!(
-            "disk {disk} in {path} of {name} has replaced disk {old}; `cairn admin repair --wait` follows the rebuild"
+            "disk {disk} in {path} of {name} has replaced disk {old}; `cairn admin repair --wait` follows the rebuild{warning}"
         ),
         node: node.name.clone(),
         path,

@@ -6,7 +6,14 @@ use crate::model::status::{
 use crate::model::units::span;
 
 /// Returns the findings that do not concern the disks of the directories.
-pub(super) fn check(server: &ServerStatus, disks: &[DiskStatus], now_ms: u64) -> Vec<Finding> {
+pub(super) fn check(
+    server: Option<&ServerStatus>,
+    disks: &[DiskStatus],
+    now_ms: u64,
+) -> Vec<Finding> {
+    let Some(server) = server else {
+        return Vec::new();
+    };
     let mut findings: Vec<_> = server
         .backup
         .iter()
@@ -51,8 +58,7 @@ pub(crate) fn check_backup(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
     const GRACE_MS: u64 = 60 * 60 * 1000;
     let place = &backup.location;
     let failure = backup.error.iter().map(|error| {
-        FindingKind::BackupFailing
-            .about(place, format!("the backup at {place} has failed: {error}"))
+        FindingKind::BackupStale.about(place, format!("the backup at {place} has failed: {error}"))
     });
     let age = match backup.restorable_ms.map(|time| now_ms.saturating_sub(time)) {
         None => Some(FindingKind::BackupMissing.about(
@@ -78,7 +84,7 @@ pub(super) fn advice(directory: &DirectoryStatus) -> String {
     let first = if directory.is_present {
         format!("repair it and run `cairn admin add-disk {path}`")
     } else {
-        "mount it again".to_owned()
+        "mount it again and check its owner".to_owned()
     };
     format!("{first}, or mount an empty disk there and run `cairn admin replace-disk {path}`")
 }

@@ -158,6 +158,7 @@ impl<'a> StorageReport<'a> {
         let (state, reason, summary) = match self.inventory.state(id) {
             DiskState::Replaced if blobs == Some(0) => return,
             DiskState::Replaced => {
+                let node = self.server.map_or(node, |_| "the server");
                 let message = format!(
                     "disk {id} of {node} was replaced or taken out; {loss}: repair rebuilds them if enough shards and \
                      disks are left"

@@ -37,9 +37,13 @@ pub(crate) struct ReplaceDiskArguments {
 }
 
 pub(super) fn add(cli: &Cli, arguments: &AddDiskArguments) -> Result<()> {
+    let (node, path) = match (&arguments.node, arguments.path.split_once(':')) {
+        (None, Some(parts)) if !arguments.path.starts_with('/') => parts,
+        (node, _) => (node.as_deref().unwrap_or_default(), arguments.path.as_str()),
+    };
     let body = AddDisk {
-        node: arguments.node.clone().unwrap_or_default(),
-        path: arguments.path.clone(),
+        node: node.to_owned(),
+        path: path.to_owned(),
     };
     if arguments.dry_run {
         let check: DiskCheck = request(cli.api.post(CHECK_ADD_PATH, &body))?;

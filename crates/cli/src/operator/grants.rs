@@ -154,13 +154,18 @@ impl Card {
             );
         };
         let place = place.replace('\'', r"'\''");
+        let trust = if endpoint.starts_with("https:") {
+            "\n\nWith a self-signed certificate, hand its file over too: for AWS_CA_BUNDLE, `rclone --ca-cert`, or ~/.mc/certs/CAs."
+        } else {
+            ""
+        };
         format!(
             "Endpoint:   {endpoint}\nRegion:     {region}\nAccess key: {id}\nSecret key: {secret} (shown only now)\n\n\
              AWS CLI:\n  export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret}\n  \
              aws --endpoint-url {endpoint} --region {region} s3 ls 's3://{place}'\n\
              rclone:\n  rclone config create cairn s3 provider=Other endpoint={endpoint} region={region} \
              no_check_bucket=true access_key_id={id} secret_access_key={secret}\n\
-             mc:\n  mc alias set cairn {endpoint} {id} {secret}"
+             mc:\n  mc alias set cairn {endpoint} {id} {secret}{trust}"
         )
     }
 }

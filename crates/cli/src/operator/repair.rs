@@ -4,7 +4,9 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::census::Scope;
+use cairn_admin::listener::api;
 use cairn_admin::repair::{self, RepairRequest, RepairStatus};
+use cairn_admin::status::{ClusterStatus, FindingKind};
 use cairn_admin::units::Size;
 use clap::{Args, Subcommand};
 
@@ -49,6 +51,8 @@ struct RepairPoll {
     status: RepairStatus,
     /// Result of the last census of this command: versions and parts that lack shards.
     short: Option<u64>,
+    /// Problem of a single server that outlasts the last shard, and passes by itself.
+    remainder: Option<String>,
 }
 
 pub(super) fn run(cli: &Cli, arguments: &RepairArguments) -> Result<ExitCode> {
@@ -74,7 +78,7 @@ pub(super) fn run(cli: &Cli, arguments: &RepairArguments) -> Result<ExitCode> {
         // The coordinator's report is a moment older than the census, and may name obstacles that are gone.
         waited.last.status.report.stuck.clear();
     }
-    let RepairPoll { status, short } = &waited.last;
+    let RepairPoll { status, short, .. } = &waited.last;
     cli.print(status, || describe(status, *short))?;
     Ok(waited.exit_code())
 }
@@ -89,34 +93,67 @@ fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
         let status: RepairStatus = cli.api.post(repair::PATH, &body).await?;
         if polls_to_skip > 0 && status.report.pending_shards > 0 {
             polls_to_skip -= 1;
-        } else if let CountState::Finished(census, _) = count.step(&cli.api).await? {
+        } else if short != Some(0)
+            && let CountState::Finished(census, _) = count.step(&cli.api).await?
+        {
             let counts = census.counts;
             short = Some(counts.under_replicated_versions + counts.under_replicated_parts);
             polls_to_skip = POLLS_BETWEEN_COUNTS;
         }
-        Ok(RepairPoll { status, short })
-    };
-    wait.follow("repair", poll, |RepairPoll { status, short }| {
-        let report = &status.report;
-        let mut note = delay_note(status.is_paused, &report.stuck);
-        if note.is_empty() && report.pending_shards == 0 {
-            note = match short {
-                Some(short) => format!(
-                    "{short} versions and parts lack shards; `cairn admin status` has the cause"
-                ),
-                None => "counting the shards".to_owned(),
-            };
-        }
-        (*short != Some(0)).then(|| Progress {
-            left: report.pending_bytes,
-            total: match report.pending_bytes {
-                0 => 0,
-                pending => pending + report.done_bytes,
-            },
-            unit: Unit::Bytes,
-            note,
+        let remainder = match short {
+            Some(0) => remainder(cli.api.query(api::STATUS).await?),
+            _ => None,
+        };
+        Ok(RepairPoll {
+            status,
+            short,
+            remainder,
         })
-    })
+    };
+    wait.follow(
+        "repair",
+        poll,
+        |RepairPoll {
+             status,
+             short,
+             remainder,
+         }| {
+            if let Some(message) = remainder {
+                return Some(Progress::left(0, Unit::Bytes, message.clone()));
+            }
+            let report = &status.report;
+            let mut note = delay_note(status.is_paused, &report.stuck);
+            if note.is_empty() && report.pending_shards == 0 {
+                note = match short {
+                    Some(short) => format!(
+                        "{short} versions and parts lack shards; `cairn admin status` has the cause"
+                    ),
+                    None => "counting the shards".to_owned(),
+                };
+            }
+            (*short != Some(0)).then(|| Progress {
+                left: report.pending_bytes,
+                total: match report.pending_bytes {
+                    0 => 0,
+                    pending => pending + report.done_bytes,
+                },
+                unit: Unit::Bytes,
+                note,
+            })
+        },
+    )
+}
+
+fn remainder(status: ClusterStatus) -> Option<String> {
+    use FindingKind::{DegradedBlobs, DiskReplaced, NotVoter, UnderReplicated};
+    status.server.filter(|server| server.is_for_real_data)?;
+    let passing = status.findings.into_iter().find(|finding| {
+        matches!(
+            FindingKind::of(finding),
+            Some(DegradedBlobs | DiskReplaced | NotVoter | UnderReplicated)
+        )
+    });
+    Some(passing?.message)
 }
 
 fn describe(status: &RepairStatus, short: Option<u64>) -> String {

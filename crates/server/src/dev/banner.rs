@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 
 use cairn_admin::ClusterStatus;
-use cairn_cli::local_server::local_address;
+use cairn_cli::local_server::{certified_name, local_address};
 use cairn_cli::operator::safety_lines;
 use cairn_config::{Config, LogFormatName};
 
@@ -67,9 +67,16 @@ pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterSt
 
 /// Returns the URL for clients of a server that listens on `s3`. Blocks.
 pub(super) fn endpoint(config: &Config, s3: SocketAddr) -> String {
-    match config.dev.public_url.as_str() {
-        "" => config.s3.url(external_address(s3)),
-        url => url.to_owned(),
+    let name = certified_name(&config.s3.tls_certificate_file).filter(|_| !s3.ip().is_loopback());
+    match (
+        config.dev.public_url.as_str(),
+        config.console.s3_url(),
+        name,
+    ) {
+        ("", Some(proxy), _) => proxy.origin().to_owned(),
+        ("", None, Some(name)) => config.s3.url(format_args!("{name}:{}", s3.port())),
+        ("", None, None) => config.s3.url(external_address(s3)),
+        (url, ..) => url.to_owned(),
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -143,6 +144,7 @@ async fn restore(
         counted(missing, "blob")
     );
     print("Restored. Start `cairn serve` with these directories and this master key.");
+    print("Its configuration file is not part of the backup: set backup.url and HTTPS again.");
     Ok(())
 }
 
@@ -154,8 +156,15 @@ async fn select(
 ) -> Result<Option<(u64, Archive)>> {
     let store =
         configured_store(&config.backup)?.context("name the place of the backup with --from")?;
-    let mut points = Archive::find(&store, keys).await?;
-    if arguments.list && !points.is_empty() {
+    let place = store.location();
+    let found = Archive::find(&store, keys).await;
+    let mut points =
+        found.with_context(|| format!("cannot read the backup at {place} as this user"))?;
+    ensure!(
+        !points.is_empty(),
+        "found no backup at {place}: name the place that was the server's backup.url"
+    );
+    if arguments.list {
         for (time_ms, archive) in &points {
             let content = match archive.point(*time_ms).await {
                 Ok(point) if point.unreadable_blobs == 0 => Size(point.len_bytes).to_string(),
@@ -173,13 +182,12 @@ async fn select(
     points.retain(|(time_ms, _)| arguments.point.is_none_or(|wanted| wanted == *time_ms));
     let newest = points
         .pop()
-        .with_context(|| format!("found no such backup at {}", store.location()))?;
+        .with_context(|| format!("the backup at {place} has no such point: see --list"))?;
     ensure!(
         points
             .iter()
             .all(|(_, archive)| archive.cluster == newest.1.cluster),
-        "{} has backups of several servers: choose one from --list with --point",
-        store.location()
+        "{place} has backups of several servers: choose one from --list with --point"
     );
     Ok(Some(newest))
 }
@@ -197,6 +205,12 @@ fn claim_directories(config: &Config) -> Result<PathBuf> {
         ensure!(
             entries.all(|entry| entry.file_name() == "lost+found"),
             "{} is not empty, and nothing was changed: a restore needs empty directories",
+            directory.display()
+        );
+        let owner = fs::metadata(directory).map_or(0, |found| found.uid());
+        ensure!(
+            owner == 0 || !rustix::process::geteuid().is_root(),
+            "the owner of {} could not use files of root: run the restore as that user, as with `sudo -u cairn`",
             directory.display()
         );
     }

@@ -87,6 +87,20 @@ pub enum DirectoryError {
     Io(#[from] io::Error),
 }
 
+impl DirectoryError {
+    /// Returns the usual remedy in parentheses, after a space; empty if there is none.
+    pub(crate) fn remedy(&self) -> &'static str {
+        let Self::Io(error) = self else { return "" };
+        match error.kind() {
+            io::ErrorKind::PermissionDenied => " (give it to the server's user with `chown -R`)",
+            io::ErrorKind::ReadOnlyFilesystem => {
+                " (check its mount, and ReadWritePaths of a systemd service)"
+            }
+            _ => "",
+        }
+    }
+}
+
 impl PosixDisk {
     /// Opens an existing directory and locks it against other processes.
     ///

@@ -74,7 +74,9 @@ impl DiskOpener {
                     Ok(()) => labelled.push((index, disk)),
                     Err(error) => operator_error = Some(error),
                 },
-                Err(error) if is_operator_error(&error) => operator_error = Some(error),
+                Err(error) if is_operator_error(&error) && !self.tolerates(&error) => {
+                    operator_error = Some(error);
+                }
                 Err(error) => keep_out_of_service(slot, &error),
             }
         }
@@ -99,6 +101,21 @@ impl DiskOpener {
             while let Ok(()) = all_done.recv() {}
         }
         Ok(slots.to_vec())
+    }
+
+    /// Whether a single server starts without this disk, because no other node could serve in its place.
+    fn tolerates(&self, error: &OpenError) -> bool {
+        let OpenError::Unusable {
+            path,
+            source: DirectoryError::Io(_),
+        } = error
+        else {
+            return false;
+        };
+        let config = &self.config;
+        !config.subdirectory.is_empty()
+            && config.disks.len() > 1
+            && !config.label_new.contains(path)
     }
 
     /// Opens disks whose labels arrive after the label timeout.

@@ -53,7 +53,12 @@ fn advice_for_a_missing_disk_replaces_it() {
                 .contains(&format!("`cairn admin {command}`"))
         });
         write(&server, "meanwhile");
-        run(&server, &command, 0);
+        assert!(
+            run(&server, &command, 0)["done"]
+                .to_string()
+                .contains("same file system")
+        );
+        run(&server, "repair --wait", 0);
         wait_until_safe(&server, 1);
     }
     server.kill();

@@ -66,7 +66,7 @@ kinds! {
     MetaDiskFull = "meta-disk-full", PROBLEM;
     /// A metadata node runs with damaged files.
     MetadataDamaged = "metadata-damaged", PROBLEM;
-    /// The backup of the metadata lacks changes that it should have by now.
+    /// The backup lacks changes that it should have by now.
     BackupStale = "backup-stale", PROBLEM;
     /// A metadata node cannot write or verify the backup.
     BackupFailing = "backup-failing", WARNING;

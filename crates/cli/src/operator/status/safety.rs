@@ -1,6 +1,6 @@
 //! First lines of the status: the losses that are survived, the space that is left, and the directories of a server.
 
-use cairn_admin::status::{ClusterStatus, DirectoryStatus, ServerStatus, Survival};
+use cairn_admin::status::{ClusterStatus, DirectoryStatus, FindingKind, ServerStatus, Survival};
 use cairn_admin::units::{Size, Time, counted};
 
 use super::tables::disk_state;
@@ -8,7 +8,14 @@ use crate::text::Table;
 
 /// Returns the lines on the losses that all objects survive, and on the space for more.
 pub fn safety_lines(status: &ClusterStatus) -> Vec<String> {
-    status.survives.iter().flat_map(survival_lines).collect()
+    let mut lines: Vec<_> = status.survives.iter().flat_map(survival_lines).collect();
+    let mut kinds = status.findings.iter().filter_map(FindingKind::of);
+    if let Some(first) = lines.first_mut()
+        && kinds.any(|kind| matches!(kind, FindingKind::DisksShared))
+    {
+        first.push_str(" (counting each directory, although some share a disk)");
+    }
+    lines
 }
 
 pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {

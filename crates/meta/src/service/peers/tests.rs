@@ -126,7 +126,7 @@ async fn stalled_snapshots_do_not_delay_heartbeats() {
     let peers = Peers::new(
         dial,
         Arc::new(ClockSkew::new(SystemClock::shared())),
-        StandIns::default(),
+        crate::StandIns::default(),
     );
     peers.caller(ClusterId::new(1), NodeId::new(1));
     for group in [1, 2] {
