@@ -69,7 +69,7 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     assert_both_refused("does not exist");
     fs::create_dir(&new).unwrap();
     fs::write(new.join("notes"), "").unwrap();
-    assert_both_refused("contains \"notes\"");
+    assert_both_refused("has no label and contains");
     fs::remove_file(new.join("notes")).unwrap();
     fs::copy(foreign.join("label"), new.join("label")).unwrap();
     assert_both_refused("belongs to node");
