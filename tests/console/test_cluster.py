@@ -91,7 +91,7 @@ def test_effects_are_folded_away_and_a_drain_ends_the_wait(start_cluster: Callab
     expect(effects).to_be_visible()
     card = page.get_by_role("region", name="Objects with missing shards")
     expect(card).to_be_hidden()
-    expect(page.get_by_text("may have no parity left")).to_be_visible()
+    expect(page.get_by_text("Survives the loss of 0 disks")).to_be_visible()
     effects.click()
     expect(card).to_be_visible()
     expect(fact(page, "Waiting until")).to_be_visible()
@@ -134,7 +134,7 @@ def test_failed_request_shows_caller_and_reason_as_text(page: Page, server: DevS
 
 @pytest.mark.full
 def test_repair_is_paused_and_throttled(start_server: Callable[..., DevServer], browsers: Browsers):
-    server = start_server()
+    server = start_server(directories=2)
     page = browsers.open(server, server.root)
     page.goto("cluster")
     for work, command in (("repair", "repair"), ("rebalancing", "rebalance")):
