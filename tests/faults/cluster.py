@@ -21,7 +21,7 @@ META_DISK_BYTES = 2 * GIB
 HEALING_TIMEOUT_SECONDS = 900
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Shape:
     """Size and settings of a cluster. All have two gateways and the profile 4+2."""
 

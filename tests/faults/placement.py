@@ -44,6 +44,10 @@ def cpu_of_puts(cluster: Cluster, history: History, count: int) -> float:
     return cluster.cpu_seconds("gateway") - before
 
 
+def shape(disks_per_node: int) -> Shape:
+    return Shape(nodes=NODES, disks_per_node=disks_per_node, disk_bytes=GIB)
+
+
 def single_disks(run: Run) -> None:
     """200 single additions and replacements of disks"""
     rounds = run.scaled(200)
@@ -51,7 +55,7 @@ def single_disks(run: Run) -> None:
     additions = [f"storage-{number % NODES + 1}" for number in range(added_per_node * NODES)]
     steps = ["add-disk"] * len(additions) + ["replace-disk"] * max(1, rounds - len(additions))
     run.chance.shuffle(steps)
-    with run.cluster(Shape(NODES, FIRST_DISKS_PER_NODE, GIB)) as (cluster, history):
+    with run.cluster(shape(FIRST_DISKS_PER_NODE)) as (cluster, history):
         history.store(200, OBJECT_BYTES)
         most_groups = 0
         with Load(history, run.seed, clients=1, sizes=(OBJECT_BYTES,), pause_seconds=0.2):
@@ -64,7 +68,7 @@ def single_disks(run: Run) -> None:
                     replace_disk(cluster, node, run.chance.choice(cluster.disks[node]))
                 give_planner_its_turn(cluster)
                 most_groups = max(most_groups, group_count(cluster))
-        with run.cluster(Shape(NODES, FIRST_DISKS_PER_NODE + added_per_node, GIB)) as (new_cluster, new_history):
+        with run.cluster(shape(FIRST_DISKS_PER_NODE + added_per_node)) as (new_cluster, new_history):
             # The measurements alternate, so that other work on the machine affects both clusters alike.
             old_seconds, new_seconds, count = 0.0, 0.0, max(100, run.scaled(1000))
             for _ in range(MEASUREMENTS):
