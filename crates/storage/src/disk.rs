@@ -114,11 +114,10 @@ pub trait Disk: Send + Sync + Debug + 'static {
     /// Any I/O error.
     fn truncate(&self, segment: u32, len: u64) -> io::Result<()>;
 
-    /// Frees the space of a range. The range then reads as zeros. Has no effect if the file system does not
-    /// support it.
+    /// Frees the space of a range. The range then reads as zeros.
     ///
     /// # Errors
-    /// Any I/O error.
+    /// Any I/O error; `Unsupported` if the file system cannot punch holes.
     fn punch(&self, segment: u32, offset: u64, len: u64) -> io::Result<()>;
 
     /// Reads a small file; returns `None` if it does not exist.

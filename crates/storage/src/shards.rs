@@ -152,6 +152,8 @@ pub(crate) struct Core {
     min_reserve_bytes: OnceLock<u64>,
     /// Locked while the file of epochs is replaced.
     epochs_file: Mutex<()>,
+    /// Set once the file system has refused to punch a hole.
+    lacks_holes: OnceLock<()>,
 }
 
 impl Shards {
@@ -190,6 +192,7 @@ impl Shards {
             space: Mutex::new(space),
             min_reserve_bytes: OnceLock::new(),
             epochs_file: Mutex::new(()),
+            lacks_holes: OnceLock::new(),
         });
         core.update_gauges(space);
         let mut open = recovered.open.into_iter();

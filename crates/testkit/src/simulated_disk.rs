@@ -49,6 +49,8 @@ struct MediumState {
 #[derive(Debug, Default, Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fault of its own")]
 pub struct Faults {
+    /// The file system cannot punch holes.
+    pub lacks_holes: bool,
     /// Number of modifying operations after which the power goes off. From then on, every call fails.
     pub power_off_after: Option<u64>,
     /// Whether every sync fails. As on Linux, the unsynced changes then stay readable in the cache, but no later
@@ -373,6 +375,9 @@ impl Disk for SimulatedDisk {
     }
 
     fn punch(&self, segment: u32, offset: u64, len: u64) -> io::Result<()> {
+        if self.lock().faults.lacks_holes {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
         self.medium.modify(|state| {
             let segment = state.segment_mut(segment)?;
             let offset = index(offset);

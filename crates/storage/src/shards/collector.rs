@@ -277,8 +277,18 @@ pub(super) fn free_space(core: &Core, runs: &[RecordRun]) -> std::io::Result<()>
     let mut punched = None;
     for run in runs.iter().filter(|run| !run.hole().is_empty()) {
         let hole = run.hole();
-        core.disk
-            .punch(run.segment, hole.start, hole.end - hole.start)?;
+        match core
+            .disk
+            .punch(run.segment, hole.start, hole.end - hole.start)
+        {
+            Err(error) if error.kind() == std::io::ErrorKind::Unsupported => {
+                if core.lacks_holes.set(()).is_ok() {
+                    tracing::warn!(disk = %core.label.disk, "the file system cannot punch holes: space is freed later, by copying data");
+                }
+                break;
+            }
+            result => result?,
+        }
         punched = Some(run.segment);
     }
     // A journaling file system reuses the blocks only after its next commit, which any sync starts. If a crash

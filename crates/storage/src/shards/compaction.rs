@@ -6,7 +6,8 @@
 //!
 //! 1. Survey: merges adjacent dead records, which frees their blocks without copying, and finds the live shards.
 //! 2. Move: writes live shards again, as ordinary write attempts. The old cells become garbage only when the
-//!    copy is durable, so a crash leaves one of the two. Large shards stay unless the segment is mostly dead.
+//!    copy is durable, so a crash leaves one of the two. Large shards stay unless the segment is mostly dead, or
+//!    the file system cannot punch holes.
 //! 3. Trim: merges dead records again.
 //!
 //! Compaction never deletes a segment; the collector does that once no cell or tombstone in it is needed. No
@@ -222,9 +223,11 @@ impl Compaction {
         let measured = measured.unwrap_or_default();
         // A shard is copied as a whole, including its cells in other segments.
         let cost: u64 = shards.iter().map(|shard| shard.len).sum();
+        // Without holes, only an empty segment frees its space, which justifies more copying.
+        let cost_per_freed_byte = core.lacks_holes.get().map_or(1, |()| 2 * WASTE_DIVISOR);
         if !measured.exceeds(WASTE_DIVISOR) {
             shards.clear();
-        } else if cost > measured.waste_bytes() {
+        } else if cost > measured.waste_bytes() * cost_per_freed_byte {
             shards.retain(|shard| shard.len <= SMALL_SHARD_LEN);
         }
         let shards = shards.into();

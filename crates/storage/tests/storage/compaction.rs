@@ -17,8 +17,12 @@ use crate::store::{GRACE, Store, copy_dir, label};
 
 /// Opens a disk with segments of 128 KiB.
 fn open(disk: &Arc<SimulatedDisk>) -> Store {
+    open_with_segments(disk, 128 << 10)
+}
+
+fn open_with_segments(disk: &Arc<SimulatedDisk>, segment_len_bytes: u64) -> Store {
     let label = Label {
-        segment_len_bytes: 128 << 10,
+        segment_len_bytes,
         ..label()
     };
     let clock = ManualClock::new(Timestamp::from_millis(1_000_000));
@@ -327,4 +331,32 @@ async fn power_cut_at_any_point_of_replacement_and_compaction_loses_and_revives_
             break;
         }
     }
+}
+
+#[tokio::test]
+async fn space_between_large_shards_is_freed_without_holes() {
+    let home = tempfile::tempdir().unwrap();
+    let disk = new_disk(home.path());
+    disk.set_faults(Faults {
+        lacks_holes: true,
+        ..Faults::default()
+    });
+    let store = open_with_segments(&disk, 2 << 20);
+    let mut kept = Vec::new();
+    for number in 0..80 {
+        let shard = TestShard::new(blob(number), 0, &[100_000; 3]);
+        store.write(&shard).await.unwrap();
+        if number % 3 == 0 {
+            store.shards.remove(vec![shard.blob]).await.unwrap();
+        } else {
+            kept.push(shard);
+        }
+    }
+    store.clock.advance(GRACE);
+    store.collect_all().await;
+    compact_all(&store).await;
+    store.collect_all().await;
+    let (used, live) = (allocated(&disk), kept.len() as u64 * 300_000);
+    assert!(used < live * 5 / 4, "{used} bytes for {live}");
+    check_live(&store, &kept).await;
 }
