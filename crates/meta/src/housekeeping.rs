@@ -14,6 +14,7 @@ use crate::group::{Group, ProposeError};
 use crate::log::{LogSizes, plan_purge};
 use crate::meta::HAND_OVER_TIMEOUT;
 use crate::node::Node;
+use crate::space::limit_feeds;
 
 /// Interval of the clock checks.
 const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
@@ -58,6 +59,9 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     tasks.spawn_essential("meta group chores", async move {
         loop {
             tokio::time::sleep(CHORE_INTERVAL).await;
+            if let Err(error) = limit_feeds(&expiry, expiry.space().feed_budget()).await {
+                tracing::warn!(error = error_chain(&error), "failed to measure the feeds");
+            }
             for group in expiry.groups() {
                 if let Some(mut incoming) = group.incoming_snapshot() {
                     incoming.expire(expiry.clock().monotonic());

@@ -15,6 +15,7 @@
 
 mod admission;
 mod ballast;
+mod feeds;
 mod medium;
 mod peers;
 mod reclaim;
@@ -35,6 +36,7 @@ use medium::{Medium, file_system};
 
 pub(crate) use admission::admit;
 pub(crate) use ballast::FILE as BALLAST_FILE;
+pub(crate) use feeds::limit_feeds;
 pub(crate) use peers::PeerRooms;
 pub(crate) use watch::start;
 
@@ -177,6 +179,11 @@ impl Space {
         } else {
             budget
         }
+    }
+
+    /// Returns the limit for all feeds together: a quarter of this node's share of the disk.
+    pub(crate) fn feed_budget(&self) -> u64 {
+        self.state().size / 4 / self.sharers
     }
 
     /// Returns the kind of compactions that the free space allows.

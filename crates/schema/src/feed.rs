@@ -61,7 +61,7 @@ impl From<proto::FeedLimits> for FeedLimits {
 
 impl From<&FeedMutation> for proto::FeedMutation {
     fn from(mutation: &FeedMutation) -> Self {
-        use feed_mutation::{Append, Kind, Save};
+        use feed_mutation::{Append, Kind, Save, Shorten};
         let kind = match mutation {
             FeedMutation::Append { feed, payloads } => Kind::Append(Append {
                 feed: Some(feed.into()),
@@ -75,6 +75,10 @@ impl From<&FeedMutation> for proto::FeedMutation {
                 id: Some(id.into()),
                 revision: *revision,
                 progress: Some(progress.into()),
+            }),
+            FeedMutation::Shorten { feed, max_bytes } => Kind::Shorten(Shorten {
+                feed: Some(feed.into()),
+                max_bytes: *max_bytes,
             }),
             FeedMutation::Lease { holder } => Kind::LeaseHolder(*holder),
             FeedMutation::Release { holder } => Kind::ReleaseHolder(*holder),
@@ -98,6 +102,10 @@ impl TryFrom<proto::FeedMutation> for FeedMutation {
                 id: at("id").decode(save.id)?,
                 revision: save.revision,
                 progress: at("progress").required(save.progress)?.into(),
+            },
+            Kind::Shorten(shorten) => Self::Shorten {
+                feed: at("feed").decode(shorten.feed)?,
+                max_bytes: shorten.max_bytes,
             },
             Kind::LeaseHolder(holder) => Self::Lease { holder },
             Kind::ReleaseHolder(holder) => Self::Release { holder },

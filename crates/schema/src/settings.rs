@@ -464,6 +464,7 @@ pub fn document_kind_number(kind: DocumentKind) -> i32 {
         DocumentKind::Logging => proto::DocumentKind::Logging,
         DocumentKind::Notification => proto::DocumentKind::Notification,
         DocumentKind::Replication => proto::DocumentKind::Replication,
+        DocumentKind::MfaDelete => proto::DocumentKind::MfaDelete,
     }
     .into()
 }

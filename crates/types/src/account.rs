@@ -75,7 +75,19 @@ impl AccessKeyId {
     /// # Errors
     /// `text` has fewer than 3 or more than 128 bytes, or a character that is not allowed.
     pub fn parse(text: &str) -> Result<Self, AccessKeyIdError> {
-        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');
+        Self::with_punctuation(text, b"_-.")
+    }
+
+    /// Parses the id of a root key, which is never stored. As in MinIO, it may also contain `@` and `+`.
+    ///
+    /// # Errors
+    /// See `parse`.
+    pub fn parse_configured(text: &str) -> Result<Self, AccessKeyIdError> {
+        Self::with_punctuation(text, b"_-.@+")
+    }
+
+    fn with_punctuation(text: &str, punctuation: &[u8]) -> Result<Self, AccessKeyIdError> {
+        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || punctuation.contains(&byte);
         if (3..=128).contains(&text.len()) && text.bytes().all(allowed) {
             Ok(Self(text.into()))
         } else {

@@ -31,7 +31,7 @@ pub struct ReplicationState {
     /// Identity from the source; `None` if the version was created in this bucket.
     pub replica: Option<Replica>,
     /// Sequence number in the change feed of the last change that may need a copy: the creation, or a change
-    /// of tags or lock. Changes count only if the bucket had a replication configuration, and if neither
+    /// of tags, lock or ACL. Changes count only if the bucket had a replication configuration, and if neither
     /// replication nor a lifecycle rule made them. 0 without such a change.
     pub change: u64,
     /// Time of the last change of tags or lock, on any side; 0 if they are as at the creation. It increases

@@ -53,6 +53,8 @@ pub enum DocumentKind {
     Notification,
     /// Replication of objects to other buckets.
     Replication,
+    /// `MfaDelete` of the versioning configuration, once a client has sent it.
+    MfaDelete,
 }
 
 /// Bucket policy text, and whether the owner may still change the policy.
@@ -190,7 +192,7 @@ impl Document {
 
 impl DocumentKind {
     /// All kinds.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::OwnershipControls,
         Self::PublicAccessBlock,
         Self::Cors,
@@ -203,6 +205,7 @@ impl DocumentKind {
         Self::Logging,
         Self::Notification,
         Self::Replication,
+        Self::MfaDelete,
     ];
 }
 
@@ -216,6 +219,38 @@ impl Quota {
 impl BucketSettings {
     /// Epoch of the settings of a new bucket.
     pub const FIRST_EPOCH: Epoch = Epoch::new(1);
+
+    /// Returns the total length of the policy and the documents in bytes.
+    pub fn documents_len(&self) -> usize {
+        let policy = self.policy.iter().map(|policy| &policy.text);
+        policy
+            .chain(self.documents.values())
+            .map(|document| document.text().len())
+            .sum()
+    }
+
+    /// Returns about how many bytes a change adds to the settings; 0 if it shortens them.
+    pub fn growth(&self, change: &SettingChange) -> usize {
+        let len = |document: Option<&Document>| document.map_or(0, |one| one.text().len());
+        let policy_len = |policy: Option<&BucketPolicy>| len(policy.map(|policy| &policy.text));
+        let acl_len = |acl: &Acl| size_of_val(acl.grants());
+        let (before, after) = match change {
+            SettingChange::Policy(policy) => (
+                policy_len(self.policy.as_ref()),
+                policy_len(policy.as_ref()),
+            ),
+            SettingChange::Document { kind, document }
+            | SettingChange::Subscribed { kind, document, .. } => {
+                (len(self.documents.get(kind)), len(document.as_ref()))
+            }
+            SettingChange::Acl(acl) => (self.acl.as_ref().map_or(0, acl_len), acl_len(acl)),
+            SettingChange::Versioning(_)
+            | SettingChange::Lock(_)
+            | SettingChange::Quota(_)
+            | SettingChange::Feed(_) => (0, 0),
+        };
+        after.saturating_sub(before)
+    }
 
     /// Whether the bucket has limits for its change feed, or a document that may have consumers of it.
     pub fn has_change_feed(&self) -> bool {

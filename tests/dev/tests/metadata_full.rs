@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use cairn_dev_tests::inline::{BUCKET, InlineObjects};
 use cairn_dev_tests::lifecycle::{EXPIRE_NOW, put_rules, rule};
+use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::small_disk::SmallDisk;
 use cairn_dev_tests::wait::until;
 
+use crate::accounts::admin;
+use crate::accounts::limits::put_cors;
 use crate::fixture::MIB;
 
 /// Smallest size that the storage role accepts.
@@ -151,4 +154,59 @@ fn lifecycle_rule_expires_objects_on_a_full_disk() {
     assert_eq!(stored.status, 200, "{}", stored.text());
     let is_empty = || (0..10).all(|number| objects.get(number) == 404);
     assert!(until(TIMEOUT, is_empty), "{}", server.log_tail());
+}
+
+#[test]
+fn settings_cannot_use_up_the_reserve_and_revocations_are_never_refused() {
+    let Some((disk, _scratch, options)) = small_server(DISK_BYTES) else {
+        return;
+    };
+    let server = Server::start(&options);
+    let root = server.root();
+    root.send(Request::new("PUT", "/bucket")).ok();
+    let users = ["ann", "bob", "eve", "joe"].map(|name| root.create_user(name));
+    let grant = statement("Allow", "s3:ListBucket", "arn:aws:s3:::bucket");
+    let grants = users
+        .each_ref()
+        .map(|user| format!("{grant},'Principal':{{'AWS':'{}'}}", user.arn()));
+    root.put_bucket_policy("bucket", &document(&grants));
+    let access = || {
+        users
+            .each_ref()
+            .map(|user| user.send(Request::new("GET", "/bucket")).status)
+    };
+    assert_eq!(access(), [200; 4]);
+
+    disk.fill(14 * MIB);
+    wait_until_full(&server);
+    assert_eq!(root.send(put_cors("bucket", 20_000)).status, 503);
+    disk.fill(6 * MIB);
+    assert!(until(TIMEOUT, || {
+        let removed = root.send(Request::new("DELETE", "/bucket").query("cors", ""));
+        assert_eq!(removed.status, 204);
+        root.send(put_cors("bucket", 100)).status == 503
+    }));
+    root.put_bucket_policy("bucket", &document(&grants[..3]));
+    admin(
+        &server,
+        &format!("user key-remove {}", users[0].signer.access_key),
+    );
+    admin(&server, "user set bob --suspended true");
+    admin(&server, "user remove eve");
+    assert_eq!(access(), [403; 4]);
+}
+
+#[test]
+fn backup_leaves_the_last_space_of_a_shared_disk_to_objects() {
+    let Some((disk, _scratch, options)) = small_server(48 * MIB) else {
+        return;
+    };
+    let server = Server::start(&options);
+    InlineObjects::create(server.client(), 200);
+    assert!(!server.admin(&["backup", "now", "--wait"]).status.success());
+    let pieces = std::fs::read_dir(disk.path().join("data/disk/meta-backup")).unwrap();
+    let len: u64 = pieces
+        .filter_map(|piece| Some(piece.ok()?.metadata().ok()?.len()))
+        .sum();
+    assert!(len < 2 * MIB, "{len}");
 }

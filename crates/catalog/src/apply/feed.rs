@@ -42,6 +42,11 @@ pub(super) fn change<S: Store>(
             let revision = consumers::save(context, id, *revision, progress)?;
             return Ok(DataReply::Saved { revision });
         }
+        FeedMutation::Shorten { feed, max_bytes } => {
+            let mut feed = Feed::read(context, *feed)?;
+            feed.shorten(context, *max_bytes)?;
+            feed.write(context);
+        }
         FeedMutation::Lease { holder } => {
             let now = context.clock();
             let mut row = context.get(&key::feed::group())?.unwrap_or_default();

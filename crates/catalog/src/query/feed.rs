@@ -41,6 +41,23 @@ pub fn feed_head<S: Store>(store: &S, id: FeedId) -> Result<u64, StoreError> {
     Ok(feed_row(store, id)?.head.sequence)
 }
 
+/// Returns the stored size of each feed of a data group. Cost: one row per feed.
+///
+/// # Errors
+/// The rows cannot be read.
+pub fn feed_sizes<S: Store>(store: &S) -> Result<Vec<(FeedId, u64)>, StoreError> {
+    let (prefix, mut sizes) = ([FEEDS], Vec::new());
+    let mut cursor = record::cursor_at(store, &prefix, &prefix)?;
+    while let Some((row_key, value)) = cursor.current()
+        && row_key.starts_with(&prefix)
+    {
+        let row: FeedRow = record::decode(Bytes::copy_from_slice(value))?;
+        sizes.push((key::feed::parse_feed(FEEDS, row_key)?.0, row.stored_bytes));
+        cursor.next()?;
+    }
+    Ok(sizes)
+}
+
 pub(super) fn view<S: Store>(store: &S, query: &FeedQuery) -> Result<FeedView, Error> {
     Ok(match query {
         FeedQuery::Entries { feed, after, limit } => {

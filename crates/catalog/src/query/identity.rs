@@ -7,7 +7,7 @@ use cairn_types::account::CanonicalId;
 use cairn_types::id::Epoch;
 use cairn_types::namespace::RootView;
 use cairn_types::namespace::identity::{
-    AccountChanges, BATCH_BYTES_MAX, IdentityVersion, RecordChanges,
+    AccountChanges, BATCH_BYTES_MAX, IdentityTransaction, IdentityVersion, RecordChanges,
 };
 
 use crate::error::Error;
@@ -30,6 +30,27 @@ pub fn identity_version<S: Store>(store: &S) -> Result<IdentityVersion, StoreErr
         accounts: accounts.epoch,
         records: Epoch::new(totals.revision),
     })
+}
+
+/// Returns the number of bytes by which a transaction would lengthen the identity records.
+///
+/// # Errors
+/// The rows cannot be read.
+pub fn identity_growth<S: Store>(
+    store: &S,
+    transaction: &IdentityTransaction,
+) -> Result<usize, StoreError> {
+    let (mut before, mut after) = (0, 0_usize);
+    for (record, value) in &transaction.writes {
+        let len = |value: &Bytes| record.name.len() + value.len();
+        after += value.as_ref().map_or(0, len);
+        if let Some(RevisionRow(revision)) = record::get(store, &key::identity::record(record))?
+            && let Some(stored) = record::get(store, &key::identity::change(revision))?
+        {
+            before += stored.value.as_ref().map_or(0, len);
+        }
+    }
+    Ok(after.saturating_sub(before))
 }
 
 /// Whether an account owns at least one identity record.

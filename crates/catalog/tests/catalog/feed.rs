@@ -255,3 +255,22 @@ fn restore_keeps_the_backlog_and_reuses_no_sequence_number() {
         group.idle(100_000);
     }
 }
+
+#[test]
+fn shortening_drops_the_oldest_entries_and_keeps_the_limits() {
+    let mut group = with_feed();
+    group.apply_version = cairn_types::namespace::FEED_TOTAL_VERSION;
+    group.set(hooks(&[("hook", "rules")]));
+    for _ in 0..10 {
+        group.put_blob("a");
+    }
+    let max_bytes = group.entries(CHANGES, 0).stored_bytes * 35 / 100;
+    let shorten = FeedMutation::Shorten {
+        feed: CHANGES,
+        max_bytes,
+    };
+    group.mutate(DataMutation::Feed(shorten)).unwrap();
+    assert_eq!(group.ends(), (7, 10));
+    group.put_blob("a");
+    assert_eq!(group.ends(), (7, 11));
+}

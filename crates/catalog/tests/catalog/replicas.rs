@@ -351,11 +351,13 @@ fn state_of_a_copy_covers_one_change_and_reaches_the_feed_with_a_failure_or_dele
         state.current_copy("other").map(|copy| copy.change)
     };
     record(&mut group, "other", 1, None);
+    assert_eq!(current(&group), Some(1));
     let (target, acl) = (target("a", version), None);
     group
         .mutate(DataMutation::SetObjectAcl { target, acl })
         .unwrap();
-    assert_eq!(current(&group), Some(1));
+    assert_eq!(current(&group), None);
+    record(&mut group, "other", 2, None);
     group.tag("a", version, "1").unwrap();
     assert_eq!(current(&group), None);
     for (change, failure) in [(3, Some("denied")), (3, Some("again")), (1, None)] {

@@ -11,11 +11,15 @@ use cairn_types::etag::ETag;
 use cairn_types::id::{BucketId, ClusterId, Epoch, NodeId, RequestId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{ListObjects, UploadKey};
+use cairn_types::namespace::feed::{
+    ConsumerKind, FeedId, FeedMutation, Payload, Stream, Subscription,
+};
 use cairn_types::namespace::{
     APPLY_VERSION, DataMutation, DataQuery, DataReply, Mutation, MutationRequest, Query, Reply,
     RootMutation,
 };
 use cairn_types::object::{Content, NewPart, NewUpload, ObjectHeaders};
+use cairn_types::settings::{Document, DocumentKind, SettingChange};
 use futures::future::join_all;
 use tokio::sync::RwLock;
 use tonic::Request;
@@ -300,5 +304,68 @@ async fn listing_does_not_wait_for_background_work() {
 
     drop((closed, service));
     jobs.await;
+    meta.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn largest_feed_is_shortened_when_all_exceed_their_budget() {
+    let dir = tempfile::tempdir().unwrap();
+    let meta = open(dir.path()).await;
+    genesis(&meta).await.unwrap();
+    let epoch = Epoch::new(1);
+    for (id, entries) in [(1, 2), (2, 50)] {
+        let bucket = BucketId::new(id);
+        let name = BucketName::parse(&format!("bucket-{id}")).unwrap();
+        let initial = cairn_types::settings::InitialSettings::default();
+        change(
+            &meta,
+            DataMutation::OpenBucket {
+                bucket,
+                name,
+                epoch,
+                initial,
+            },
+        )
+        .await;
+        let logging = SettingChange::Subscribed {
+            kind: DocumentKind::Logging,
+            document: Some(Document::new("document".into()).unwrap()),
+            subscriptions: vec![Subscription {
+                kind: ConsumerKind::AccessLog,
+                name: "logs".to_owned(),
+                rules: "rules".into(),
+            }],
+        };
+        change(
+            &meta,
+            DataMutation::ChangeSettings {
+                bucket,
+                epoch,
+                change: logging,
+            },
+        )
+        .await;
+        let feed = FeedId {
+            bucket,
+            stream: Stream::Requests,
+        };
+        let payloads = vec![Payload::Lines(vec![b'\n'; 10_000].into()); entries];
+        change(
+            &meta,
+            DataMutation::Feed(FeedMutation::Append { feed, payloads }),
+        )
+        .await;
+    }
+    for (budget, expected) in [(600_000, [2, 50]), (105_000, [2, 8])] {
+        crate::space::limit_feeds(&meta.node, budget).await.unwrap();
+        let group = meta.node.group(1).unwrap();
+        let sizes = cairn_catalog::feed_sizes(&group.tables().freeze()).unwrap();
+        let entries: Vec<_> = sizes
+            .iter()
+            .filter(|(feed, _)| feed.stream == Stream::Requests)
+            .map(|(_, len)| len / 10_000)
+            .collect();
+        assert_eq!(entries, expected);
+    }
     meta.shutdown().await;
 }

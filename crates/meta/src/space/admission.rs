@@ -11,7 +11,7 @@ use cairn_types::namespace::{
     DataMutation, DataQuery, DataView, Mutation, Query, RootMutation, View,
 };
 use cairn_types::replication::{ReplicatedChange, ReplicationMutation};
-use cairn_types::settings::SettingChange;
+use cairn_types::settings::{DocumentKind, SettingChange};
 
 use super::{Room, Space};
 use crate::group::Group;
@@ -20,6 +20,12 @@ use crate::node::Node;
 /// Number of times that a mutation is written to disk before it is acknowledged: once as a log entry and once
 /// as rows.
 const COPIES: u64 = 2;
+
+/// Growth in bytes that a revocation can cause, such as the flag of a suspension.
+const REVOCATION_GROWTH: usize = 8;
+
+/// Growth in bytes that is enough for a denial, or for a lifecycle rule that makes room.
+const LITTLE_GROWTH: usize = 4 * 1024;
 
 /// Space reservation for an admitted mutation. The space counts as used until this value is dropped.
 pub(crate) struct Admission<'a> {
@@ -42,6 +48,9 @@ enum Growth {
     /// Deletes objects. Treated like `Little` in a versioned bucket, where it creates delete markers, and
     /// like `Essential` otherwise.
     Markers(BucketId),
+    /// Replaces a setting or identity records. The number of added bytes decides, so that taking a right away
+    /// is never refused.
+    Replacement,
     /// Frees space or keeps the cluster working. Never refused.
     Essential,
 }
@@ -67,9 +76,15 @@ pub(crate) fn admit<'a>(
     let voters = voters.into_iter().flatten();
     let peers = voters.filter_map(|voter| node.peers().rooms().get(voter, now));
     let mut rooms = peers.chain([space.room()]);
+    let lacks_room =
+        |room: Room| room.is_full() || room.available.saturating_sub(pending_len) < room.floor;
     let is_refused = match growth(mutation) {
-        Growth::Data => rooms
-            .any(|room| room.is_full() || room.available.saturating_sub(pending_len) < room.floor),
+        Growth::Data => rooms.any(lacks_room),
+        Growth::Replacement => match added_len(group, mutation) {
+            Some(0..=REVOCATION_GROWTH) => false,
+            Some(len) if len > LITTLE_GROWTH => rooms.any(lacks_room),
+            _ => rooms.any(Room::is_exhausted),
+        },
         Growth::Little => rooms.any(Room::is_exhausted),
         Growth::Markers(bucket) => rooms.any(Room::is_exhausted) && has_versioning(group, bucket),
         Growth::Essential => false,
@@ -80,9 +95,9 @@ pub(crate) fn admit<'a>(
 fn growth(mutation: &Mutation) -> Growth {
     let mutation = match mutation {
         Mutation::Root(RootMutation::ReserveBucket { .. }) => return Growth::Data,
-        // Taking a right away also writes records, so that has to work on a full disk.
+
         Mutation::Root(RootMutation::Identity(transaction)) if transaction.accounts.is_empty() => {
-            return Growth::Little;
+            return Growth::Replacement;
         }
         // These must never be refused, because processes register nodes, pools and users when they start,
         // and repair has to go on. The maintenance state, the work records and the cluster keys are bounded.
@@ -133,12 +148,16 @@ fn growth(mutation: &Mutation) -> Growth {
 }
 
 /// Classifies a change of a setting. A feed shrinks only after its limits are lowered or its consumers removed.
+/// The two documents that only switch access off or on have a few hundred bytes.
 const fn settings_growth(change: &SettingChange) -> Growth {
     match change {
-        SettingChange::Feed(_) | SettingChange::Subscribed { document: None, .. } => {
-            Growth::Essential
-        }
-        _ => Growth::Little,
+        SettingChange::Feed(_)
+        | SettingChange::Subscribed { document: None, .. }
+        | SettingChange::Document {
+            kind: DocumentKind::PublicAccessBlock | DocumentKind::OwnershipControls,
+            ..
+        } => Growth::Essential,
+        _ => Growth::Replacement,
     }
 }
 
@@ -164,6 +183,24 @@ fn lifecycle_growth(mutation: &LifecycleMutation) -> Growth {
     }
 }
 
+/// Returns the number of bytes that a `Growth::Replacement` adds; `None` if the replaced rows cannot be read.
+fn added_len(group: &Group, mutation: &Mutation) -> Option<usize> {
+    let rows = group.tables().freeze();
+    match mutation {
+        Mutation::Root(RootMutation::Identity(transaction)) => {
+            cairn_catalog::identity_growth(&rows, transaction).ok()
+        }
+        Mutation::Data(DataMutation::ChangeSettings { bucket, change, .. }) => {
+            let query = Query::Data(DataQuery::Settings { bucket: *bucket });
+            match cairn_catalog::query(&rows, group.id(), &query) {
+                Ok(Ok(View::Data(DataView::Settings(settings)))) => Some(settings.growth(change)),
+                _ => None,
+            }
+        }
+        _ => None,
+    }
+}
+
 fn has_versioning(group: &Group, bucket: BucketId) -> bool {
     let query = Query::Data(DataQuery::Versioning { bucket });
     let view = cairn_catalog::query(&group.tables().freeze(), group.id(), &query);
@@ -174,7 +211,6 @@ fn has_versioning(group: &Group, bucket: BucketId) -> bool {
 mod tests {
     use cairn_types::id::Epoch;
     use cairn_types::namespace::feed::{ConsumerId, ConsumerKind, FeedLimits, Progress};
-    use cairn_types::settings::DocumentKind;
 
     use super::*;
 

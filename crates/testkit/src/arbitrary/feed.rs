@@ -51,7 +51,9 @@ pub fn feed_mutation() -> BoxedStrategy<FeedMutation> {
     });
     let lease = any::<u64>().prop_map(|holder| FeedMutation::Lease { holder });
     let release = any::<u64>().prop_map(|holder| FeedMutation::Release { holder });
-    prop_oneof![append, save, lease, release].boxed()
+    let shorten = (feed_id(), any::<u64>())
+        .prop_map(|(feed, max_bytes)| FeedMutation::Shorten { feed, max_bytes });
+    prop_oneof![append, save, lease, release, shorten].boxed()
 }
 
 /// Generates queries of feeds.

@@ -1,6 +1,7 @@
 //! Versions of the apply rules, and the version that a mutation requires.
 
 use super::data::WriteCondition;
+use super::feed::FeedMutation;
 use super::{AccountMutation, DataMutation, MaintenanceMutation, Mutation, RootMutation};
 use crate::account::Account;
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
@@ -36,6 +37,8 @@ use crate::storage_class::StorageClass;
 /// - sequence numbers of uploads, by which the uploads of a key are listed
 /// - retiring placement groups, which can be removed from any pool
 /// - the commit of the write probe
+/// - changes of ACLs as changes that replication copies
+/// - the document `MfaDelete`
 /// - the count of replaced bytes, by which old copies are kept for a backup
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
@@ -73,12 +76,24 @@ pub const RETIREMENT_VERSION: u32 = 9;
 /// Apply version that introduced the write probe. Once it is active, every storage node supports its blobs.
 pub const WRITE_PROBE_VERSION: u32 = 9;
 
+/// Apply version from which a change of an ACL makes the copies of a version outdated.
+pub const REPLICATED_ACL_VERSION: u32 = 9;
+
+/// Apply version that introduced the limit on all feeds together.
+pub const FEED_TOTAL_VERSION: u32 = 9;
+
+/// Apply version that introduced `DocumentKind::MfaDelete`.
+pub const MFA_DELETE_VERSION: u32 = 9;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///
     /// `OpenBucket` needs no check, because its settings come from a `ReserveBucket` that the cluster has
     /// already accepted.
     pub fn min_apply_version(&self) -> u32 {
+        if let Self::Data(DataMutation::Feed(FeedMutation::Shorten { .. })) = self {
+            return FEED_TOTAL_VERSION;
+        }
         if matches!(self, Self::Data(mutation) if needs_version_8(mutation)) {
             return FEED_VERSION;
         }
@@ -112,6 +127,14 @@ impl Mutation {
                 return MAINTENANCE_VERSION;
             }
             Self::Data(DataMutation::ProbeCommit(_)) => return WRITE_PROBE_VERSION,
+            Self::Data(DataMutation::ChangeSettings {
+                change:
+                    SettingChange::Document {
+                        kind: DocumentKind::MfaDelete,
+                        ..
+                    },
+                ..
+            }) => return MFA_DELETE_VERSION,
             Self::Root(_) => false,
             Self::Data(DataMutation::ConfirmClock { .. }) => return CLOCK_VERSION,
             Self::Data(

@@ -1,7 +1,7 @@
 //! Feeds: ordered records of what happened in a bucket, and the cursors of their consumers.
 //!
-//! An entry is kept until every consumer has passed it and its retention is over. Only the limit on bytes
-//! removes it earlier. A feed outlives its bucket while a consumer has entries to handle, for at most
+//! An entry is kept until every consumer has passed it and its retention is over. Only the limits on bytes
+//! remove it earlier. A feed outlives its bucket while a consumer has entries to handle, for at most
 //! [`DRAIN_LIMIT`].
 
 use std::net::IpAddr;
@@ -307,6 +307,13 @@ pub enum FeedMutation {
     Lease {
         /// Random id of the process.
         holder: u64,
+    },
+    /// Removes a batch of the oldest entries of a feed that is larger than `max_bytes`, handled or not.
+    Shorten {
+        /// Feed to shorten.
+        feed: FeedId,
+        /// Stored size at which the removal ends.
+        max_bytes: u64,
     },
     /// Ends the lease if the process has it.
     Release {

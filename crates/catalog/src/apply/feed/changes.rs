@@ -2,6 +2,7 @@
 
 use cairn_types::id::{BucketId, Order, VersionId};
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::REPLICATED_ACL_VERSION;
 use cairn_types::namespace::feed::{Change, ChangeKind, FeedId, Payload, Stream};
 
 use super::entries::Feed;
@@ -77,7 +78,16 @@ impl Recorder {
         let (bucket, stream) = (self.bucket, Stream::Changes);
         let mut feed = Feed::read(context, FeedId { bucket, stream })?;
         let sequence = feed.push(context, Payload::Change(Box::new(change)))?;
-        if feed.row.consumers.has_replication && self.cause == Cause::Request && needs_copy(kind) {
+        // ACLs travel only from the original to its replicas.
+        let is_copied_acl = kind == ChangeKind::PutAcl
+            && context.apply_version() >= REPLICATED_ACL_VERSION
+            && version
+                .replication()
+                .is_none_or(|state| state.replica.is_none());
+        if feed.row.consumers.has_replication
+            && self.cause == Cause::Request
+            && (needs_copy(kind) || is_copied_acl)
+        {
             version.replication_mut().change = sequence;
         }
         feed.write(context);

@@ -20,6 +20,9 @@ const MAX_DISPLACED: usize = 4;
 /// Length of an entry that counts as one more row toward the limit of a cleanup, in bytes.
 const BYTES_PER_ROW: usize = 4 * 1024;
 
+/// Number of rows that one `Shorten` command removes at most.
+const SHORTEN_ROWS: usize = 4_000;
+
 /// Feed as read by a command. Changes of `row` take effect with [`Feed::write`].
 pub(super) struct Feed {
     id: FeedId,
@@ -110,6 +113,25 @@ impl Feed {
             let len = self.remove_oldest(context)?;
             *budget = budget.saturating_sub(1 + len / BYTES_PER_ROW);
         }
+        Ok(())
+    }
+
+    /// Trims the feed once as if its limit were `max_bytes`.
+    pub(super) fn shorten<S: Store>(
+        &mut self,
+        context: &mut CommandContext<'_, S>,
+        max_bytes: u64,
+    ) -> Result<(), StoreError> {
+        let Some(limits) = self.row.limits else {
+            return Ok(());
+        };
+        let mut budget = SHORTEN_ROWS;
+        self.row.limits = Some(FeedLimits {
+            max_bytes,
+            ..limits
+        });
+        self.trim(context, &mut budget)?;
+        self.row.limits = Some(limits);
         Ok(())
     }
 
