@@ -14,11 +14,15 @@ use std::sync::Arc;
 use cairn_client::Identities;
 use cairn_crypto::{KeyRing, OpenError, Purpose};
 use cairn_identity::{Directory, IdentityService, UserKind};
+use cairn_policy::ownership::Ownership;
 use cairn_runtime::{Secret, random};
+use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_types::account::{AccessKeyId, Account, CanonicalId, IssuedKey, SealedSecret};
 use cairn_types::namespace::AccountMutation;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::settings::DocumentKind;
 use cairn_types::time::Timestamp;
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -233,7 +237,27 @@ impl Users {
         let id = &self.subject.find(directory, name)?.id;
         self.change(AccountMutation::Delete { id: id.clone() })
             .await?;
-        Ok(self.deleted(id))
+        let mut result = self.deleted(id);
+        if self.may_have_object_acls().await {
+            result.done.push_str("\nwarning: objects in buckets with ACLs may still have this id as owner or grantee: \
+                 do not give the id to somebody else");
+        }
+        Ok(result)
+    }
+
+    /// Whether ACLs are enabled in any bucket, or that cannot be determined.
+    async fn may_have_object_acls(&self) -> bool {
+        let buckets = self.service.buckets();
+        let found = buckets.all_settings(None).try_any(|read| {
+            let controls = read
+                .settings
+                .documents
+                .get(&DocumentKind::OwnershipControls);
+            let ownership =
+                controls.and_then(|document| parse_ownership_controls(document.text()).ok());
+            std::future::ready(ownership != Some(Ownership::BucketOwnerEnforced))
+        });
+        found.await.unwrap_or(true)
     }
 
     /// Returns whether a stored user of any kind has this access key.

@@ -222,7 +222,7 @@ impl Buckets {
         self.query_page(after, prefix, Some(owner), limit).await
     }
 
-    async fn query_page(
+    pub(crate) async fn query_page(
         &self,
         after: &str,
         prefix: &str,

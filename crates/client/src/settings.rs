@@ -12,6 +12,8 @@ use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refus
 use cairn_types::settings::{BucketSettings, SettingChange};
 use cairn_types::tag::Tags;
 use cairn_types::version::{NamedVersion, Versioning};
+use futures::future;
+use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 
 use crate::buckets::{Buckets, groups};
 use crate::meta::{Indexed, MutateError, QueryError};
@@ -20,6 +22,12 @@ use crate::objects::Objects;
 /// Maximum number of attempts to change a bucket's settings. A retry is needed if another client has
 /// meanwhile begun to delete the bucket and then reverted the deletion.
 const ATTEMPTS: usize = 8;
+
+/// Number of buckets per page of the directory.
+const PAGE_LEN: u32 = 1_000;
+
+/// Number of buckets whose settings are read at once.
+const CONCURRENT_READS: usize = 16;
 
 /// Settings of a bucket with its directory entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +40,38 @@ pub struct BucketWithSettings {
 }
 
 impl Buckets {
+    /// Returns all buckets, or those of one owner, in the order of their names.
+    pub fn all<'a>(
+        &'a self,
+        owner: Option<&'a str>,
+    ) -> BoxStream<'a, Result<BucketEntry, QueryError>> {
+        let pages = stream::try_unfold(Some(String::new()), move |after| async move {
+            let Some(after) = after else {
+                return Ok::<_, QueryError>(None);
+            };
+            let page = self.query_page(&after, "", owner, PAGE_LEN).await?.value;
+            let last = page.entries.last().filter(|_| page.truncated);
+            let next = last.map(|entry| entry.name.to_string());
+            Ok(Some((stream::iter(page.entries).map(Ok), next)))
+        });
+        pages.try_flatten().boxed()
+    }
+
+    /// Like `all`, with the settings. Cost: one query per bucket.
+    pub fn all_settings<'a>(
+        &'a self,
+        owner: Option<&'a str>,
+    ) -> BoxStream<'a, Result<BucketWithSettings, QueryError>> {
+        let read = move |entry| async move {
+            match self.unguarded().settings(&Arc::new(entry)).await {
+                Err(QueryError::Refused(Refusal::NoSuchBucket)) => Ok(None),
+                read => Ok(Some(read?.value)),
+            }
+        };
+        let reads = self.all(owner).map_ok(read).try_buffered(CONCURRENT_READS);
+        reads.try_filter_map(future::ok).boxed()
+    }
+
     /// Checks that a metadata format is active. Call this before storing a document that gateways of older
     /// formats cannot read: the metadata nodes do not look into documents. Format 1 needs no request.
     ///

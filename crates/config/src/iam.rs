@@ -42,4 +42,6 @@ iam_section! {
     max_managed_policy_bytes => managed_policy_len,
     max_trust_policy_bytes => trust_policy_len,
     max_account_bytes => account_bytes,
+    max_buckets => buckets,
+    max_bucket_settings_bytes => bucket_settings_bytes,
 }

@@ -474,7 +474,9 @@ where
         match error {
             StageError::Source(error) => error.into(),
             StageError::Length { .. } => Code::IncompleteBody.into(),
-            StageError::DigestMismatch { .. } => Code::BadDigest.into(),
+            StageError::DigestMismatch { declared, computed } => {
+                S3Error::bad_md5(declared, computed).into()
+            }
             StageError::Busy(_) | StageError::TooSlow => Self::slow_down(),
             StageError::Spool(_) => Self::internal(error_chain(&error)),
             StageError::Full { .. } => {

@@ -14,6 +14,7 @@ mod service;
 mod token;
 mod topic;
 mod transaction;
+mod vacant_name;
 
 pub use directory::{AWS_ACCOUNT, DEFAULT_ACCOUNT, Directory, PolicyUsage};
 pub use error::{IdentityError, LookupError};

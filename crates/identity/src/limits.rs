@@ -46,6 +46,10 @@ pub struct Limits {
     /// Stored bytes of an account's entities, so that one account cannot use up the cluster's total.
     /// Concurrent changes of different entities can exceed the limit by their own size.
     pub account_bytes: usize,
+    /// Buckets per account or standalone user.
+    pub buckets: usize,
+    /// Total length of the settings of these buckets.
+    pub bucket_settings_bytes: usize,
 }
 
 impl Default for Limits {
@@ -65,6 +69,8 @@ impl Default for Limits {
             managed_policy_len: 6_144,
             trust_policy_len: 2_048,
             account_bytes: 64 * 1024 * 1024,
+            buckets: 10_000,
+            bucket_settings_bytes: 32 * 1024 * 1024,
         }
     }
 }

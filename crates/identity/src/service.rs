@@ -1,6 +1,8 @@
 //! The service through which a process reads and changes identities.
 
 mod change;
+mod delegation;
+mod grants;
 mod last_use;
 mod lookup;
 mod origin;

@@ -16,6 +16,7 @@ use prost::Message;
 
 use crate::key_pair::SealingKeys;
 use crate::record::{AccountHead, LastUses, RecordName, id};
+use crate::vacant_name::VacantName;
 use crate::{
     AccessKey, DEFAULT_ACCOUNT, Directory, Entity, IdentityConfig, IdentityError, KeyPair, Record,
     User, UserKind, limits,
@@ -37,6 +38,10 @@ pub struct Transaction<'a> {
     /// Kind of user for which `SealingKeyMissing` was returned. The error itself cannot carry the kind to
     /// `IdentityService::change`, because callers convert it to their own type.
     pub(crate) missing_key: Option<UserKind>,
+    /// Name of the principal that the change creates or renames.
+    pub(crate) taken_name: Option<VacantName>,
+    /// Name of the principal that the change deletes.
+    pub(crate) freed_name: Option<VacantName>,
 }
 
 impl<'a> Transaction<'a> {
@@ -56,6 +61,8 @@ impl<'a> Transaction<'a> {
             accounts: Vec::new(),
             is_serial: false,
             missing_key: None,
+            taken_name: None,
+            freed_name: None,
         }
     }
 
@@ -106,6 +113,7 @@ impl<'a> Transaction<'a> {
         }
         if old.is_none_or(|old| full_name(old) != full_name(&record)) {
             self.check_name(&record)?;
+            self.taken_name = VacantName::of_record(&record);
         }
         if old.is_none() {
             limits.check_count(R::KIND, self.directory.count::<R>(&entity.account) + 1)?;
@@ -127,6 +135,7 @@ impl<'a> Transaction<'a> {
             return self.change_account(AccountMutation::Delete { id: key.owner });
         }
         self.remove(RecordName::LastUses(&entity.id).key(key.owner.clone()));
+        self.freed_name = VacantName::of_record(record);
         self.remove(key);
         self.rewrite_head(&entity.account)
     }

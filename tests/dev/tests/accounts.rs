@@ -1,5 +1,7 @@
 //! `cairn admin` and provisioning files with accounts and IAM users.
 
+pub(crate) mod limits;
+mod namesakes;
 mod provisioned;
 
 use std::time::Duration;

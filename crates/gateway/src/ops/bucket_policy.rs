@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use cairn_identity::Directory;
-use cairn_policy::policy::{Attachment, Policy, PolicyError};
+use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
+use cairn_policy::{AccountNumber, Arn, CanonicalId};
 use cairn_runtime::text;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -43,7 +44,9 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     };
     let policy = parse(context, &input.bucket, &text)?;
     if !request.dialect.accepts_lax_policies() {
-        check_principals(&context.gateway.identities, &policy).await?;
+        let rules = context.bucket_access()?.rules();
+        let replaced = rules.as_iam_bucket().policy;
+        check_principals(&context.gateway.identities, &policy, replaced).await?;
     }
     let engine = context.engine();
     engine.buckets().require_format(policy.min_format()).await?;
@@ -105,13 +108,42 @@ fn parse(
     Ok(policy)
 }
 
-/// Checks that all principals in a policy exist.
-async fn check_principals(identities: &Identities, policy: &Policy) -> Result<(), ApiError> {
+/// Checks that all principals in a policy exist, except those that the replaced policy names. So a policy can
+/// still be edited after one of its users is deleted.
+async fn check_principals(
+    identities: &Identities,
+    policy: &Policy,
+    replaced: Option<&Policy>,
+) -> Result<(), ApiError> {
+    let (mut named_ids, mut named_arns) = (Vec::new(), Vec::new());
+    for principal in replaced.into_iter().flat_map(Policy::principals) {
+        match principal {
+            NamedPrincipal::CanonicalUser(id) => named_ids.push(id.clone()),
+            NamedPrincipal::Account(number) => {
+                named_arns.extend(AccountNumber::parse(number).as_ref().map(Arn::root));
+            }
+            NamedPrincipal::Arn(text) => {
+                named_arns.extend(Arn::parse(text));
+                let with_tenant = text
+                    .trim_start_matches("arn:aws:iam::")
+                    .replacen(":user/", "$", 1);
+                named_ids.extend(CanonicalId::parse(&with_tenant));
+            }
+            _ => {}
+        }
+    }
     let check = |directory: &Directory| {
         let entries = directory.accounts().entries().iter();
         let users = entries.map(|entry| (&entry.account.id, entry.account.tenant.as_str()));
-        let users = users.chain([(identities.root_id(), "")]);
-        policy.check_principals_with(users, |arn| directory.has_principal(arn))
+        let users = users.chain(
+            named_ids
+                .iter()
+                .chain([identities.root_id()])
+                .map(|id| (id, "")),
+        );
+        policy.check_principals_with(users, |arn| {
+            directory.has_principal(arn) || named_arns.contains(arn)
+        })
     };
     let checked = search_directory(&identities.service, check).await?;
     checked.map_err(|error| malformed(&error).into())

@@ -46,6 +46,8 @@ impl IdentityService {
         let (clock, queue) = (self.shared.meta.clock(), &self.shared.change_queue);
         let deadline = clock.monotonic() + CONFLICT_TIMEOUT;
         let (mut sealing_keys, mut place) = (SealingKeys::default(), None);
+        // In the dialect of Ceph, a policy may name a user in advance.
+        let mut is_name_clean = self.config().is_ceph;
         loop {
             let directory = self.latest().await?;
             let mut transaction =
@@ -60,14 +62,26 @@ impl IdentityService {
                 continue;
             }
             let (result, is_serial) = (result?, transaction.is_serial);
+            let (taken, freed) = (transaction.taken_name.take(), transaction.freed_name.take());
             let Some(prepared) = transaction.finish() else {
                 return Ok(result);
             };
+            if let Some(name) = taken.filter(|_| !is_name_clean) {
+                place = None;
+                self.remove_grants(&name).await?;
+                is_name_clean = true;
+            }
             if is_serial && place.is_none() {
                 place = queue.try_lock().ok();
             }
             // Boxed, because this future is part of that of each action.
             if (!is_serial || place.is_some()) && Box::pin(self.commit(prepared)).await? {
+                drop(place);
+                if let Some(name) = freed
+                    && let Err(error) = self.remove_grants(&name).await
+                {
+                    tracing::warn!(%error, "failed to remove the grants to a deleted principal");
+                }
                 return Ok(result);
             }
             let remaining = deadline

@@ -6,6 +6,7 @@ use cairn_types::namespace::AccountMutation;
 use cairn_types::time::Timestamp;
 
 use super::{Transaction, full_name};
+use crate::vacant_name::VacantName;
 use crate::{AccessKey, DEFAULT_ACCOUNT, IdentityError, User, UserKind};
 
 impl Transaction<'_> {
@@ -17,7 +18,11 @@ impl Transaction<'_> {
     pub fn change_account(&mut self, mutation: AccountMutation) -> Result<(), IdentityError> {
         let directory = self.directory;
         match &mutation {
-            AccountMutation::Put { account, .. } => directory.check_standalone_name(account)?,
+            AccountMutation::Put { account, .. } => {
+                directory.check_standalone_name(account)?;
+                self.taken_name =
+                    Some(VacantName::of_account(account)).filter(|name| !name.is_taken(directory));
+            }
             AccountMutation::PutKey { key, .. } => {
                 let holder = directory.key(key.id.as_str());
                 if holder.is_some_and(|(user, _)| user.kind() == UserKind::Iam) {
@@ -25,6 +30,8 @@ impl Transaction<'_> {
                 }
             }
             AccountMutation::Delete { id } if *id != directory.root => {
+                let entry = directory.accounts().account(id);
+                self.freed_name = entry.map(|entry| VacantName::of_account(&entry.account));
                 for key in directory.record_keys(id) {
                     self.remove(key.clone());
                 }

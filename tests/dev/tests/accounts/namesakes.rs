@@ -1,0 +1,117 @@
+//! Grants end with their user, role or account, and do not pass to a new one with the same name.
+
+use cairn_dev_tests::caller::{Caller, query_request};
+use cairn_dev_tests::policy::{document, statement};
+use cairn_dev_tests::request::Request;
+
+use super::{ACME, admin};
+use crate::fixture::one_disk_server;
+
+fn about(effect: &str, action: &str, principal: &str) -> String {
+    let statement = statement(effect, action, "arn:aws:s3:::bucket");
+    format!("{statement},'Principal':{{'AWS':'{principal}'}}")
+}
+
+fn list(caller: &Caller) -> u16 {
+    caller.send(Request::new("GET", "/bucket")).status
+}
+
+#[test]
+fn namesake_inherits_no_grant_and_the_policy_stays_editable() {
+    let (_scratch, server) = one_disk_server("namesakes", &[]);
+    let root = server.root();
+    root.send(Request::new("PUT", "/bucket")).ok();
+    let other = root.create_user("other");
+    for kind in ["iam", "standalone", "account", "role", "renamed"] {
+        let create = || match kind {
+            "standalone" => server.add_standalone_user(kind),
+            "account" => server.add_account(kind, ACME),
+            "role" => other.assume_role(&root.create_role(kind, &other), &[]),
+            _ => root.create_user(kind),
+        };
+        let first = create();
+        let statements = [
+            about("Allow", "s3:ListBucket", &first.arn()),
+            about("Allow", "s3:ListBucket", &other.arn()),
+            about("Deny", "s3:DeleteBucket", &first.arn()),
+        ];
+        root.put_bucket_policy("bucket", &document(&statements));
+        assert_eq!(list(&first), 200, "{kind}");
+        match kind {
+            "account" => _ = admin(&server, "account remove account"),
+            "role" => _ = root.iam("DeleteRole", &[("RoleName", kind)]).ok(),
+            "renamed" => {
+                _ = root
+                    .iam("UpdateUser", &[("UserName", kind), ("NewUserName", "new")])
+                    .ok();
+            }
+            _ => _ = admin(&server, &format!("user remove {kind}")),
+        }
+        let stored = root
+            .send(Request::new("GET", "/bucket").query("policy", ""))
+            .text();
+        assert_eq!(
+            stored.matches("Allow").count(),
+            1 + usize::from(kind == "renamed"),
+            "{stored}"
+        );
+
+        // Even a stale copy of the policy can be stored, and still gives the namesake nothing.
+        root.put_bucket_policy("bucket", &document(&statements));
+        assert_eq!([&create(), &other].map(list), [403, 200], "{kind}");
+    }
+}
+
+#[test]
+fn removal_cleans_bucket_acls_and_topics_and_warns_of_object_acls() {
+    let (_scratch, server) = one_disk_server("namesakes-acl", &[]);
+    let (root, bob) = (server.root(), server.add_standalone_user("bob"));
+    let create = Request::new("PUT", "/bucket").header("x-amz-object-ownership", "ObjectWriter");
+    root.send(create.header("x-amz-grant-read", "id=bob")).ok();
+    let policy = document(&[format!(
+        "{},'Principal':{{'AWS':'{}'}}",
+        statement("Allow", "sns:*", "*"),
+        bob.arn()
+    )]);
+    let parameters = [
+        ("Name", "topic"),
+        ("Attributes.entry.1.key", "Policy"),
+        ("Attributes.entry.1.value", &policy),
+    ];
+    let topic = root
+        .send(query_request("sns", "CreateTopic", &parameters))
+        .ok()
+        .field("TopicArn");
+    let access = |caller: &Caller| {
+        [
+            list(caller),
+            caller
+                .send(query_request(
+                    "sns",
+                    "GetTopicAttributes",
+                    &[("TopicArn", &topic)],
+                ))
+                .status,
+        ]
+    };
+    assert_eq!(access(&bob), [200, 200]);
+
+    let removed = server.admin(&["user", "remove", "bob"]).stdout;
+    assert!(removed.contains("do not give the id"), "{removed}");
+    assert_eq!(access(&server.add_standalone_user("bob")), [403, 403]);
+}
+
+#[test]
+fn configured_provider_cannot_be_replaced_by_a_namesake() {
+    let url = "https://127.0.0.1:1/realm";
+    let provider = [
+        ("CAIRN_OIDC_CORP_ISSUER", url),
+        ("CAIRN_OIDC_CORP_AUDIENCES", "cairn"),
+    ];
+    let (_scratch, server) = one_disk_server("namesakes-provider", &provider);
+    let parameters = [("Url", url), ("ClientIDList.member.1", "wiki")];
+    server
+        .root()
+        .iam("CreateOpenIDConnectProvider", &parameters)
+        .assert_error(409, "EntityAlreadyExists");
+}
