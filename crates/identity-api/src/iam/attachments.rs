@@ -3,10 +3,10 @@
 use cairn_identity::{Group, ManagedPolicy, Permissions, PolicyHolder, Role, Transaction, User};
 use cairn_s3::xml::writer::XmlWriter;
 
-use super::Result;
 use super::entities::{self, Resource};
 use super::pager::Pager;
 use super::scope::{Scope, no_such_entity};
+use super::{Result, policies};
 use crate::query::{ErrorCode, QueryError, Rule, write_list};
 
 pub(super) fn attach<R: Resource + PolicyHolder>(
@@ -14,7 +14,7 @@ pub(super) fn attach<R: Resource + PolicyHolder>(
     transaction: &mut Transaction<'_>,
 ) -> Result {
     entities::edit(scope, transaction, |holder: &mut R| {
-        let policy = scope.existing::<ManagedPolicy>()?;
+        let policy = policies::existing(scope, "does not exist or is not attachable")?;
         entities::insert(&mut holder.permissions_mut().attached, &policy.entity.id);
         Ok(())
     })

@@ -127,6 +127,19 @@ pub(super) fn set_default_version(scope: &Scope<'_>, transaction: &mut Transacti
     })
 }
 
+pub(super) fn delete(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
+    existing(scope, "was not found")?;
+    entities::delete::<ManagedPolicy>(scope, transaction)
+}
+
+/// Returns the policy that the request selects. `absence` ends the message for a missing one, which AWS words
+/// differently for each action.
+pub(super) fn existing<'a>(scope: &Scope<'a>, absence: &str) -> Result<&'a ManagedPolicy> {
+    let (arn, policy) = scope.select()?;
+    policy
+        .ok_or_else(|| QueryError::new(ErrorCode::NoSuchEntity, format!("Policy {arn} {absence}.")))
+}
+
 pub(super) fn delete_version(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     entities::edit(scope, transaction, |policy: &mut ManagedPolicy| {
         let number = requested_version(scope, policy)?.number;

@@ -18,6 +18,16 @@ impl Resource for OidcProvider {
 
 pub(super) fn create(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let (url, name) = url_and_name(scope)?;
+    // A stored provider would take precedence, and so change which tokens the existing roles accept.
+    let configured = &scope.identities.config().configured_providers;
+    if configured
+        .iter()
+        .any(|other| other.eq_ignore_ascii_case(name))
+    {
+        let message =
+            format!("Provider with url {url} already exists in the server's configuration.");
+        return Err(QueryError::new(ErrorCode::EntityAlreadyExists, message));
+    }
     let mut provider = OidcProvider {
         url: url.to_owned(),
         thumbprints: thumbprints(scope)?,

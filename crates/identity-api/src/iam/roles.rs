@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use cairn_identity::{Role, Transaction, Trust};
+use cairn_policy::Convention;
 use cairn_policy::policy::Attachment;
 use cairn_s3::xml::writer::XmlWriter;
 
@@ -37,10 +38,15 @@ impl Resource for Role {
         if !self.description.is_empty() {
             xml.text("Description", &self.description);
         }
-        xml.value("MaxSessionDuration", &self.max_session_seconds);
+        if has_session_fields(scope, self) {
+            xml.value("MaxSessionDuration", &self.max_session_seconds);
+        }
     }
 
     fn write_own_details(&self, scope: &Scope<'_>, xml: &mut XmlWriter) {
+        if !has_session_fields(scope, self) {
+            return;
+        }
         xml.open("RoleLastUsed");
         if let Some(last_use) = scope.directory.role_last_use(self) {
             entities::write_time(xml, "LastUsedDate", last_use.time_ms);
@@ -48,6 +54,12 @@ impl Resource for Role {
         }
         xml.close("RoleLastUsed");
     }
+}
+
+/// Whether a reply has `MaxSessionDuration` and `RoleLastUsed`. AWS omits both for a role that is being created.
+fn has_session_fields(scope: &Scope<'_>, role: &Role) -> bool {
+    scope.dialect.convention() == Convention::Ceph
+        || scope.directory.get::<Role>(&role.entity.id).is_some()
 }
 
 pub(super) fn create(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_identity::{AWS_ACCOUNT, Directory, IamRecord, IdentityService, Signer};
+use cairn_identity::{AWS_ACCOUNT, Directory, IamRecord, IdentityService, Kind, Signer};
 use cairn_policy::context::Context;
 use cairn_policy::policy::Attachment;
 use cairn_policy::{Arn, Identity};
@@ -70,6 +70,12 @@ impl<'a> Scope<'a> {
             }
             Selector::Arn(parameter) => {
                 let arn = self.params.required(parameter, Rule::ARN)?;
+                if R::KIND == Kind::Policy && !arn.starts_with("arn:") {
+                    return Err(QueryError::new(
+                        ErrorCode::ValidationError,
+                        "Invalid ARN:  Could not be parsed!",
+                    ));
+                }
                 (arn, self.by_arn(arn))
             }
         })

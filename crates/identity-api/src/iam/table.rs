@@ -78,7 +78,7 @@ pub(crate) static ACTIONS: &[IamAction] = actions! {
     CreatePolicy: created::<ManagedPolicy>, [InitialTags("iam:TagPolicy")], Write(policies::create);
     GetPolicy: selected::<ManagedPolicy>, [], Read(entities::get::<ManagedPolicy>);
     ListPolicies: listed::<ManagedPolicy>, [], Read(policies::list);
-    DeletePolicy: selected::<ManagedPolicy>, [], Write(entities::delete::<ManagedPolicy>);
+    DeletePolicy: selected::<ManagedPolicy>, [], Write(policies::delete);
     CreatePolicyVersion: selected::<ManagedPolicy>, [], Write(policies::create_version);
     GetPolicyVersion: selected::<ManagedPolicy>, [], Read(policies::get_version);
     ListPolicyVersions: selected::<ManagedPolicy>, [], Read(policies::list_versions);

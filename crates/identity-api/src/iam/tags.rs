@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use cairn_identity::{Limits, Tag, Transaction};
+use cairn_policy::context::fold_case;
 use cairn_s3::xml::writer::XmlWriter;
 
 use super::Result;
@@ -22,10 +23,7 @@ pub(super) fn add<R: Resource>(scope: &Scope<'_>, transaction: &mut Transaction<
 
 pub(super) fn remove<R: Resource>(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     scope.params.require_list("TagKeys")?;
-    let keys = requested_keys(scope)?
-        .into_iter()
-        .map(str::to_lowercase)
-        .collect();
+    let keys = requested_keys(scope)?.into_iter().map(fold_case).collect();
     entities::edit(scope, transaction, |record: &mut R| {
         remove_keys(record, &keys);
         Ok(())
@@ -46,7 +44,7 @@ pub(super) fn list<R: Resource>(scope: &Scope<'_>) -> Result {
 /// Adds the tags of the request to an entity. They replace tags with the same keys.
 pub(super) fn add_requested<R: Resource>(scope: &Scope<'_>, record: &mut R) -> Result<()> {
     let tags = requested(scope)?;
-    let keys: BTreeSet<_> = tags.iter().map(|tag| tag.key.to_lowercase()).collect();
+    let keys: BTreeSet<_> = tags.iter().map(|tag| fold_case(&tag.key)).collect();
     if keys.len() < tags.len() && !scope.dialect.accepts_repeated_tag_keys() {
         let message = "Duplicate tag keys found. Tag keys are case insensitive.";
         return Err(QueryError::new(ErrorCode::InvalidInput, message));
@@ -74,5 +72,5 @@ pub(super) fn write<'a>(xml: &mut XmlWriter, tags: impl IntoIterator<Item = &'a 
 
 fn remove_keys<R: Resource>(record: &mut R, keys: &BTreeSet<String>) {
     let tags = &mut record.entity_mut().tags;
-    tags.retain(|tag| !keys.contains(&tag.key.to_lowercase()));
+    tags.retain(|tag| !keys.contains(&fold_case(&tag.key)));
 }

@@ -229,3 +229,36 @@ fn accounts_share_nothing_but_the_space_of_aliases() {
         assert!(call(root, "GetUser").field("Arn").ends_with(":root"));
     }
 }
+
+#[test]
+fn replies_are_those_recorded_from_aws() {
+    let iam = Iam::start();
+    let created = call(
+        &iam.root,
+        "CreateRole RoleName=r AssumeRolePolicyDocument=$TRUST",
+    );
+    let read = call(&iam.root, "GetRole RoleName=r");
+    for field in ["MaxSessionDuration", "RoleLastUsed"] {
+        assert!(
+            !created.text().contains(field) && read.text().contains(field),
+            "{field}"
+        );
+    }
+    let missing = "arn:aws:iam::000000000000:policy/missing";
+    for (request, message) in [
+        (
+            "AttachRolePolicy RoleName=r PolicyArn=a-long-name-of-a-policy".to_owned(),
+            "Invalid ARN:  Could not be parsed!".to_owned(),
+        ),
+        (
+            format!("AttachRolePolicy RoleName=r PolicyArn={missing}"),
+            format!("Policy {missing} does not exist or is not attachable."),
+        ),
+        (
+            format!("DeletePolicy PolicyArn={missing}"),
+            format!("Policy {missing} was not found."),
+        ),
+    ] {
+        assert_eq!(call(&iam.root, &request).field("Message"), message);
+    }
+}
