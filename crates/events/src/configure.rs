@@ -202,10 +202,9 @@ fn refuse_any(failures: Vec<(&str, String)>) -> Result<(), S3Error> {
     let Some((arn, reason)) = failures.first() else {
         return Ok(());
     };
-    // Most clients show only the message.
-    let message =
-        format!("Unable to validate the following destination configurations: {arn}: {reason}");
-    let mut error = S3Error::with_message(Code::InvalidArgument, message);
+    let message = "Unable to validate the following destination configurations";
+    let mut error =
+        S3Error::with_message(Code::InvalidArgument, message).hint(&format!("{arn}: {reason}"));
     for ((name, value), (arn, reason)) in FAILURE_ELEMENTS.into_iter().zip(failures) {
         error = error.detail(name, arn).detail(value, reason);
     }

@@ -60,9 +60,18 @@ impl Notifier {
                 };
                 let writer =
                     RecordWriter::new(subscriber, &self.config.region, &receiver.opaque_data);
+                let headers = match self.read_headers(&subscriber.bucket, events).await {
+                    Ok(headers) => headers,
+                    Err(error) => {
+                        return Delivery {
+                            acknowledged: 0,
+                            error: Some(format!("read the metadata of an object: {error}")),
+                        };
+                    }
+                };
                 let mut messages = Vec::with_capacity(events.len());
-                for event in events {
-                    messages.push(writer.message(event));
+                for (event, headers) in events.iter().zip(headers) {
+                    messages.push(writer.message(event, headers.as_ref()));
                     tokio::task::consume_budget().await;
                 }
                 target.send(&messages).await

@@ -6,6 +6,7 @@
 
 mod configure;
 mod deliver;
+mod headers;
 mod reads;
 mod receiver;
 mod record;
@@ -16,7 +17,7 @@ use std::hash::RandomState;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairn_client::{Feeds, MetaClient};
+use cairn_client::{Buckets, Feeds, MetaClient};
 use cairn_identity::{IdentityService, PushEndpoint};
 use cairn_remote::AddressGuard;
 use cairn_runtime::{Metrics, SharedClock, Tasks};
@@ -51,6 +52,7 @@ pub struct NotifierConfig {
 pub struct Notifier {
     config: NotifierConfig,
     identities: IdentityService,
+    buckets: Buckets,
     clock: SharedClock,
     metrics: Metrics,
     endpoints: Arc<Cache<PushEndpoint, Target, UnitWeighter, RandomState>>,
@@ -75,6 +77,7 @@ impl Notifier {
         Self {
             config,
             identities,
+            buckets: Buckets::new(meta.clone()),
             clock: Arc::clone(meta.clock()),
             endpoints: Arc::new(endpoints),
             reads: Arc::new(ReadQueue::new(Feeds::new(meta), &metrics)),

@@ -2,12 +2,14 @@
 //!
 //! Most of a record is the same for all events of a bucket, so it is written from text and not from a tree.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use cairn_s3::date::format_iso8601;
 use cairn_s3::notification::{EventFormat, Rule};
 use cairn_targets::Message;
 use cairn_types::namespace::feed::{Change, ChangeKind, Origin};
+use cairn_types::object::ObjectHeaders;
 use cairn_types::time::Timestamp;
 use serde_json::{Value, json};
 
@@ -25,6 +27,15 @@ pub(crate) struct Event<'a> {
     pub(crate) sequence: u64,
     pub(crate) time: Timestamp,
     pub(crate) change: &'a Change,
+}
+
+impl Event<'_> {
+    /// Whether the record has `contentType` and `userMetadata`.
+    pub(crate) fn has_headers(&self) -> bool {
+        self.rule.destination.format == EventFormat::Minio
+            && self.change.etag.is_some()
+            && !matches!(self.change.kind, ChangeKind::Delete | ChangeKind::Expire)
+    }
 }
 
 /// Writer of the messages of one consumer.
@@ -50,10 +61,10 @@ impl<'a> RecordWriter<'a> {
         }
     }
 
-    pub(crate) fn message(&self, event: &Event<'_>) -> Message {
+    pub(crate) fn message(&self, event: &Event<'_>, headers: Option<&ObjectHeaders>) -> Message {
         let key = [self.bucket, event.change.key.as_str()].join("/");
         let mut body = Vec::with_capacity(896 + 2 * key.len());
-        self.write(&mut body, event, &key)
+        self.write(&mut body, event, headers, &key)
             .expect("writing to memory cannot fail");
         Message {
             key,
@@ -61,7 +72,13 @@ impl<'a> RecordWriter<'a> {
         }
     }
 
-    fn write(&self, out: &mut Vec<u8>, event: &Event<'_>, key: &str) -> io::Result<()> {
+    fn write(
+        &self,
+        out: &mut Vec<u8>,
+        event: &Event<'_>,
+        headers: Option<&ObjectHeaders>,
+        key: &str,
+    ) -> io::Result<()> {
         let format = event.rule.destination.format;
         out.push(b'{');
         if format != EventFormat::Aws {
@@ -69,22 +86,20 @@ impl<'a> RecordWriter<'a> {
             text(out, r#","Key":"#, key)?;
             out.push(b',');
         }
-        let (source, name) = match format {
-            EventFormat::Minio => ("minio:s3", event.name),
-            EventFormat::Aws | EventFormat::Cairn => {
-                ("aws:s3", event.name.trim_start_matches("s3:"))
-            }
+        let (version, source, name) = match format {
+            EventFormat::Minio => ("2.0", "minio:s3", event.name),
+            EventFormat::Aws | EventFormat::Cairn => (
+                version(event.change.kind),
+                "aws:s3",
+                event.name.trim_start_matches("s3:"),
+            ),
         };
-        text(
-            out,
-            r#""Records":[{"eventVersion":"#,
-            version(event.change.kind),
-        )?;
+        text(out, r#""Records":[{"eventVersion":"#, version)?;
         text(out, r#","eventSource":"#, source)?;
         text(out, r#","awsRegion":"#, self.region)?;
         text(out, r#","eventTime":"#, &format_iso8601(event.time))?;
         text(out, r#","eventName":"#, name)?;
-        write_origin(out, event.change.origin.as_ref())?;
+        write_origin(out, event, self.region)?;
         text(
             out,
             r#","s3":{"s3SchemaVersion":"1.0","configurationId":"#,
@@ -92,7 +107,10 @@ impl<'a> RecordWriter<'a> {
         )?;
         write!(out, r#","bucket":{},"object":"#, self.bucket_json)?;
         write_object(out, event)?;
-        out.push(b'}');
+        if event.has_headers() {
+            write_headers(out, headers)?;
+        }
+        out.write_all(b"}}")?;
         if let Some((member, data)) = further_data(event.change) {
             write!(out, r#","{member}":{data}"#)?;
         }
@@ -125,7 +143,8 @@ fn text(out: &mut Vec<u8>, literal: &str, value: &str) -> io::Result<()> {
     Ok(serde_json::to_writer(out, value)?)
 }
 
-fn write_origin(out: &mut Vec<u8>, origin: Option<&Origin>) -> io::Result<()> {
+fn write_origin(out: &mut Vec<u8>, event: &Event<'_>, region: &str) -> io::Result<()> {
+    let origin = event.change.origin.as_ref();
     let (principal, request_id, host_id) = origin.map_or((S3_SERVICE, "", ""), |origin| {
         (&origin.principal, &origin.request_id, &origin.host_id)
     });
@@ -138,6 +157,15 @@ fn write_origin(out: &mut Vec<u8>, origin: Option<&Origin>) -> io::Result<()> {
     let address = address.as_deref().unwrap_or(S3_SERVICE);
     text(out, r#","userIdentity":{"principalId":"#, principal)?;
     text(out, r#"},"requestParameters":{"sourceIPAddress":"#, address)?;
+    if event.rule.destination.format == EventFormat::Minio {
+        text(out, r#","principalId":"#, principal)?;
+        text(out, r#","region":"#, region)?;
+        text(
+            out,
+            r#"},"source":{"port":"","userAgent":"","host":"#,
+            address,
+        )?;
+    }
     text(
         out,
         r#"},"responseElements":{"x-amz-request-id":"#,
@@ -147,6 +175,7 @@ fn write_origin(out: &mut Vec<u8>, origin: Option<&Origin>) -> io::Result<()> {
     out.write_all(b"}")
 }
 
+/// Writes the member `object`, without its closing brace.
 fn write_object(out: &mut Vec<u8>, event: &Event<'_>) -> io::Result<()> {
     let change = event.change;
     let is_minio = event.rule.destination.format == EventFormat::Minio;
@@ -160,12 +189,14 @@ fn write_object(out: &mut Vec<u8>, event: &Event<'_>) -> io::Result<()> {
         out.write_all(piece.as_bytes())?;
     }
     out.push(b'"');
+    let is_setting = matches!(
+        change.kind,
+        ChangeKind::PutTags | ChangeKind::DeleteTags | ChangeKind::PutAcl
+    );
     match (change.kind, &change.etag) {
         (ChangeKind::Delete | ChangeKind::Expire, _) => {}
         (_, None) => text(out, r#","eTag":"#, MARKER_ETAG)?,
-        (ChangeKind::PutTags | ChangeKind::DeleteTags | ChangeKind::PutAcl, Some(etag))
-            if !is_minio =>
-        {
+        (_, Some(etag)) if is_setting && !is_minio => {
             write!(out, r#","eTag":"{etag}""#)?;
         }
         (_, Some(etag)) => write!(out, r#","size":{},"eTag":"{etag}""#, change.len)?,
@@ -173,8 +204,45 @@ fn write_object(out: &mut Vec<u8>, event: &Event<'_>) -> io::Result<()> {
     if !change.is_null {
         write!(out, r#","versionId":"{}""#, change.version)?;
     }
+    if is_setting && event.rule.destination.format == EventFormat::Aws {
+        return Ok(());
+    }
     // The width is fixed, so that sequencers compare alike as texts and as numbers.
-    write!(out, r#","sequencer":"{:016X}"}}"#, event.sequence)
+    write!(out, r#","sequencer":"{:016X}""#, event.sequence)
+}
+
+/// Writes MinIO's members for an object's headers. Receivers rely on the members, so a lost version has empty ones.
+fn write_headers(out: &mut Vec<u8>, headers: Option<&ObjectHeaders>) -> io::Result<()> {
+    let Some(headers) = headers else {
+        return out.write_all(br#","contentType":"","userMetadata":{}"#);
+    };
+    let content_type = headers
+        .content_type
+        .as_deref()
+        .unwrap_or("binary/octet-stream");
+    let mut metadata = BTreeMap::from([("content-type".to_owned(), content_type)]);
+    for (name, value) in [
+        ("cache-control", &headers.cache_control),
+        ("content-disposition", &headers.content_disposition),
+        ("content-encoding", &headers.content_encoding),
+        ("content-language", &headers.content_language),
+    ] {
+        metadata.extend(value.as_deref().map(|value| (name.to_owned(), value)));
+    }
+    for (name, value) in &headers.user {
+        let mut capitalized = "X-Amz-Meta-".to_owned();
+        for letter in name.chars() {
+            let is_first = capitalized.ends_with('-');
+            capitalized.push(if is_first {
+                letter.to_ascii_uppercase()
+            } else {
+                letter
+            });
+        }
+        metadata.insert(capitalized, value);
+    }
+    text(out, r#","contentType":"#, content_type)?;
+    write!(out, r#","userMetadata":{}"#, json!(metadata))
 }
 
 /// Returns the version of the record format with which AWS introduced an event.

@@ -40,7 +40,7 @@ fn record(kind: ChangeKind) -> Value {
         time: Timestamp::from_millis(0),
         change: &change,
     };
-    let message = RecordWriter::new(&subscriber, "eu", "").message(&event);
+    let message = RecordWriter::new(&subscriber, "eu", "").message(&event, None);
     serde_json::from_slice::<Value>(&message.body).unwrap()["Records"][0].take()
 }
 

@@ -15,6 +15,10 @@ fn rules_are_stored_only_if_each_new_target_accepts_the_test_event() {
         .send(put_rules(BUCKET, &wrong.map(|arn| rule(arn, CREATED, ""))));
     refused.assert_error(400, "InvalidArgument");
     assert_eq!(
+        refused.field("Message"),
+        "Unable to validate the following destination configurations"
+    );
+    assert_eq!(
         ["ArgumentName1", "ArgumentName2"].map(|name| refused.field(name)),
         wrong
     );

@@ -139,3 +139,46 @@ fn expiration_is_an_event_of_the_service() {
         "s3.amazonaws.com"
     );
 }
+
+#[test]
+fn records_for_minio_have_the_headers_of_their_own_version() {
+    let fixture = Fixture::start(&[]);
+    fixture.configure(&[rule(MINIO, CREATED, "*e*y")]);
+    fixture.other.reject(Some("first-key"));
+    fixture.put("first-key");
+    fixture.other.wait_for_rejections(1);
+    fixture.put("unselected");
+    let put = Request::key("PUT", BUCKET, "first-key").header("content-type", "video/mp4");
+    fixture.send(put.header("x-amz-meta-my-room", "7"));
+    fixture.other.reject(None);
+
+    let records = fixture.other.records(2);
+    let [replaced, current] = [0, 1].map(|index| &records[index]["s3"]["object"]);
+    assert_eq!(current["contentType"], "video/mp4");
+    assert_eq!(
+        current["userMetadata"],
+        json!({"content-type": "video/mp4", "X-Amz-Meta-My-Room": "7"})
+    );
+    assert_ne!(replaced["contentType"].as_str().unwrap(), "video/mp4");
+}
+
+#[test]
+fn tagging_event_for_aws_has_no_sequencer() {
+    let fixture = Fixture::start(&[]);
+    fixture.configure(&[rule(
+        "arn:aws:sqs:us-east-1:000000000000:hook",
+        "ObjectTagging:*",
+        "",
+    )]);
+    fixture.put("key");
+    let tags = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>";
+    fixture.send(with_document(
+        Request::key("PUT", BUCKET, "key"),
+        "tagging",
+        tags,
+    ));
+    assert_eq!(
+        fixture.hook.records(1)[0]["s3"]["object"],
+        json!({"key": "key", "eTag": md5_hex(b"abc")})
+    );
+}
