@@ -1,6 +1,7 @@
 //! Aliases: variables and command-line options of other S3 servers that `cairn dev` understands, so that it
 //! can be started in their place. The roles of a cluster read no aliases.
 
+mod ignored;
 mod table;
 pub(super) mod variables_file;
 mod webhooks;
@@ -14,7 +15,7 @@ use toml::Value;
 
 use crate::load::{Assignment, Draft, Origin};
 use crate::settings::{RawValue, Setting};
-use crate::{ConfigError, values};
+use crate::{Config, ConfigError, values};
 
 use table::{ALIASES, Alias, Effect, is_of_other_server};
 
@@ -39,7 +40,7 @@ pub enum FlagValue {
 /// Values of the aliases that are set for this process.
 #[derive(Clone, Default)]
 pub struct Aliases {
-    /// Values by name of variable or option. Unknown `MINIO_` and `RUSTFS_` variables are included.
+    /// Values by name of variable or option. Unknown variables of other servers are included.
     values: BTreeMap<String, String>,
     /// Whether the command line has the form of another S3 server.
     has_foreign_command: bool,
@@ -116,25 +117,24 @@ impl Aliases {
         })
     }
 
-    /// Logs the names of the `MINIO_` and `RUSTFS_` variables that have no effect.
-    pub fn log_unknown(&self) {
-        let is_ignored = |name: &&String| !is_known(name) && !name.starts_with(webhooks::PREFIX);
-        for name in self.values.keys().filter(is_ignored) {
-            if name.contains("_IDENTITY_") && self.get(name).is_some() {
-                tracing::warn!(
-                    name,
-                    "ignored a variable of another S3 server: configure single sign-on with CAIRN_OIDC_<NAME>_<KEY> or \
-                     CAIRN_LDAP_<KEY>, and grant access through roles"
-                );
-            } else if self.enables_target(name) {
-                tracing::warn!(
-                    name,
-                    "ignored a variable of another S3 server: configure the target with CAIRN_EVENTS_TARGETS_<NAME>_<KEY>"
-                );
-            } else {
-                tracing::debug!(name, "ignored a variable of another S3 server");
-            }
+    /// Returns the name of the KMS key that clients expect, and logs that its bytes have no effect. As in MinIO,
+    /// the key is open to all callers, unless `config` has an owner for it.
+    pub fn add_kms_key(&self, config: &mut Config) -> Option<String> {
+        let (name, value) = self.first(Effect::KmsKey)?;
+        tracing::warn!(
+            name,
+            "ignored the bytes of a key in the form NAME:BYTES: the master key protects all keys"
+        );
+        let (key, _) = text::unquote(value).split_once(':')?;
+        if config
+            .encryption
+            .owners_by_key()
+            .iter()
+            .all(|(owned, _)| owned != key)
+        {
+            config.encryption.key_owners.push(format!("{key}=*"));
         }
+        Some(key.to_owned())
     }
 
     /// Whether the command or a variable shows that the server is started in place of another S3 server.
@@ -171,7 +171,7 @@ impl Aliases {
     }
 
     fn add_variable(&mut self, name: &str, value: &str) {
-        if is_of_other_server(name) || variables().any(|alias| alias.includes(name)) {
+        if ignored::is_foreign(name) || variables().any(|alias| alias.includes(name)) {
             self.expects_rustfs |= name.starts_with("RUSTFS_");
             self.values.insert(name.to_owned(), value.to_owned());
         }
@@ -309,6 +309,8 @@ fn changes(
             ])
         }
         Effect::Keys(_)
+        | Effect::KmsKey
+        | Effect::IgnoredValue
         | Effect::RegionOfNewStore
         | Effect::VariablesFile
         | Effect::ExtraPort(_)

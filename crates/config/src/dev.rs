@@ -3,11 +3,15 @@
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
+use cairn_s3::cors::Pattern;
 use cairn_types::cluster::Profile;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::parse_profile;
 use crate::{Config, ConfigError, LogOutputName, RootKeys, Switch};
+
+/// Host names under which a browser reaches its own machine.
+const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
 #[expect(
     clippy::struct_excessive_bools,
@@ -32,6 +36,9 @@ pub struct DevSection {
     pub default_buckets: Vec<String>,
     /// Whether a missing bucket is created when a request first uses it.
     pub auto_create_buckets: bool,
+    /// Origins of the web pages that may use buckets without CORS rules. Each may have one `*`. Drop-in mode
+    /// defaults to all origins, or with well-known keys to those on loopback.
+    cors_origins: Vec<String>,
     /// TOML or YAML file with users and buckets, which is applied at startup and on SIGHUP.
     pub provision_file: PathBuf,
     /// Directory with provisioning files and shell scripts, which are applied and run at startup.
@@ -58,6 +65,7 @@ impl Default for DevSection {
             memory_limit_bytes: 0,
             default_buckets: Vec::new(),
             auto_create_buckets: false,
+            cors_origins: Vec::new(),
             provision_file: PathBuf::new(),
             init_directory: PathBuf::new(),
             faults_file: PathBuf::new(),
@@ -102,6 +110,28 @@ impl Config {
         config.serve.state_directory = PathBuf::from("/data/.state");
         config.dev.init_directory = PathBuf::from("/docker-entrypoint-init.d");
         config
+    }
+
+    /// Returns the origins that may use buckets without CORS rules, and logs the invalid ones.
+    pub fn cors_origins(&self, root: &RootKeys) -> Vec<Pattern> {
+        let mut origins = self.dev.cors_origins.clone();
+        if self.is_drop_in && !self.is_set("dev.cors_origins") {
+            for host in LOOPBACK_HOSTS {
+                for scheme in ["http", "https"] {
+                    origins.extend(["", ":*"].map(|port| format!("{scheme}://{host}{port}")));
+                }
+            }
+            // With well-known keys, every site that the developer visits could sign requests.
+            if !root.primary.is_well_known() {
+                origins.push("*".to_owned());
+            }
+        }
+        let parse = |origin: &String| {
+            Pattern::new(origin.clone())
+                .inspect_err(|error| tracing::warn!(origin, %error, "ignored an origin"))
+                .ok()
+        };
+        origins.iter().filter_map(parse).collect()
     }
 
     /// Returns the configured erasure profile of `cairn dev`.

@@ -1,6 +1,8 @@
 //! Handling of the ACLs in requests: resolves their grantees to accounts, and rejects ACLs that the bucket
 //! does not allow.
 
+use std::sync::Once;
+
 use cairn_identity::{Directory, User};
 use cairn_policy::acl::{Acl, CannedAcl, Grant};
 use cairn_policy::ownership::AclRefusal;
@@ -29,6 +31,8 @@ pub(crate) enum RequestedAcl {
     Absent,
     /// Predefined ACL, named in `x-amz-acl`.
     Canned(CannedAcl),
+    /// Predefined ACL in drop-in mode. As in MinIO, a bucket without ACLs accepts it, and it grants nothing there.
+    Optional(CannedAcl),
     /// List of grants, from headers or a document.
     Explicit {
         /// Owner of the bucket or object, as stated in the ACL document; `None` if the grants come from
@@ -87,6 +91,7 @@ impl RequestedAcl {
     pub(crate) async fn resolve(gateway: &Gateway, input: AclInput) -> Result<Self, ApiError> {
         Ok(match input {
             AclInput::Unspecified => Self::Absent,
+            AclInput::Canned(canned) if gateway.config.is_drop_in() => Self::Optional(canned),
             AclInput::Canned(canned) => Self::Canned(canned),
             AclInput::Grants(grants) => Self::Explicit {
                 owner: None,
@@ -106,7 +111,7 @@ impl RequestedAcl {
     pub(crate) fn for_bucket(&self, owner: &CanonicalId) -> Result<Option<Acl>, S3Error> {
         match self {
             Self::Absent => Ok(None),
-            Self::Canned(canned) => Ok(Some(canned.for_bucket(owner))),
+            Self::Canned(canned) | Self::Optional(canned) => Ok(Some(canned.for_bucket(owner))),
             Self::Explicit {
                 owner: claimed_owner,
                 acl,
@@ -126,7 +131,7 @@ impl RequestedAcl {
     ) -> Result<Option<Acl>, S3Error> {
         match self {
             Self::Absent => Ok(None),
-            Self::Canned(canned) => {
+            Self::Canned(canned) | Self::Optional(canned) => {
                 let acl = canned.for_object(owner, bucket_owner);
                 acl.map(Some).ok_or_else(|| {
                     let message = Code::InvalidArgument.message();
@@ -140,10 +145,28 @@ impl RequestedAcl {
         }
     }
 
+    /// Returns the ACL that counts for a new bucket or object. Warns once per process about a dropped grant.
+    pub(crate) fn effective(&self, has_acls: bool) -> &Self {
+        static WARNING: Once = Once::new();
+        let (Self::Optional(canned), false) = (self, has_acls) else {
+            return self;
+        };
+        if !matches!(
+            canned,
+            CannedAcl::Private | CannedAcl::BucketOwnerFullControl
+        ) {
+            let acl = canned.as_str();
+            WARNING.call_once(|| {
+                tracing::warn!(acl, "ignored an ACL, as MinIO does: use a bucket policy");
+            });
+        }
+        &Self::Absent
+    }
+
     /// Returns the canned ACL, if the request names one.
     pub(crate) fn canned(&self) -> Option<CannedAcl> {
         match self {
-            Self::Canned(canned) => Some(*canned),
+            Self::Canned(canned) | Self::Optional(canned) => Some(*canned),
             Self::Absent | Self::Explicit { .. } => None,
         }
     }
@@ -152,7 +175,7 @@ impl RequestedAcl {
     pub(crate) fn grants(&self) -> &[Grant] {
         match self {
             Self::Explicit { acl, .. } => acl.grants(),
-            Self::Absent | Self::Canned(_) => &[],
+            Self::Absent | Self::Canned(_) | Self::Optional(_) => &[],
         }
     }
 }
@@ -170,6 +193,7 @@ impl BucketRules {
         writer: Option<&CanonicalId>,
         requested: &RequestedAcl,
     ) -> Result<(Option<CanonicalId>, Option<Acl>), ApiError> {
+        let requested = requested.effective(self.ownership.has_acls());
         let canned = match requested.canned() {
             // If the bucket owner is the writer, `private` grants the same as `bucket-owner-full-control`.
             Some(CannedAcl::Private) if writer == Some(&self.owner) => {
@@ -199,6 +223,9 @@ impl BucketRules {
     /// # Errors
     /// `AccessControlListNotSupported`.
     pub(crate) fn check_acl_change(&self, requested: &RequestedAcl) -> Result<(), ApiError> {
+        if *requested == RequestedAcl::Optional(CannedAcl::Private) {
+            return Ok(());
+        }
         let (canned, grants) = (requested.canned(), requested.grants());
         let checked = self.ownership.check_put_acl(canned, grants, &self.owner);
         checked.map_err(acl_error)

@@ -3,7 +3,7 @@
 pub(crate) mod console;
 
 use cairn_s3::code::Code;
-use cairn_s3::cors::{Rules, actual, preflight};
+use cairn_s3::cors::{CorsMethod, Pattern, Rule, Rules, actual, preflight};
 use cairn_s3::output;
 use cairn_s3::route::{RequestTarget, Route};
 use cairn_s3::xml::cors::parse_cors;
@@ -16,6 +16,10 @@ use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::request_engine::RequestEngine;
 use crate::response_body::ResponseBody;
+
+/// Response headers that the default rules expose. Browsers ignore `*` if the request has credentials.
+const EXPOSED_HEADERS: &str =
+    "Accept-Ranges Content-Disposition Content-Encoding Content-Range Date ETag Location *";
 
 impl Gateway {
     /// Responds to a preflight request, the unsigned `OPTIONS` request with which a browser checks whether a
@@ -38,7 +42,7 @@ impl Gateway {
             RequestTarget::Object(bucket, _) => (bucket, "OBJECT"),
         };
         let dialect = self.config.dialect;
-        let headers = match cors_rules(bucket, engine).await {
+        let headers = match self.cors_rules(Some(bucket), engine).await {
             Ok(rules) => preflight(rules.as_ref(), &parts.headers, resource_type, dialect),
             Err(error) if error.code() == Code::NoSuchBucket => {
                 let rejected = preflight(None, &parts.headers, resource_type, dialect);
@@ -76,19 +80,69 @@ impl Gateway {
         let Ok(route) = self.addressing.route(parts) else {
             return;
         };
-        let Some(bucket) = route.target.bucket() else {
-            return;
-        };
+
         // If the metadata is unavailable, the response has no CORS headers, as if the bucket had no rules.
-        if let Ok(Some(rules)) = cors_rules(bucket, engine).await {
+        if let Ok(Some(rules)) = self.cors_rules(route.target.bucket(), engine).await {
             let headers: HeaderMap = actual(&rules, &parts.method, &parts.headers);
             response.headers_mut().extend(headers);
         }
     }
+
+    /// Responds to a preflight request for the list of buckets, which S3 lacks, if the default rules allow it.
+    pub(crate) fn service_preflight(&self, parts: &Parts) -> Option<Response<ResponseBody>> {
+        if parts.method != Method::OPTIONS
+            || parts.uri.path() != "/"
+            || !self.addressing.is_path_style(parts)
+        {
+            return None;
+        }
+        let (rules, dialect) = (self.default_cors_rules(), self.config.dialect);
+        let headers = preflight(rules.as_ref(), &parts.headers, "SERVICE", dialect).ok()?;
+        Some(output::preflight(headers).map(ResponseBody::full))
+    }
+
+    /// Returns the rules of a bucket, or else the default ones.
+    async fn cors_rules(
+        &self,
+        bucket: Option<&BucketName>,
+        engine: &RequestEngine,
+    ) -> Result<Option<Rules>, ApiError> {
+        let Some(bucket) = bucket else {
+            return Ok(self.default_cors_rules());
+        };
+        match stored_rules(bucket, engine).await {
+            Ok(None) => Ok(self.default_cors_rules()),
+            Err(error) if error.code() == Code::NoSuchBucket => {
+                self.default_cors_rules().map(Some).ok_or(error)
+            }
+            stored => stored,
+        }
+    }
+
+    /// Returns rules that allow everything to the origins in `dev.cors_origins`.
+    fn default_cors_rules(&self) -> Option<Rules> {
+        let dev = self
+            .config
+            .dev
+            .as_ref()
+            .filter(|dev| !dev.cors_origins.is_empty())?;
+        let rule = Rule {
+            id: None,
+            allowed_headers: vec![Pattern::new("*".to_owned()).ok()?],
+            allowed_methods: CorsMethod::ALL.into(),
+            allowed_origins: dev.cors_origins.clone(),
+            expose_headers: EXPOSED_HEADERS.split(' ').map(str::to_owned).collect(),
+            max_age_seconds: None,
+        };
+        Rules::new(vec![rule]).ok()
+    }
 }
 
 /// Fetches the current CORS rules of a bucket; `None` if it has none.
-async fn cors_rules(name: &BucketName, engine: &RequestEngine) -> Result<Option<Rules>, ApiError> {
+async fn stored_rules(
+    name: &BucketName,
+    engine: &RequestEngine,
+) -> Result<Option<Rules>, ApiError> {
     let engine = engine.get();
     let buckets = engine.buckets();
     let bucket = buckets.lookup(name).await?;

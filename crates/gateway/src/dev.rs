@@ -9,6 +9,7 @@ mod missing_bucket;
 
 use std::sync::Arc;
 
+use cairn_s3::cors::Pattern;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;
 use http::header::CONTENT_LENGTH;
@@ -43,6 +44,8 @@ pub struct DevOptions {
     pub accepts_any_location: bool,
     /// Whether a signed request for a missing bucket creates that bucket.
     pub creates_missing_buckets: bool,
+    /// Origins of the web pages that may use buckets without CORS rules.
+    pub cors_origins: Vec<Pattern>,
     /// Whether the server keeps all data in memory instead of on disks.
     pub is_in_memory: bool,
     /// Rules that make selected requests fail on purpose.

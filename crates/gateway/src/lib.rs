@@ -35,6 +35,7 @@ mod lifecycle_headers;
 pub mod listen;
 mod local_call;
 mod lookahead;
+mod minio;
 mod ops;
 mod origin;
 mod pipeline;
@@ -217,7 +218,12 @@ impl Gateway {
                 failures: RecentFailures::default(),
                 clock: Arc::clone(&clock),
             }),
-            authorizer: Authorizer::new(config.dialect, identities.service.clone(), limits.clone()),
+            authorizer: Authorizer::new(
+                config.dialect,
+                identities.service.clone(),
+                limits.clone(),
+                services.keys.clone(),
+            ),
             limits,
             engine,
             identities,

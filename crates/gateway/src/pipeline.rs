@@ -40,6 +40,7 @@ use crate::dev::{DevEndpoint, DevRequest};
 use crate::faults::Disconnect;
 use crate::header_case;
 use crate::listen::ListenerKind;
+use crate::minio;
 use crate::ops::{self, OperationContext, SettingMode, post_object};
 use crate::origin::Origin;
 use crate::proxies::ConnectionSource;
@@ -159,6 +160,10 @@ impl Gateway {
         (request_id, origin): (HttpRequestId, Origin),
         record: &mut RequestRecord,
     ) -> Result<Response<ResponseBody>, ApiError> {
+        if let Some(response) = self.service_preflight(parts) {
+            return Ok(response);
+        }
+        minio::refuse_api(self, parts)?;
         let mut route = self.route(parts).await?;
         let row = route.operation.row();
         note::route(&route);
@@ -207,6 +212,7 @@ impl Gateway {
             .map_err(|error| error.with_resource(&route))?;
         // Rejects headers and parameters that need unimplemented features.
         unsupported::refuse(parts, &route.query)?;
+        minio::refuse_headers(self, row.operation, &parts.headers)?;
         self.check_key_transport(&parts.headers, origin)?;
 
         let context = OperationContext {
@@ -225,6 +231,7 @@ impl Gateway {
         };
         let mut response = response.map_err(|error| error.with_resource(&route))?;
         bucket_headers::add_charge(&mut response, &authorized);
+        minio::adjust_status(self, row.operation, &parts.headers, response.status_mut());
         Ok(response)
     }
 

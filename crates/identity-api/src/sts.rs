@@ -29,6 +29,7 @@ const SET_SOURCE_IDENTITY: Action = Action::new("sts:SetSourceIdentity");
 pub struct Sts {
     federation: Federation,
     sessions: Throttle,
+    is_drop_in: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -48,7 +49,14 @@ impl Sts {
         Self {
             federation,
             sessions: Throttle::new(SESSIONS_PER_SECOND, interval, clock),
+            is_drop_in: false,
         }
+    }
+
+    /// Makes `AssumeRole` accept the placeholders and durations of MinIO's users.
+    #[must_use]
+    pub fn with_drop_in(self, is_drop_in: bool) -> Self {
+        Self { is_drop_in, ..self }
     }
 }
 
@@ -88,7 +96,7 @@ impl StsAction {
 
     pub(crate) async fn run(self, api: &IdentityApi, call: &Call<'_>) -> Result<Reply, QueryError> {
         match self {
-            Self::AssumeRole if assume_role::names_role(call.params) => {
+            Self::AssumeRole if assume_role::names_role(call.params, api.sts.is_drop_in) => {
                 assume_role::run(api, call).await
             }
             Self::AssumeRole => own_sessions::assume_self(api, call).await,

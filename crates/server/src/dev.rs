@@ -35,6 +35,8 @@ struct Plan {
     memory: Option<Memory>,
     /// Whether the banner needs the line that callers of `RustFS` wait for.
     expects_rustfs: bool,
+    /// Name of a cluster key that is created if it is missing.
+    kms_key: Option<String>,
     accepts_outdated: bool,
     /// Directory of `--hand-over`.
     hand_over: Option<PathBuf>,
@@ -87,8 +89,13 @@ fn run_with(
     for mistake in unused {
         tracing::warn!(%mistake, "ignored a setting");
     }
-    aliases.log_unknown();
+    if config.is_for_real_data {
+        Aliases::log_unread();
+    } else {
+        aliases.log_ignored(config.is_drop_in);
+    }
     aliases.add_webhooks(&mut config);
+    let kms_key = aliases.add_kms_key(&mut config);
     secrets.root.log_warnings();
     let remotes = Remotes::all(&config)?;
     cairn_erasure::cpu_check()?;
@@ -110,6 +117,7 @@ fn run_with(
         setup,
         memory,
         expects_rustfs: aliases.expects_rustfs,
+        kms_key,
         accepts_outdated: arguments.accept_outdated,
         hand_over,
     }));

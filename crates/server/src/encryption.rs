@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_admin::master_key::is_opened_by;
 use cairn_client::Buckets;
-use cairn_keys::{IDENTITY_KEY, Keys};
+use cairn_keys::{IDENTITY_KEY, KeyError, Keys};
 use cairn_types::namespace::IDENTITY_VERSION;
 
 use crate::clients::Clients;
@@ -68,5 +68,17 @@ impl Clients {
                 Err(error) => tracing::warn!(key, %error, "failed to renew a cluster key"),
             }
         }
+    }
+}
+
+/// Creates a cluster key unless a provider has one of this name. A failure does not stop the start.
+pub(crate) async fn create_missing_key(keys: &Keys, name: &str) {
+    if keys.check(name).await.is_ok() {
+        return;
+    }
+    match keys.cluster_keys().create(name).await {
+        Ok(_) => tracing::info!(key = name, "created a cluster key"),
+        Err(KeyError::Exists(_)) => {}
+        Err(error) => tracing::warn!(%error, "failed to create a cluster key"),
     }
 }

@@ -64,8 +64,10 @@ impl GatewayParts<'_> {
         let notifier_config = config.notifier(self.remotes.targets.clone());
         let meta = self.services.clients.meta.clone();
         let notifier = Notifier::new(notifier_config, meta, identities.clone(), metrics.clone());
+        let is_drop_in = dev.as_ref().is_some_and(|dev| dev.is_drop_in);
         let with_api = || {
-            let sts = Sts::new(federation.clone(), Arc::clone(&self.context.clock));
+            let sts = Sts::new(federation.clone(), Arc::clone(&self.context.clock))
+                .with_drop_in(is_drop_in);
             let api = IdentityApi::new(identities.clone(), sts, config.s3.dialect.into());
             let service = identities.clone();
             Identities { service, api }

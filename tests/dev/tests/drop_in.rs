@@ -1,5 +1,6 @@
 //! `cairn dev` in place of other S3 servers: their commands, variables, keys and startup conventions.
 
+mod answers;
 mod commands;
 mod keys;
 mod startup;

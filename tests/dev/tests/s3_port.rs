@@ -63,8 +63,15 @@ fn health_paths_respond_without_a_signature() {
                 assert_eq!(response.body.is_empty(), method == "HEAD");
             }
         }
-        let localstack = wire.send_unsigned(Request::new("GET", "/_localstack/health"));
-        assert_eq!(localstack.text(), r#"{"services":{"s3":"running"}}"#);
+        for (path, awaited) in [
+            ("health", r#""s3": "running""#),
+            ("health", r#""s3": "available""#),
+            ("init", r#""READY": true"#),
+            ("init/ready", r#""completed": true"#),
+        ] {
+            let page = wire.send_unsigned(Request::new("GET", format!("/_localstack/{path}")));
+            assert!(page.ok().text().contains(awaited), "{awaited}");
+        }
     });
 }
 

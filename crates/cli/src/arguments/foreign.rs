@@ -84,7 +84,8 @@ fn starts_server(arguments: &VecDeque<OsString>, expects_server: bool) -> bool {
     }
     let mut words = arguments.iter().filter_map(|word| word.to_str());
     let is_own = TOP_LEVEL_FLAGS.contains(&&*first) || words.any(Command::has_subcommand);
-    !is_own && (expects_server || arguments.back().is_some_and(is_path))
+    let has_server_word = arguments.iter().any(|word| word == "server");
+    !is_own && (expects_server || has_server_word || arguments.back().is_some_and(is_path))
 }
 
 /// If `word` is an option of another S3 server, returns its name and value. A separate value is removed from the
@@ -142,6 +143,10 @@ mod tests {
             ("minio --quiet server /data", "/data [--quiet=true]"),
             ("cairn /usr/local/bin/minio server /data", "/data []"),
             ("cairn /data/minio", "/data/minio []"),
+            (
+                "cairn --compat server -S c data",
+                "data [--compat=true -S=c]",
+            ),
             (
                 "cairn --address :1 --console-enable /data",
                 "--address :1 /data [--console-enable=true]",

@@ -1,14 +1,14 @@
 //! The table of all aliases. A test compares it with the table in `docs/test/drop-in.md`.
 
 use Effect::{
-    Append, Directories, ExtraPort, Ignored, Keys, Port, RegionOfNewStore, Set, TlsDirectory,
-    VariablesFile,
+    Append, Directories, ExtraPort, Ignored, IgnoredValue, Keys, KmsKey, Port, RegionOfNewStore,
+    Set, TlsDirectory, VariablesFile,
 };
 
 /// Variable or command-line option of another S3 server, and its meaning for `cairn dev`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Alias {
-    /// Name of a variable, or of an option with its two dashes.
+    /// Name of a variable, or of an option with its dashes.
     pub(super) name: &'static str,
     pub(super) effect: Effect,
 }
@@ -30,6 +30,8 @@ pub(super) enum Effect {
     TlsDirectory(&'static str, &'static str),
     /// In drop-in mode, the value is the region of a new store. An existing store keeps its region.
     RegionOfNewStore,
+    /// The value is `NAME:BYTES`, and a cluster key of that name is created.
+    KmsKey,
     /// The value is the path of a file that sets further variables.
     VariablesFile,
     /// In a container, the variable shows that clients expect the S3 API on this port too. The name of such an
@@ -37,9 +39,12 @@ pub(super) enum Effect {
     ExtraPort(u16),
     /// The option has no value and no effect.
     Ignored,
+    /// The option has a value, but no effect.
+    IgnoredValue,
 }
 
 const MINIO_TLS: Effect = TlsDirectory("public.crt", "private.key");
+
 const RUSTFS_TLS: Effect = TlsDirectory("rustfs_cert.pem", "rustfs_key.pem");
 
 /// All aliases. If several aliases replace the same value, the first one that is set wins.
@@ -70,6 +75,9 @@ pub(super) const ALIASES: &[Alias] = &[
     alias("AWS_REGION", RegionOfNewStore),
     alias("RUSTFS_TLS_PATH", RUSTFS_TLS),
     alias("MINIO_SERVER_URL", Set("dev.public_url")),
+    alias("RUSTFS_CORS_ALLOWED_ORIGINS", Set("dev.cors_origins")),
+    alias("MINIO_API_CORS_ALLOW_ORIGIN", Set("dev.cors_origins")),
+    alias("MINIO_KMS_SECRET_KEY", KmsKey),
     alias("MINIO_CONFIG_ENV_FILE", VariablesFile),
     alias("DEFAULT_BUCKETS", Append("dev.default_buckets")),
     alias("MINIO_DEFAULT_BUCKETS", Append("dev.default_buckets")),
@@ -90,6 +98,10 @@ pub(super) const ALIASES: &[Alias] = &[
     alias("--region", Set("s3.region")),
     alias("--tls-path", RUSTFS_TLS),
     alias("--certs-dir", MINIO_TLS),
+    alias("-S", MINIO_TLS),
+    alias("--config-dir", IgnoredValue),
+    alias("-C", IgnoredValue),
+    alias("--compat", Ignored),
     alias("--quiet", Ignored),
     alias("--anonymous", Ignored),
     alias("--json", Ignored),
@@ -102,7 +114,7 @@ const fn alias(name: &'static str, effect: Effect) -> Alias {
 impl Alias {
     /// Whether the alias is a command-line option.
     pub(super) fn is_flag(&self) -> bool {
-        self.name.starts_with("--")
+        self.name.starts_with('-')
     }
 
     /// Whether the variable is commonly set for other programs, such as S3 clients. Outside drop-in mode, an
@@ -150,7 +162,8 @@ mod tests {
             RegionOfNewStore => "region of a new store".to_owned(),
             VariablesFile => "file with further variables".to_owned(),
             ExtraPort(port) => format!("opens port {port} in a container"),
-            Ignored => "ignored".to_owned(),
+            KmsKey => "name of a new cluster key".to_owned(),
+            Ignored | IgnoredValue => "ignored".to_owned(),
         };
         format!("| `{name}` | {meaning} |")
     }

@@ -8,7 +8,14 @@ use cairn_targets::{TargetSettings, Targets};
 use super::Aliases;
 use crate::{Config, values};
 
-pub(super) const PREFIX: &str = "MINIO_NOTIFY_WEBHOOK_";
+const PREFIX: &str = "MINIO_NOTIFY_WEBHOOK_";
+
+/// Keys in MinIO's variables, and the settings of a target that they stand for.
+const SETTINGS: [(&str, &str); 3] = [
+    ("ENDPOINT", "url"),
+    ("CLIENT_CERT", "cert_file"),
+    ("CLIENT_KEY", "key_file"),
+];
 
 /// MinIO's name for the target whose variables have no name.
 const UNNAMED: &str = "_";
@@ -45,12 +52,19 @@ impl Aliases {
         }
     }
 
-    /// Whether a variable switches on a receiver of events or of the audit log, of any type.
-    pub(super) fn enables_target(&self, name: &str) -> bool {
-        let value = self.get(name).map(text::unquote).map(values::boolean);
-        (name.contains("_NOTIFY_") || name.contains("_AUDIT_"))
-            && name.contains("_ENABLE")
-            && value == Some(Ok(true))
+    fn enables_target(&self, name: &str) -> bool {
+        self.get(name).map(text::unquote).map(values::boolean) == Some(Ok(true))
+    }
+
+    /// Whether `add_webhooks` reads a variable.
+    pub(super) fn is_of_webhook(&self, name: &str) -> bool {
+        let keys = SETTINGS
+            .iter()
+            .map(|(key, _)| *key)
+            .chain(["ENABLE", "AUTH_TOKEN"]);
+        keys.filter_map(|key| name.strip_prefix(PREFIX)?.strip_prefix(key))
+            .filter(|suffix| suffix.is_empty() || suffix.starts_with('_'))
+            .any(|suffix| self.enables_target(&format!("{PREFIX}ENABLE{suffix}")))
     }
 
     fn webhook(&self, suffix: &str) -> TargetSettings {
@@ -58,11 +72,7 @@ impl Aliases {
             |key| Some(text::unquote(self.get(&format!("{PREFIX}{key}{suffix}"))?).to_owned());
         let mut target = TargetSettings::default();
         target.set("type", "webhook".to_owned());
-        for (foreign, key) in [
-            ("ENDPOINT", "url"),
-            ("CLIENT_CERT", "cert_file"),
-            ("CLIENT_KEY", "key_file"),
-        ] {
+        for (foreign, key) in SETTINGS {
             target.set(key, get(foreign).unwrap_or_default());
         }
         if let Some(token) = get("AUTH_TOKEN") {

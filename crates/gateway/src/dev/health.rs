@@ -15,11 +15,8 @@ use super::DevOptions;
 use crate::Gateway;
 use crate::request_engine::RequestEngine;
 
-/// Health path of `LocalStack`, whose clients expect a document of its own format.
-const LOCALSTACK_PATH: &str = "/_localstack/health";
-
 /// Health paths of MinIO, `RustFS`, `SeaweedFS` and `LocalStack`.
-const PATHS: [&str; 11] = [
+const PATHS: [&str; 13] = [
     "/minio/health/live",
     "/minio/health/ready",
     "/minio/health/cluster",
@@ -30,14 +27,16 @@ const PATHS: [&str; 11] = [
     "/healthz",
     "/readyz",
     "/status",
-    LOCALSTACK_PATH,
+    "/_localstack/health",
+    "/_localstack/init",
+    "/_localstack/init/ready",
 ];
 
 /// Result of a health check.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Report {
     is_ready: bool,
-    has_localstack_format: bool,
+    path: &'static str,
 }
 
 /// Whether `name` is the first segment of a health path, such as `minio` or `health`. In drop-in mode, a
@@ -54,9 +53,8 @@ pub(super) async fn check(
     options: &DevOptions,
     parts: &Parts,
 ) -> Option<Report> {
-    let path = parts.uri.path();
-    let is_health_check = PATHS.contains(&path)
-        && matches!(parts.method, Method::GET | Method::HEAD)
+    let path = PATHS.into_iter().find(|path| *path == parts.uri.path())?;
+    let is_health_check = matches!(parts.method, Method::GET | Method::HEAD)
         && gateway.addressing.is_path_style(parts)
         && is_unsigned(gateway, parts);
     if !is_health_check {
@@ -74,20 +72,26 @@ pub(super) async fn check(
             Err(_) => is_ready = false,
         }
     }
-    Some(Report {
-        is_ready,
-        has_localstack_format: path == LOCALSTACK_PATH,
-    })
+    Some(Report { is_ready, path })
 }
 
 impl Report {
     /// Returns a JSON response with the status 200 or 503.
     pub(super) fn to_response(self) -> Response<Bytes> {
-        let document = match (self.has_localstack_format, self.is_ready) {
-            (true, true) => r#"{"services":{"s3":"running"}}"#,
-            (true, false) => r#"{"services":{"s3":"unavailable"}}"#,
-            (false, true) => r#"{"status":"ok"}"#,
-            (false, false) => r#"{"status":"unavailable"}"#,
+        // Scripts search LocalStack's documents as text, so the spaces matter. Its S3 is `available` until the first
+        // use and `running` afterwards, and scripts wait for either word.
+        let document = match (self.path, self.is_ready) {
+            ("/_localstack/health", true) => concat!(
+                r#"{"services": {"iam": "running", "s3": "running", "sts": "running"}, "#,
+                r#""features": {"initScripts": "initialized", "s3": "available"}}"#
+            ),
+            ("/_localstack/health", false) => r#"{"services": {"s3": "unavailable"}}"#,
+            ("/_localstack/init", true) => {
+                r#"{"completed": {"BOOT": true, "START": true, "READY": true}, "scripts": []}"#
+            }
+            ("/_localstack/init/ready", true) => r#"{"completed": true, "scripts": []}"#,
+            (_, true) => r#"{"status":"ok"}"#,
+            (_, false) => r#"{"status":"unavailable"}"#,
         };
         let mut response = Response::new(Bytes::from_static(document.as_bytes()));
         if !self.is_ready {

@@ -17,7 +17,7 @@ use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
 use cairn_types::settings::InitialSettings;
 
-use super::{OperationContext, OperationResult, bucket_settings, bucket_tagging};
+use super::{OperationContext, OperationResult, account_limits, bucket_settings, bucket_tagging};
 use crate::acl::{RequestedAcl, acl_error};
 use crate::api_error::ApiError;
 use crate::authorize::context::bucket_tag_conditions;
@@ -43,6 +43,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         return Err(other_location(location, &config.region).into());
     }
     let initial = initial_settings(context, &input).await?;
+    account_limits::check_new_bucket(context, &input.bucket).await?;
     let owner = context.signer()?.id.as_str();
     let engine = context.engine();
     let buckets = engine.buckets();
@@ -168,9 +169,12 @@ async fn initial_settings(
 ) -> Result<InitialSettings, ApiError> {
     let owner = &context.signer()?.id;
     let requested = RequestedAcl::resolve(context.gateway, input.acl.clone()).await?;
-    let acl = requested.for_bucket(owner)?;
+
     let dialect = context.request().dialect;
     let ownership = input.ownership.or(dialect.ownership_of_new_bucket());
+    let acl = requested
+        .effective(ownership.is_none_or(Ownership::has_acls))
+        .for_bucket(owner)?;
     if let (Some(ownership), Some(acl)) = (ownership, &acl) {
         ownership.check_bucket_acl(acl, owner).map_err(acl_error)?;
     }

@@ -5,7 +5,7 @@ use cairn_policy::Subject;
 use cairn_policy::authorization::TrustCaller;
 
 use super::issue;
-use super::request::{HOUR_SECONDS, SESSION_NAME, SessionRequest};
+use super::request::{HOUR_SECONDS, SessionRequest, session_name};
 use super::trust::{Applicant, role_arn};
 use crate::query::{Alphabet, ErrorCode, Params, QueryError, Reply, Rule};
 use crate::{Call, IdentityApi};
@@ -23,18 +23,19 @@ const EXTERNAL_ID: Rule = Rule::new(2, 1_224, Alphabet::Word("_+=,.@:/-"));
 const PLACEHOLDER_ARN: &str = "arn:xxx:xxx:xxx:xxxx";
 
 /// Whether the call is for a role. An empty or mistyped ARN counts as one, so that a mistake never yields the
-/// caller's own rights.
-pub(super) fn names_role(params: &Params) -> bool {
-    params
-        .get("RoleArn")
-        .is_some_and(|arn| arn != PLACEHOLDER_ARN)
+/// caller's own rights. In drop-in mode, every ARN outside AWS's partitions is a placeholder.
+pub(super) fn names_role(params: &Params, is_drop_in: bool) -> bool {
+    params.get("RoleArn").is_some_and(|arn| {
+        let is_foreign = arn.starts_with("arn:") && !arn.starts_with("arn:aws");
+        !(arn == PLACEHOLDER_ARN || (is_drop_in && is_foreign))
+    })
 }
 
 pub(super) async fn run(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, QueryError> {
     let (signer, params) = (call.signer()?, call.params);
     let (arn, _) = role_arn(params)?;
     let mut request = SessionRequest::parse(params, &SUPPORTED_PARAMS, HOUR_SECONDS)?;
-    request.details.name = params.required("RoleSessionName", SESSION_NAME)?.into();
+    request.details.name = session_name(params)?.into();
     if let Some(parent) = signer.session() {
         request.inherit(parent)?;
     }

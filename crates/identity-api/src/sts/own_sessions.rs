@@ -6,11 +6,13 @@ use cairn_policy::authorization::{Decision, DenyReason, decide_action, disclose_
 use cairn_policy::{Arn, ArnKind};
 
 use super::issue;
-use super::request::{HOUR_SECONDS, SessionRequest};
+use super::request::{HOUR_SECONDS, SECONDS_MAX, SessionRequest};
 use crate::failure::access_denied;
 use crate::query::{Alphabet, ErrorCode, QueryError, Reply, Rule};
 use crate::{Call, IdentityApi};
 
+/// MinIO's limit for `AssumeRole`.
+const DROP_IN_SECONDS_MAX: u32 = 365 * 24 * HOUR_SECONDS;
 const FEDERATED_NAME: Rule = Rule::new(2, 32, Alphabet::NAME);
 
 pub(super) async fn get_session_token(
@@ -31,7 +33,13 @@ pub(super) async fn get_federation_token(
 
 /// Runs `AssumeRole` without a role, as MinIO does. Tags are refused, because they would replace the caller's.
 pub(super) async fn assume_self(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, QueryError> {
-    let request = SessionRequest::parse(call.params, &["Policy", "PolicyArns"], HOUR_SECONDS)?;
+    let limit = if api.sts.is_drop_in {
+        DROP_IN_SECONDS_MAX
+    } else {
+        SECONDS_MAX
+    };
+    let request =
+        SessionRequest::parse_within(call.params, &["Policy", "PolicyArns"], HOUR_SECONDS, limit)?;
     start(api, call, SessionSubject::Caller, request).await
 }
 

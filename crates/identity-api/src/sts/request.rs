@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cairn_identity::{AWS_ACCOUNT, Directory, ManagedPolicy, SessionDetails, Tag};
 use cairn_policy::Action;
+use cairn_policy::context::fold_case;
 use cairn_policy::context::{Context, Value};
 use cairn_policy::policy::Attachment;
 
@@ -16,7 +17,7 @@ pub(super) const HOUR_SECONDS: u32 = 3_600;
 pub(super) const SESSION_NAME: Rule = Rule::new(2, 64, Alphabet::NAME);
 const SOURCE_IDENTITY: Rule = Rule::new(2, 256, Alphabet::NAME);
 const SECONDS_MIN: u32 = 900;
-const SECONDS_MAX: u32 = 36 * HOUR_SECONDS;
+pub(super) const SECONDS_MAX: u32 = 36 * HOUR_SECONDS;
 const TAGS_MAX: usize = 50;
 const POLICY_ARNS_MAX: usize = 10;
 
@@ -50,6 +51,16 @@ impl<'a> SessionRequest<'a> {
         supported: &[&str],
         default_seconds: u32,
     ) -> Result<Self, QueryError> {
+        Self::parse_within(params, supported, default_seconds, SECONDS_MAX)
+    }
+
+    /// Like `parse`, with another limit for the duration.
+    pub(super) fn parse_within(
+        params: &'a Params,
+        supported: &[&str],
+        default_seconds: u32,
+        seconds_max: u32,
+    ) -> Result<Self, QueryError> {
         for name in SIGNIFICANT_PARAMS {
             // Only an absent or empty parameter reads as a list without members.
             if !supported.contains(&name) && params.members(name, 0).is_err() {
@@ -58,7 +69,7 @@ impl<'a> SessionRequest<'a> {
                 )));
             }
         }
-        let seconds = params.number("DurationSeconds", SECONDS_MIN..=SECONDS_MAX)?;
+        let seconds = params.number("DurationSeconds", SECONDS_MIN..=seconds_max)?;
         let mut request = Self {
             details: SessionDetails::default(),
             seconds: seconds.unwrap_or(default_seconds),
@@ -89,7 +100,7 @@ impl<'a> SessionRequest<'a> {
         }
         if self.tag(key).is_some() {
             return Err(invalid_value(
-                "Tag keys must differ from each other and from inherited ones, regardless of case.",
+                "Duplicate tag keys found. Please note that Tag keys are case insensitive.",
             ));
         }
         if self.details.tags.len() + values.len() > TAGS_MAX {
@@ -108,7 +119,9 @@ impl<'a> SessionRequest<'a> {
 
     pub(super) fn make_transitive(&mut self, key: &str) -> Result<(), QueryError> {
         let tag = self.tag(key).ok_or_else(|| {
-            invalid_value("A transitive tag key must be the key of a session tag.")
+            invalid_value(
+                "The specified transitive tag key must be included in the requested tags.",
+            )
         })?;
         self.details.transitive_keys.push(tag.key.clone());
         Ok(())
@@ -222,12 +235,24 @@ impl<'a> SessionRequest<'a> {
     }
 
     fn tag(&self, key: &str) -> Option<&Tag> {
-        let key = key.to_lowercase();
+        let key = fold_case(key);
         self.details
             .tags
             .iter()
-            .find(|tag| tag.key.to_lowercase() == key)
+            .find(|tag| fold_case(&tag.key) == key)
     }
+}
+
+/// Reads `RoleSessionName`. Unlike other errors, that for a wrong character quotes the value, as on AWS.
+pub(super) fn session_name(params: &Params) -> Result<&str, QueryError> {
+    let name = params.required("RoleSessionName", Rule::new(2, 64, Alphabet::Printable))?;
+    SESSION_NAME.check("RoleSessionName", name).map_err(|_| {
+let message = format!(
+            "1 validation error detected: Value '{name}' at 'roleSessionName' failed to satisfy constraint: \
+             Member must satisfy regular expression pattern: [\\w+=,.@-]*"
+);
+QueryError::new(ErrorCode::ValidationError, message)
+})
 }
 
 fn invalid_value(message: impl Into<String>) -> QueryError {

@@ -84,7 +84,7 @@ pub fn explain_assume_role(
 pub(super) fn role_arn(params: &Params) -> Result<(&str, Arn), QueryError> {
     let text = params.required("RoleArn", Rule::ARN)?;
     let arn = Arn::parse(text).filter(|arn| arn.kind == ArnKind::Role);
-    let invalid = || QueryError::invalid("RoleArn", "be like arn:aws:iam::ACCOUNT:role/NAME");
+    let invalid = || QueryError::new(ErrorCode::ValidationError, format!("{text} is invalid"));
     Ok((text, arn.ok_or_else(invalid)?))
 }
 

@@ -6,7 +6,7 @@ use cairn_policy::authorization::TrustCaller;
 use cairn_policy::{Arn, ArnKind, Convention};
 
 use super::issue;
-use super::request::{HOUR_SECONDS, SESSION_NAME, SessionRequest};
+use super::request::{HOUR_SECONDS, SessionRequest, session_name};
 use super::trust::{Applicant, role_arn};
 use crate::query::{Alphabet, ErrorCode, QueryError, Reply, Rule};
 use crate::{Call, IdentityApi};
@@ -20,7 +20,7 @@ pub(super) async fn run(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, Que
     let params = call.params;
     let (arn, Arn { account, .. }) = role_arn(params)?;
     let mut request = SessionRequest::parse(params, &["Policy", "PolicyArns"], HOUR_SECONDS)?;
-    request.details.name = params.required("RoleSessionName", SESSION_NAME)?.into();
+    request.details.name = session_name(params)?.into();
     let token = WebToken::parse(params.required("WebIdentityToken", TOKEN)?)?;
     let name = token.provider_name();
 

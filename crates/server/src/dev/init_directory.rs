@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn_config::{Config, LogOutputName, RootCredentials};
@@ -14,6 +15,12 @@ use tokio::process::Command;
 
 /// Maximum length in bytes of the `#!` line of a script. Linux has the same limit.
 const FIRST_LINE_LEN_MAX: u64 = 256;
+
+/// Directory of the scripts that `LocalStack` runs when it is ready.
+const LOCALSTACK_DIRECTORY: &str = "/etc/localstack/init/ready.d";
+
+/// Time for such a script, which may wait for a service or a program that the image lacks.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Files in the init directory, sorted by name.
 #[derive(Debug, Default)]
@@ -42,12 +49,7 @@ impl InitDirectory {
         if directory.as_os_str().is_empty() {
             return Ok(init);
         }
-        let listed = fs::read_dir(directory).and_then(|entries| {
-            entries
-                .map(|entry| Ok(entry?.path()))
-                .collect::<io::Result<Vec<_>>>()
-        });
-        let mut paths = match listed {
+        let paths = match list(directory) {
             Err(error)
                 if error.kind() == ErrorKind::NotFound && !config.is_set("dev.init_directory") =>
             {
@@ -57,13 +59,7 @@ impl InitDirectory {
                 format!("cannot read the init directory {}", directory.display())
             })?,
         };
-        paths.sort();
-        // Editors and Kubernetes create hidden files beside the real ones.
-        let is_hidden = |path: &PathBuf| {
-            path.file_name()
-                .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
-        };
-        for path in paths.into_iter().filter(|path| !is_hidden(path)) {
+        for path in paths {
             match path.extension().and_then(|extension| extension.to_str()) {
                 Some("sh") => init.scripts.push(path),
                 Some("toml" | "yaml" | "yml") => init.provisioning_files.push(path),
@@ -75,6 +71,16 @@ impl InitDirectory {
 }
 
 impl ScriptTarget<'_> {
+    /// Runs a script whose failure is only logged, as in `LocalStack`.
+    pub(super) async fn attempt(&self, script: &Path) {
+        let error = match tokio::time::timeout(ATTEMPT_TIMEOUT, self.run(script)).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => format!("{error:#}"),
+            Err(_) => format!("timed out after {ATTEMPT_TIMEOUT:?}"),
+        };
+        tracing::warn!(script = %script.display(), error, "failed to run a script of LocalStack");
+    }
+
     /// Runs a script and waits for its end. Dropping the future kills the script.
     ///
     /// # Errors
@@ -129,7 +135,33 @@ impl Drop for RunningScript {
     }
 }
 
-/// Returns the interpreter in the `#!` line of a script, or `/bin/sh` if it has no such line. The script is not
+/// Lists the scripts in `LocalStack`'s directory, if the server replaces another one in a container. Blocks.
+pub(super) fn localstack_scripts(config: &Config) -> Vec<PathBuf> {
+    if !(config.is_drop_in && config.dev.container) {
+        return Vec::new();
+    }
+    let mut paths = list(Path::new(LOCALSTACK_DIRECTORY)).unwrap_or_default();
+    paths.retain(|path| {
+        path.extension()
+            .is_some_and(|end| end == "sh" || end == "py")
+    });
+    paths
+}
+
+/// Returns the sorted entries of a directory, without the hidden ones that editors and Kubernetes create. Blocks.
+fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if !entry.file_name().as_encoded_bytes().starts_with(b".") {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+/// Returns the interpreter in the `#!` line of a script, or else that of its extension. The script is not
 /// executed directly, because files that are mounted into a container often lack the permission for that.
 async fn interpreter(script: &Path) -> io::Result<Command> {
     let file = tokio::fs::File::open(script).await?;
@@ -138,7 +170,9 @@ async fn interpreter(script: &Path) -> io::Result<Command> {
         .read_until(b'\n', &mut line)
         .await?;
     let line = String::from_utf8_lossy(&line);
-    let line = line.strip_prefix("#!").unwrap_or("/bin/sh").trim();
+    let is_python = script.extension().is_some_and(|end| end == "py");
+    let default = if is_python { "python3" } else { "/bin/sh" };
+    let line = line.strip_prefix("#!").unwrap_or(default).trim();
     // Like the kernel, this passes the whole rest of the line as one argument.
     let mut parts = line.splitn(2, [' ', '\t']);
     let mut command = Command::new(parts.next().unwrap_or_default());

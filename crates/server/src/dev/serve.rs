@@ -27,6 +27,7 @@ use super::{Plan, banner, hand_over, reaper};
 use crate::clients::{self, DRAIN_TIMEOUT, ProcessContext};
 use crate::composition::Roles;
 use crate::directories::{Directories, replica_count};
+use crate::encryption::create_missing_key;
 use crate::gateway::{GatewayParts, trusted_proxies};
 use crate::open_files::{self, ReservedFiles};
 use crate::replicas::Replicas;
@@ -156,6 +157,7 @@ impl Frontend {
             Arc::clone(&probe),
             s3_address.port(),
         );
+        console.protect_metrics(config.console.metrics_token()?);
         let pages = WebPages::mount(config, &console);
         let serving = Arc::clone(&console).serve(listener, audit.clone(), console_tasks.clone());
         console_tasks.spawn_essential("console listener", serving);
@@ -210,6 +212,7 @@ impl Frontend {
             is_in_memory: config.dev.in_memory,
             accepts_any_location: config.is_drop_in && !config.is_set("s3.region"),
             creates_missing_buckets: config.dev.auto_create_buckets,
+            cors_origins: config.cors_origins(&secrets.root),
             faults: self.faults.clone(),
             controls,
         };
@@ -245,15 +248,21 @@ impl Frontend {
             root: &plan.secrets.root.primary,
         };
         let Setup {
-            scripts, faults, ..
+            scripts,
+            localstack_scripts,
+            faults,
+            ..
         } = &plan.setup;
         // Fault rules are meant for the tests, so they must not make an init script fail.
-        let suspends_faults = !scripts.is_empty() && !faults.is_empty();
+        let suspends_faults = scripts.len() + localstack_scripts.len() > 0 && !faults.is_empty();
         if suspends_faults {
             self.faults.replace(Vec::new());
         }
         for script in scripts {
             target.run(script).await?;
+        }
+        for script in localstack_scripts {
+            target.attempt(script).await;
         }
         if suspends_faults {
             self.faults.replace(faults.clone());
@@ -378,6 +387,9 @@ async fn start(
         let (services, admin) = roles
             .open_admin(&plan.config, &plan.secrets, &plan.remotes, federation)
             .await?;
+        if let Some(name) = &plan.kms_key {
+            create_missing_key(&services.keys, name).await;
+        }
         plan.setup.provisioner.apply(&admin).await?;
         // The gateway must accept the keys of provisioned users from its first request on.
         roles

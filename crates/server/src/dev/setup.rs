@@ -8,7 +8,7 @@ use cairn_config::{Config, values};
 use cairn_gateway::faults::Rule;
 use cairn_gateway::is_reserved_bucket_name;
 
-use super::init_directory::InitDirectory;
+use super::init_directory::{InitDirectory, localstack_scripts};
 use crate::directories::foreign_empty_directories;
 use crate::provisioning::Provisioner;
 use crate::testing;
@@ -20,6 +20,8 @@ pub(super) struct Setup {
     pub(super) has_provisioning_files: bool,
     /// Init scripts, in the order in which they run.
     pub(super) scripts: Vec<PathBuf>,
+    /// Scripts that run afterwards, and may fail.
+    pub(super) localstack_scripts: Vec<PathBuf>,
     pub(super) faults: Vec<Rule>,
 }
 
@@ -38,6 +40,7 @@ impl Setup {
                 config.s3.dialect.into(),
             )?,
             scripts: init.scripts,
+            localstack_scripts: localstack_scripts(config),
             faults: faults.transpose()?.unwrap_or_default(),
         })
     }

@@ -130,4 +130,31 @@ fn parameters_are_checked_and_none_is_ignored() {
         ann.sts("AssumeRole", &[("RoleArn", arn), ("RoleSessionName", name)])
             .assert_error(400, "ValidationError");
     }
+    let named = |name| {
+        ann.sts(
+            "AssumeRole",
+            &[("RoleArn", &role), ("RoleSessionName", name)],
+        )
+    };
+    for (refused, end) in [
+        (
+            assume(&ann, "not-the-arn-of-a-role", &[]),
+            "not-the-arn-of-a-role is invalid",
+        ),
+        (named("a:b"), r"regular expression pattern: [\w+=,.@-]*"),
+        (
+            assume(&ann, &role, &[tag("team", "a"), again].concat()),
+            "Please note that Tag keys are case insensitive.",
+        ),
+        (
+            assume(&ann, &role, &[("TransitiveTagKeys.member.1", "a")]),
+            "must be included in the requested tags.",
+        ),
+    ] {
+        assert!(
+            refused.field("Message").ends_with(end),
+            "{}",
+            refused.text()
+        );
+    }
 }

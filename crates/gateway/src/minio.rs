@@ -1,0 +1,91 @@
+//! Requests of MinIO's clients for which the answer of S3 would be misleading.
+
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
+use cairn_s3::operations::Operation;
+use http::request::Parts;
+use http::{HeaderMap, Method, StatusCode, header};
+
+use crate::Gateway;
+use crate::local_call::is_local;
+
+/// Starts of the paths of MinIO's own APIs.
+const API_PATHS: [&str; 3] = ["/minio/admin/v3/", "/minio/admin/v4/", "/minio/kms/v1/"];
+const METRICS_PATHS: [&str; 3] = [
+    "/minio/v2/metrics/",
+    "/minio/metrics/v3",
+    "/minio/prometheus/metrics",
+];
+
+/// Headers that turn an operation into another one if they are `true`.
+const HEADERS: [(Operation, &str); 6] = [
+    (Operation::PutObject, "x-amz-meta-snowball-auto-extract"),
+    (
+        Operation::CreateMultipartUpload,
+        "x-amz-meta-snowball-auto-extract",
+    ),
+    (Operation::GetObject, "x-minio-extract"),
+    (Operation::HeadObject, "x-minio-extract"),
+    (Operation::ListObjectsV2, "x-minio-extract"),
+    (Operation::DeleteObject, "x-minio-force-delete"),
+];
+
+/// Refuses calls of MinIO's own APIs. This precedes authentication, because `mc` signs some of them differently.
+pub(crate) fn refuse_api(gateway: &Gateway, parts: &Parts) -> Result<(), S3Error> {
+    let is_below = |starts: [&str; 3]| {
+        starts
+            .iter()
+            .any(|start| parts.uri.path().starts_with(start))
+            && gateway.addressing.is_path_style(parts)
+            && !is_local(parts)
+    };
+    let mut parameters = parts.uri.query().unwrap_or_default().split('&');
+    let message = if is_below(API_PATHS) {
+        "Cairn does not have MinIO's admin API. Use `cairn admin` or `aws iam`."
+    } else if gateway.config.is_drop_in() && is_below(METRICS_PATHS) {
+        "Cairn does not have MinIO's metrics. Its own are at /metrics on the console's port."
+    } else if parts.method == Method::GET
+        && parameters.any(|pair| pair.starts_with("events=s3"))
+        && expects_minio(gateway, &parts.headers)
+    {
+        "Cairn does not have MinIO's stream of events. Use `cairn admin watch` or a webhook."
+    } else {
+        return Ok(());
+    };
+    Err(S3Error::with_message(Code::NotImplemented, message))
+}
+
+/// Refuses the headers of extensions. For other clients they mean nothing, as on AWS.
+pub(crate) fn refuse_headers(
+    gateway: &Gateway,
+    operation: Operation,
+    headers: &HeaderMap,
+) -> Result<(), S3Error> {
+    for (_, name) in HEADERS.iter().filter(|(of, _)| *of == operation) {
+        if headers.get(*name).is_some_and(|value| value == "true")
+            && expects_minio(gateway, headers)
+        {
+            let message = format!("Cairn does not have MinIO's extension {name}.");
+            return Err(S3Error::with_message(Code::NotImplemented, message));
+        }
+    }
+    Ok(())
+}
+
+/// Changes the status of a success where MinIO's SDK for Node.js takes that of AWS for an error.
+pub(crate) fn adjust_status(
+    gateway: &Gateway,
+    operation: Operation,
+    headers: &HeaderMap,
+    status: &mut StatusCode,
+) {
+    if operation == Operation::PutBucketTagging && expects_minio(gateway, headers) {
+        *status = StatusCode::OK;
+    }
+}
+
+fn expects_minio(gateway: &Gateway, headers: &HeaderMap) -> bool {
+    let agent = headers.get(header::USER_AGENT);
+    gateway.config.is_drop_in()
+        || agent.is_some_and(|agent| agent.as_bytes().starts_with(b"MinIO "))
+}
