@@ -29,7 +29,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
-.PHONY: active-storage faults profile vault-test targets-test console-test suites
+.PHONY: active-storage faults profile vault-test targets-test services-test minio-test console-test suites
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -173,6 +173,14 @@ vault-test: $(BUILD_UNLESS_GIVEN) ## test SSE-KMS against a real Vault (ARGS='-k
 targets-test: $(BUILD_UNLESS_GIVEN) ## test notifications against real brokers and databases (ARGS='-k Kafka')
 	@.ci/setup targets-test
 	tests/interop/targets/run $(ARGS)
+
+minio-test: $(BUILD_UNLESS_GIVEN) ## compare drop-in mode with a real MinIO (SUITE=checkout of minio/minio-py, for its examples; ARGS=--help)
+	@.ci/setup minio-test
+	tests/interop/minio/run $(if $(SUITE),--examples $(SUITE)) $(ARGS)
+
+services-test: $(BUILD_UNLESS_GIVEN) ## as root, test against Samba's Active Directory, MinIO and a proxy (ARGS='-k test name')
+	@.ci/setup services-test
+	$(TEST_AS_ROOT) tests/interop/services/run $(ARGS)
 
 console-test: $(BUILD_UNLESS_GIVEN) ## test the web console in Chromium (ARGS='-k test name', --short, screenshots or measure)
 	@.ci/setup console-test

@@ -3,8 +3,8 @@
 A failure does not stop the run. Results and logs are kept in $CAIRN_CACHE/suites by commit and binary, and a suite
 that has passed with both is not run again. The exit code is 0 only if the final table has no failure.
 
-CAIRN_BIN is the server; the default is the output of `make build`. CEPH_SUITE and ACTIVE_STORAGE_SUITE are checkouts
-of ceph/s3-tests and stackhpc/s3-active-storage-compliance-suite.
+CAIRN_BIN is the server; the default is the output of `make build`. CEPH_SUITE, ACTIVE_STORAGE_SUITE and MINIO_SUITE
+are checkouts of ceph/s3-tests, stackhpc/s3-active-storage-compliance-suite and minio/minio-py.
 """
 
 import argparse
@@ -63,7 +63,10 @@ SUITES = [
     Suite("ceph", 'make conformance SUITE="$CEPH_SUITE" ARGS=--output=/dev/null', 120, checkout="CEPH_SUITE"),
     Suite("console", "make console-test", 60),
     Suite("clients", "make clients", 90),
+    Suite("minio", "make minio-test", 30),
+    Suite("minio-examples", 'make minio-test SUITE="$MINIO_SUITE" ARGS=examples', 15, checkout="MINIO_SUITE"),
     Suite("targets", "make targets-test", 60),
+    Suite("services", "make services-test", 30, needs_root=True),
     Suite("testcontainers", "make testcontainers", 45),
     Suite("package", "make package-test", 30, needs_root=True),
     Suite("image", "make image-test", 60, needs_root=True),
