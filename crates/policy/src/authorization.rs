@@ -16,9 +16,11 @@
 //! Source: AWS, "Policy evaluation logic" of the IAM user guide; "How Amazon S3 authorizes a request" of the
 //! S3 user guide.
 
+mod budget;
 mod decision;
 mod disclosure;
 mod own_access;
+mod replication;
 mod request_keys;
 mod services;
 
@@ -33,8 +35,10 @@ use crate::public_access::PublicAccessBlock;
 use crate::requester::Requester;
 use crate::resource::{Resource, ResourceKind};
 
+pub use budget::StepBudget;
 pub use decision::{AllowReason, Decision, DenyReason, PolicyStatement};
 pub use disclosure::{disclose, disclose_action};
+pub use replication::{is_granted_by_name, trusts_service};
 pub use services::{TrustCaller, TrustRequest, decide_action, decide_topic, decide_trust};
 
 use own_access::{OwnAccess, ResourceGrant};
@@ -62,8 +66,8 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Returns the patterns of the object keys that the bucket policy or `own_policies`, those of the requester,
-    /// deny or except, such as `secret/*`. A permission on `*` does not cover all objects unless it also holds
+    /// Returns the patterns of the objects that the bucket policy or `own_policies`, those of the requester,
+    /// deny or except, such as `data/secret/*`. A permission on `*` does not cover all objects unless it also holds
     /// for these.
     pub fn withheld_keys<'p>(&self, own_policies: impl Iterator<Item = &'p Policy>) -> Vec<String> {
         let keys = RequestKeys::for_iam(self);
@@ -144,8 +148,13 @@ impl<'a> BucketFacts<'a> {
 ///
 /// Cost: one pass over the policies and one ACL.
 pub fn decide(request: &Request<'_>) -> Decision {
-    let result = OwnAccess::evaluate(request).and_then(|own| match &request.bucket {
-        Some(bucket) => check_bucket(request, bucket, own),
+    decide_within(request, &StepBudget::default())
+}
+
+/// Like [`decide`], for one of several decisions that share the budget of their request.
+pub fn decide_within(request: &Request<'_>, budget: &StepBudget) -> Decision {
+    let result = OwnAccess::evaluate(request, budget).and_then(|own| match &request.bucket {
+        Some(bucket) => check_bucket(request, bucket, own, budget),
         None => own.alone(is_owner(request.requester)),
     });
     result.into()
@@ -155,17 +164,19 @@ fn check_bucket(
     request: &Request<'_>,
     bucket: &BucketFacts<'_>,
     own: OwnAccess,
+    budget: &StepBudget,
 ) -> Result<AllowReason, DenyReason> {
     let keys = RequestKeys::for_bucket_policy(request);
-    let policy = match bucket
-        .policy
-        .map(|policy| keys.evaluate(policy))
-        .transpose()?
-    {
-        Some(Evaluation::ExplicitDeny(name)) if !is_exempt_from_denial(request, bucket) => {
-            return Err(DenyReason::ByBucketPolicy(name));
+    let evaluation = bucket.policy.map_or(Ok(Evaluation::Implicit), |policy| {
+        keys.evaluate(policy, budget)
+    });
+    let policy = match evaluation {
+        // A policy that is too costly must be as repairable as one that denies everything.
+        Ok(Evaluation::ExplicitDeny(_)) | Err(_) if is_exempt_from_denial(request, bucket) => {
+            Evaluation::Implicit
         }
-        policy => policy.unwrap_or(Evaluation::Implicit),
+        Ok(Evaluation::ExplicitDeny(name)) => return Err(DenyReason::ByBucketPolicy(name)),
+        evaluation => evaluation?,
     };
     let requester = request.requester;
     let identity = requester.principal();

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use cairn_types::time::Timestamp;
 
 use crate::arn::Arn;
@@ -32,9 +34,8 @@ pub enum Value {
 /// Condition keys of a request with their values, in the order of insertion. A key without values counts as
 /// absent.
 ///
-/// Names of keys are case-insensitive up to the first slash. The part after the slash is the key of a tag,
-/// which is case-sensitive: `s3:ExistingObjectTag/Team` equals `s3:existingobjecttag/Team`, but not
-/// `s3:ExistingObjectTag/team`. Keys that start with `aws:` or `iam:` are case-insensitive as a whole.
+/// Names of keys are case-insensitive, except for the key of a tag after `s3:`. So `s3:ExistingObjectTag/Team`
+/// equals `s3:existingobjecttag/Team`, but not `s3:ExistingObjectTag/team`.
 /// This type has no size limit, so the calling code must limit what it adds.
 ///
 /// Source: AWS, "IAM JSON policy elements: Condition"; "Tagging objects" of the S3 user guide.
@@ -105,6 +106,20 @@ impl Context {
         self.add_tags("iam:ResourceTag", tags);
     }
 
+    /// Adds the encryption context of SSE-KMS: the ARN of the object or bucket, and the client's pairs, which
+    /// `encoded` has as JSON in base64. The client cannot replace the ARN.
+    pub fn add_encryption_context(&mut self, arn: &str, encoded: &str) {
+        const ARN_KEY: &str = "aws:s3:arn";
+        let json = STANDARD.decode(encoded).unwrap_or_default();
+        let mut pairs: BTreeMap<String, String> = serde_json::from_slice(&json).unwrap_or_default();
+        pairs.retain(|key, _| fold_case(key) != ARN_KEY);
+        pairs.insert(ARN_KEY.to_owned(), arn.to_owned());
+        for (key, value) in &pairs {
+            self.add_text(&format!("kms:EncryptionContext:{key}"), value);
+            self.add_text("kms:EncryptionContextKeys", key);
+        }
+    }
+
     pub(crate) fn add_tags(&mut self, prefix: &str, tags: &[(String, String)]) {
         for (key, value) in tags {
             self.add_text(&format!("{prefix}/{key}"), value);
@@ -153,14 +168,20 @@ impl Context {
     }
 }
 
+/// Returns the form in which texts are equal if they differ only in case. Tag keys, names of condition keys and
+/// `StringEqualsIgnoreCase` must agree on this, or another spelling of a key would evade a denial.
+pub fn fold_case(text: &str) -> String {
+    text.to_lowercase()
+}
+
 /// Converts the case-insensitive part of a key's name to lowercase.
 pub(crate) fn normalize_key(key: &str) -> String {
     let (name, tag) = key.split_at(key.find('/').unwrap_or(key.len()));
-    let name = name.to_ascii_lowercase();
-    if name.starts_with("aws:") || name.starts_with("iam:") {
-        name + &tag.to_lowercase()
-    } else {
+    let name = fold_case(name);
+    if name.starts_with("s3:") && name.ends_with("tag") {
         name + tag
+    } else {
+        name + &fold_case(tag)
     }
 }
 
@@ -275,5 +296,14 @@ mod tests {
         let time = Value::Time(Timestamp::from_millis(1_000));
         assert_eq!(time.text().as_deref(), Some("1970-01-01T00:00:01Z"));
         assert_eq!(time.moment(), Moment::from_seconds(1));
+    }
+
+    #[test]
+    fn claims_ignore_case_whatever_the_issuer() {
+        for issuer in ["id.example", "id.example/realms/Staff", "s3:8443/realm"] {
+            let mut context = Context::new();
+            context.add_text(&format!("{issuer}:équipetype"), "red");
+            assert_eq!(context.get(&format!("{issuer}:ÉquipeType")).len(), 1);
+        }
     }
 }

@@ -277,7 +277,17 @@ impl Policy {
         result
     }
 
-    /// Returns the patterns of the object keys that statements deny or except, with the values of variables.
+    /// Returns the statements that list an action with this lowercase start, each with only such actions.
+    pub(crate) fn naming(&self, start: &str) -> Self {
+        let statements = self.statements.iter();
+        Self {
+            id: None,
+            statements: statements.filter_map(|one| one.naming(start)).collect(),
+            ..*self
+        }
+    }
+
+    /// Returns the patterns of the objects that statements deny or except, with the values of variables.
     pub(crate) fn withheld_keys(&self, context: &dyn KeySource) -> impl Iterator<Item = String> {
         self.statements
             .iter()

@@ -87,7 +87,7 @@ impl WebIdentity {
         if new.is_empty() {
             return Ok(());
         }
-        match self.claims.insert(name.to_ascii_lowercase(), new.clone()) {
+        match self.claims.insert(name.to_lowercase(), new.clone()) {
             Some(old) if old != new => Err(TokenError::Ambiguous),
             _ => Ok(()),
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::request_keys::RequestKeys;
-use super::{AllowReason, DenyReason, PolicyStatement, Request};
+use super::{AllowReason, DenyReason, PolicyStatement, Request, StepBudget};
 use crate::identity::NamedPolicy;
 use crate::policy::Evaluation;
 use crate::requester::PrincipalMatch;
@@ -25,17 +25,23 @@ pub(super) struct ResourceGrant {
 
 impl OwnAccess {
     /// Evaluates all policies of the requester. Fails if one denies the request.
-    pub(super) fn evaluate(request: &Request<'_>) -> Result<Self, DenyReason> {
+    pub(super) fn evaluate(request: &Request<'_>, budget: &StepBudget) -> Result<Self, DenyReason> {
         let Some(identity) = request.requester.principal() else {
             return Ok(Self::default());
         };
         let keys = RequestKeys::for_iam(request);
         let permissions = identity.permissions();
-        let granted = first_grant(&keys, &permissions.policies, DenyReason::ByIdentityPolicy)?;
+        let granted = first_grant(
+            &keys,
+            budget,
+            &permissions.policies,
+            DenyReason::ByIdentityPolicy,
+        )?;
         let mut limit = None;
         if let Some(boundary) = &permissions.boundary
             && first_grant(
                 &keys,
+                budget,
                 std::slice::from_ref(boundary),
                 DenyReason::ByBoundary,
             )?
@@ -44,7 +50,7 @@ impl OwnAccess {
             limit = Some(DenyReason::OutsideBoundary(Arc::clone(&boundary.name)));
         }
         if let Some(policies) = identity.session_policies()
-            && first_grant(&keys, policies, DenyReason::BySessionPolicy)?.is_none()
+            && first_grant(&keys, budget, policies, DenyReason::BySessionPolicy)?.is_none()
         {
             limit.get_or_insert(DenyReason::OutsideSessionPolicy);
         }
@@ -115,6 +121,7 @@ impl OwnAccess {
 /// Returns the first statement that allows the request. Fails with `denial` if any statement denies it.
 fn first_grant(
     keys: &RequestKeys<'_>,
+    budget: &StepBudget,
     policies: &[NamedPolicy],
     denial: fn(PolicyStatement) -> DenyReason,
 ) -> Result<Option<PolicyStatement>, DenyReason> {
@@ -124,7 +131,7 @@ fn first_grant(
             policy: Arc::clone(&named.name),
             statement,
         };
-        match keys.evaluate(&named.policy)? {
+        match keys.evaluate(&named.policy, budget)? {
             Evaluation::ExplicitDeny(statement) => return Err(denial(locate(statement))),
             Evaluation::Allow(statement) if granted.is_none() => granted = Some(locate(statement)),
             _ => {}

@@ -3,15 +3,15 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 
-use super::{BucketFacts, DenyReason, Request};
+use super::{BucketFacts, DenyReason, Request, StepBudget};
 use crate::arn::Arn;
-use crate::context::{KeySource, Value};
+use crate::context::{KeySource, Value, fold_case};
 use crate::identity::ANONYMOUS_KEYS;
 use crate::policy::{Evaluation, Policy, PolicyRequest};
 use crate::requester::Requester;
 
-/// Limit of comparisons for all policies of a requester together, and for a trust policy. An ordinary pattern
-/// takes fewer than ten, and the default quotas admit about 50,000 patterns.
+/// Limit of steps in one decision, for all policies of the requester together and for the resource's policy. An
+/// ordinary pattern takes fewer than ten, and the default quotas admit about 50,000 patterns.
 const STEPS_MAX: usize = 2_000_000;
 
 /// Condition keys as one kind of policy sees them.
@@ -32,17 +32,23 @@ impl<'a> RequestKeys<'a> {
         }
     }
 
-    /// Returns the keys for the bucket policy. Its size bounds its cost, so the steps are not limited.
+    /// Returns the keys for the bucket policy.
     pub(super) const fn for_bucket_policy(request: &'a Request<'a>) -> Self {
         Self {
             request,
             is_for_bucket_policy: true,
-            steps_left: Cell::new(usize::MAX),
+            steps_left: Cell::new(STEPS_MAX),
         }
     }
 
     /// Evaluates a policy. Fails once the steps are used up, because a denial may then have been missed.
-    pub(super) fn evaluate(&self, policy: &Policy) -> Result<Evaluation, DenyReason> {
+    pub(super) fn evaluate(
+        &self,
+        policy: &Policy,
+        budget: &StepBudget,
+    ) -> Result<Evaluation, DenyReason> {
+        let available = self.steps_left.get().min(budget.left());
+        self.steps_left.set(available);
         let evaluation = policy.evaluate(&PolicyRequest {
             requester: self.request.requester,
             action: self.request.action,
@@ -50,6 +56,7 @@ impl<'a> RequestKeys<'a> {
             tenant: self.request.bucket.map_or("", |bucket| bucket.tenant),
             context: self,
         });
+        budget.spend(available - self.steps_left.get());
         self.charge(1)
             .then_some(evaluation)
             .ok_or(DenyReason::TooCostly)
@@ -79,12 +86,15 @@ impl<'a> RequestKeys<'a> {
             "aws:resourcetag" => (bucket.as_ref()?.tags, true),
             _ => return None,
         };
+        if !self.charge(tags.iter().map(|(name, _)| name.len()).sum()) {
+            return None;
+        }
         let values: Vec<Value> = tags
             .iter()
-            .filter(|(name, _)| name == wanted || (ignores_case && name.to_lowercase() == wanted))
+            .filter(|(name, _)| name == wanted || (ignores_case && fold_case(name) == wanted))
             .map(|(_, value)| Value::Text(value.clone()))
             .collect();
-        (self.charge(tags.len()) && !values.is_empty()).then_some(values)
+        (!values.is_empty()).then_some(values)
     }
 
     /// Returns `aws:ResourceAccount`. For the owner's requests, it equals `aws:PrincipalAccount`.

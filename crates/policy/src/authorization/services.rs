@@ -2,7 +2,7 @@
 
 use super::own_access::{OwnAccess, ResourceGrant};
 use super::request_keys::RequestKeys;
-use super::{AllowReason, Decision, DenyReason, Request};
+use super::{AllowReason, Decision, DenyReason, Request, StepBudget};
 use crate::action::Action;
 use crate::arn::{self, Arn, Convention};
 use crate::context::Context;
@@ -60,7 +60,10 @@ pub fn decide_action(
     let subject = identity.subject();
     let is_owner = subject.is_root() || (subject.is_owner() && action.service() == "kms");
     let requester = Requester::Principal(identity);
-    let own = OwnAccess::evaluate(&request_for(&requester, action, resource, context));
+    let own = OwnAccess::evaluate(
+        &request_for(&requester, action, resource, context),
+        &StepBudget::default(),
+    );
     own.and_then(|own| own.alone(is_owner)).into()
 }
 
@@ -89,8 +92,9 @@ pub fn decide_trust(trust: &TrustRequest<'_>) -> Decision {
 }
 
 fn check_trust(trust: &TrustRequest<'_>, request: &Request<'_>) -> Result<AllowReason, DenyReason> {
-    let own = OwnAccess::evaluate(request)?;
-    let (name, matched) = match RequestKeys::for_iam(request).evaluate(trust.policy)? {
+    let budget = &StepBudget::default();
+    let own = OwnAccess::evaluate(request, budget)?;
+    let (name, matched) = match RequestKeys::for_iam(request).evaluate(trust.policy, budget)? {
         Evaluation::ExplicitDeny(name) => return Err(DenyReason::ByTrustPolicy(name)),
         evaluation => evaluation.into_grant().ok_or(DenyReason::NotTrusted)?,
     };
@@ -131,13 +135,14 @@ fn check_topic(
     policy: Option<&Policy>,
     is_member: bool,
 ) -> Result<AllowReason, DenyReason> {
-    let own = OwnAccess::evaluate(request)?;
+    let budget = &StepBudget::default();
+    let own = OwnAccess::evaluate(request, budget)?;
     let identity = request.requester.principal();
     let needs_no_policy = identity.is_none_or(|identity| identity.subject().is_root());
     if is_member && needs_no_policy && request.action.as_str() == "sns:SetTopicAttributes" {
         return own.alone(true);
     }
-    let evaluation = policy.map(|policy| RequestKeys::for_iam(request).evaluate(policy));
+    let evaluation = policy.map(|policy| RequestKeys::for_iam(request).evaluate(policy, budget));
     let grant = match evaluation.transpose()? {
         Some(Evaluation::ExplicitDeny(name)) => return Err(DenyReason::ByTopicPolicy(name)),
         evaluation => evaluation.and_then(Evaluation::into_grant),

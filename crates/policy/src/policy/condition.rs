@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::arn::{self, Arn, Convention};
-use crate::context::{KeySource, Value, normalize_key, parse_flag};
+use crate::context::{KeySource, Value, fold_case, normalize_key, parse_flag};
 use crate::decimal::Decimal;
 use crate::moment::Moment;
 
@@ -45,6 +45,12 @@ const IAM_ARN_KEYS: [&str; 4] = [
     "iam:permissionsboundary",
     "iam:policyarn",
 ];
+
+/// Key whose value is the canonical ARN of a KMS key. A policy can name that key by any of its ids.
+const KMS_KEY_ID: &str = "s3:x-amz-server-side-encryption-aws-kms-key-id";
+
+/// Steps that parsing, formatting or folding a value counts as, besides one for each byte.
+const CONVERSION_STEPS: usize = 16;
 
 impl Condition {
     /// Parses a `Condition` element, such as `{"StringEquals": {"s3:prefix": ["a", "b"]}}`. A single value
@@ -147,7 +153,7 @@ impl Condition {
                         .respell(value, operand, context)
                         .is_some_and(|arn| holds_for(&arn))
             };
-            context.charge(self.operands.len())
+            context.charge(1 + self.operands.len() * self.steps_per_operand(value))
                 && self.operands.iter().any(holds) != operator.is_negated
         };
         match operator.quantifier {
@@ -157,8 +163,29 @@ impl Condition {
         }
     }
 
-    /// Returns an ARN of the default account in the spelling that `operand` uses.
+    /// Returns the cost of comparing a value with an operand, apart from the matching of a pattern.
+    fn steps_per_operand(&self, value: &Value) -> usize {
+        let needs_no_conversion = matches!(
+            (self.operator.comparison, value),
+            (
+                Comparison::StringEquals | Comparison::StringLike,
+                Value::Text(_)
+            ) | (Comparison::IpAddress, Value::Address(_))
+        );
+        if needs_no_conversion
+            && self.key != KMS_KEY_ID
+            && !IAM_ARN_KEYS.contains(&self.key.as_str())
+        {
+            return 1;
+        }
+        CONVERSION_STEPS + value.bytes().map_or(0, <[u8]>::len)
+    }
+
+    /// Returns the ARN of a KMS key, or one of the default account, in the spelling that `operand` uses.
     fn respell(&self, value: &Value, operand: &Operand, context: &dyn KeySource) -> Option<Value> {
+        if self.key == KMS_KEY_ID {
+            return respell_kms_key(&value.text()?, &operand.source()).map(Value::Text);
+        }
         if !IAM_ARN_KEYS.contains(&self.key.as_str()) {
             return None;
         }
@@ -261,15 +288,9 @@ impl Operand {
     /// the operator's type.
     fn holds(&self, value: &Value, comparison: Comparison, context: &dyn KeySource) -> bool {
         match (self, comparison) {
-            (Self::Text(pattern), _) => {
-                let case = match comparison {
-                    Comparison::StringEqualsIgnoreCase => Case::Ignored,
-                    _ => Case::Sensitive,
-                };
-                value
-                    .text()
-                    .is_some_and(|text| matches_text(pattern, &text, context, case))
-            }
+            (Self::Text(pattern), _) => value
+                .text()
+                .is_some_and(|text| matches_text(pattern, &text, context, comparison)),
             (Self::Arn(parts), _) => value
                 .text()
                 .is_some_and(|text| matches_arn(parts, &text, context)),
@@ -289,9 +310,38 @@ impl Operand {
     }
 }
 
+/// Returns the id `model`, which is a name, an alias or an ARN of any region and account, with the name of the
+/// key in `arn` in place of its own.
+fn respell_kms_key(arn: &str, model: &str) -> Option<String> {
+    let (_, name) = arn.rsplit_once(":key/")?;
+    if model.ends_with("aws/s3") {
+        return (name == "default").then(|| model.to_owned());
+    }
+    let before_variables = model.split("${").next()?;
+    let prefix = before_variables.trim_end_matches(|letter| !matches!(letter, '/' | ':'));
+    Some(format!("{prefix}{name}"))
+}
+
 /// Whether a text matches a pattern. A pattern that is just a principal tag stands for each value of that tag.
-fn matches_text(pattern: &Pattern, text: &str, context: &dyn KeySource, case: Case) -> bool {
-    pattern.matches(text, context, case).unwrap_or_else(|| {
+fn matches_text(
+    pattern: &Pattern,
+    text: &str,
+    context: &dyn KeySource,
+    comparison: Comparison,
+) -> bool {
+    let ignores_case = comparison == Comparison::StringEqualsIgnoreCase;
+    let matched = if ignores_case {
+        pattern.equals_folded(text, context)
+    } else {
+        pattern.matches(text, context, Case::Sensitive)
+    };
+    let is_equal = |value: &str| {
+        value == text
+            || (ignores_case
+                && context.charge(value.len() + text.len())
+                && fold_case(value) == fold_case(text))
+    };
+    matched.unwrap_or_else(|| {
         let tag = pattern
             .sole_variable()
             .filter(|key| key.starts_with("aws:principaltag/"));
@@ -300,7 +350,7 @@ fn matches_text(pattern: &Pattern, text: &str, context: &dyn KeySource, case: Ca
             && values
                 .iter()
                 .filter_map(Value::text)
-                .any(|value| case.are_equal(&value, text))
+                .any(|value| is_equal(&value))
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::context::{KeySource, Value, normalize_key};
+use crate::context::{KeySource, Value, fold_case, normalize_key};
 
 /// Element of a pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -123,6 +123,25 @@ impl Pattern {
         Some(text)
     }
 
+    /// Like [`Self::matches`] for a pattern without wildcards, but ignores case as [`fold_case`] does.
+    pub(super) fn equals_folded(&self, text: &str, context: &dyn KeySource) -> Option<bool> {
+        let mut resolved = String::new();
+        for token in &self.tokens {
+            let start = resolved.len();
+            match token {
+                Token::Literal(literal) => resolved.push_str(literal),
+                Token::Variable(variable) => {
+                    resolved.push_str(&variable.text(&context.values(&variable.key))?);
+                }
+                Token::AnyChar | Token::AnyText => return None,
+            }
+            if !context.charge(1 + resolved.len() - start) {
+                return None;
+            }
+        }
+        Some(fold_case(&resolved) == fold_case(text))
+    }
+
     /// Returns the key of the variable, if the pattern consists of nothing else.
     pub(super) fn sole_variable(&self) -> Option<&str> {
         self.variables().next().filter(|_| self.tokens.len() == 1)
@@ -167,11 +186,15 @@ impl Pattern {
                 resolved.push(Token::Literal(value.into_owned()));
             }
         }
-        Some(values_len <= text.len() && is_match(&resolved, text, context, case))
+        Some(
+            values_len <= text.len()
+                && context.charge(values_len / BYTES_PER_STEP)
+                && is_match(&resolved, text, context, case),
+        )
     }
 }
 
-/// Case sensitivity of a comparison. `Ignored` applies to ASCII letters only.
+/// Case sensitivity of a comparison. `Ignored` is for the names of actions, which are ASCII.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Case {
     Sensitive,
@@ -179,7 +202,7 @@ pub(super) enum Case {
 }
 
 impl Case {
-    pub(super) fn are_equal(self, left: &str, right: &str) -> bool {
+    fn are_equal(self, left: &str, right: &str) -> bool {
         match self {
             Self::Sensitive => left == right,
             Self::Ignored => left.eq_ignore_ascii_case(right),

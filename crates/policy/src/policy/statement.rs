@@ -232,7 +232,20 @@ impl Statement {
         variables.chain(self.conditions.iter().flat_map(Condition::keys))
     }
 
-    /// Returns the part after the first slash of each resource that the statement denies or excepts.
+    /// Returns the statement with only the listed actions that have this lowercase start, if there are any.
+    pub(super) fn naming(&self, start: &str) -> Option<Self> {
+        let Selection::Only(listed) = &self.actions else {
+            return None;
+        };
+        let has_start = |action: &&Pattern| action.source().to_ascii_lowercase().starts_with(start);
+        let named: Vec<_> = listed.iter().filter(has_start).cloned().collect();
+        (!named.is_empty()).then(|| Self {
+            actions: Selection::Only(named),
+            ..self.clone()
+        })
+    }
+
+    /// Returns the bucket and key of each resource that the statement denies or excepts.
     pub(super) fn withheld_keys(&self, context: &dyn KeySource) -> impl Iterator<Item = String> {
         let withheld = match (&self.resources, self.effect) {
             (Selection::Only(listed), Effect::Deny)
@@ -242,18 +255,18 @@ impl Statement {
         let paths = withheld
             .iter()
             .filter_map(|resource| resource.patterns().last());
-        paths
-            .filter_map(move |path| path.example(context))
-            .map(|path| {
-                path.split_once('/')
-                    .map_or(&*path, |(_, key)| key)
-                    .to_owned()
-            })
+        paths.filter_map(move |path| path.example(context))
     }
 
     /// Returns `None` if the statement does not apply to the request. Otherwise returns how its principal
     /// matches the requester.
     pub(super) fn applies(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
+        if !request
+            .context
+            .charge(self.principals.names().len() + self.conditions.len())
+        {
+            return None;
+        }
         let matched = self.principals.matches(request.requester, self.effect)?;
         let applies = self.matches_action(request)
             && self.matches_resource(request)

@@ -75,11 +75,10 @@ impl Policy {
         if needs_format_2 { 2 } else { 1 }
     }
 
-    /// Whether a condition or a variable refers to one of these keys, which must not be keys of tags.
+    /// Whether a condition or a variable refers to one of these keys. `/KEY` stands for any key of a tag.
     pub fn uses_any_key(&self, names: &[&str]) -> bool {
         let mut keys = self.statements.iter().flat_map(Statement::keys);
-        self.needs_context
-            && keys.any(|key| names.iter().any(|name| name.eq_ignore_ascii_case(key)))
+        self.needs_context && keys.any(|key| is_among(key, names))
     }
 
     /// Checks that all keys in conditions and variables are supported. An unsupported key never has a value, so
