@@ -203,6 +203,18 @@ def test_readers_show_no_keys_of_other_buckets(server: DevServer, s3: Any, bucke
     assert "merger/" not in text
 
 
+def test_naming_a_user_reveals_no_keys_of_her_policies(server: DevServer) -> None:
+    owner, bucket = server.user(), unique("bucket")
+    person = server.iam_user([reading(f"{bucket[:-1]}*/merger/*")])
+    s3 = server.client("s3", owner)
+    s3.create_bucket(Bucket=bucket)
+    s3.put_bucket_policy(Bucket=bucket, Policy=policy_of(reading(f"{bucket}/open/*", Principal={"AWS": person.arn})))
+    assert "merger/" in Visitor(server, server.root).get(f"access?bucket={bucket}").text
+    text = Visitor(server, owner).get(f"access?bucket={bucket}").text
+    assert person.name in text
+    assert "merger/" not in text
+
+
 def test_prefix_longer_than_a_key_is_rejected(server: DevServer, bucket: str) -> None:
     form = {"name": server.iam_user().name, "prefix": "a" * 1025}
     assert Visitor(server, server.root).send("POST", f"give-access?bucket={bucket}", form).status == 400

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use askama::Template;
 use cairn_gateway::BucketRights;
-use cairn_identity::DEFAULT_ACCOUNT;
+use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_policy::authorization::{AllowReason, Decision};
 use cairn_policy::context::Context as Conditions;
 use cairn_policy::{Action, Identity};
@@ -69,18 +69,7 @@ impl Readers {
         let directory = service.current().await?;
         let rights = context.bucket_rights(&policy.bucket).await?;
         let visibility = Visibility::of(context, &directory).await?;
-        // The names in the policy and that of the owner are no secret to a reader of the policy.
-        let known: BTreeSet<&str> = statements(&policy.document)
-            .iter()
-            .flat_map(named_in)
-            .filter_map(|name| Principal::find(&directory, DEFAULT_ACCOUNT, &name))
-            .chain(
-                directory
-                    .stored_user(rights.iam_facts().owner)
-                    .map(Principal::User),
-            )
-            .map(|principal| principal.entity().id.as_str())
-            .collect();
+        let known = known_ids(&directory, policy, &rights);
         let mut principals = Principal::all(&directory);
         principals.sort_by_key(|principal| !known.contains(principal.entity().id.as_str()));
 
@@ -125,11 +114,17 @@ impl Readers {
             };
             let is_known = known.contains(entity.id.as_str());
             let exceeds_public = !reach.allowed.is_subset(&public.allowed);
-            if is_known || (exceeds_public && visibility.includes(principal)) {
-                readers.rows.extend(reach.reader(&principal.label()));
-            } else {
-                readers.has_unnamed |= exceeds_public;
-            }
+            let is_visible = visibility.includes(principal)
+                || (is_known && identity.user_id() == context.identity()?.user_id());
+            let shown = match (is_visible, is_known) {
+                (true, _) => (is_known || exceeds_public).then_some(reach),
+                // Naming a principal in the bucket policy must not reveal the keys in its identity policies.
+                (false, true) => search.reach(Some(&identity), &entity.name, &[]).await,
+                (false, false) => None,
+            };
+            let row = shown.and_then(|reach| reach.reader(&principal.label()));
+            readers.has_unnamed |= exceeds_public && row.is_none();
+            readers.rows.extend(row);
         }
         readers.is_incomplete = false;
         Ok(readers)
@@ -208,6 +203,25 @@ impl Reach {
             reasons: self.reasons.clone(),
         })
     }
+}
+
+/// Returns the ids of the owner and of those whom the policy names, which are no secret to a reader of the policy.
+fn known_ids<'a>(
+    directory: &'a Directory,
+    policy: &Stored,
+    rights: &BucketRights,
+) -> BTreeSet<&'a str> {
+    statements(&policy.document)
+        .iter()
+        .flat_map(named_in)
+        .filter_map(|name| Principal::find(directory, DEFAULT_ACCOUNT, &name))
+        .chain(
+            directory
+                .stored_user(rights.iam_facts().owner)
+                .map(Principal::User),
+        )
+        .map(|principal| principal.entity().id.as_str())
+        .collect()
 }
 
 /// Decides a download. Returns `None` if no object can have the key.

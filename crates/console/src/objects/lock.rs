@@ -31,7 +31,7 @@ pub(super) struct LockCard<'a> {
 }
 
 impl<'a> LockCard<'a> {
-    /// Returns the card; `None` in a bucket without Object Lock.
+    /// Returns the card; `None` in a bucket without Object Lock, or if `head` may lack a lock that the version has.
     pub(super) fn new(
         context: &'a Context,
         rights: &'a Rights<'a>,
@@ -54,6 +54,7 @@ impl<'a> LockCard<'a> {
             until,
             is_held: head.get("x-amz-object-lock-legal-hold") == Some("ON"),
         })
+        .filter(|card| card.may("s3:GetObjectRetention") && card.may("s3:GetObjectLegalHold"))
     }
 
     fn may(&self, action: &'static str) -> bool {
