@@ -14,10 +14,11 @@ pub mod users;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use cairn_runtime::Metrics;
-use http::{Method, Request, Response, StatusCode};
+use cairn_runtime::{Metrics, Secret};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
+use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 
 use crate::commands::{Admin, Authenticate, activity};
@@ -54,6 +55,7 @@ pub type Probe = Arc<dyn Fn() -> Readiness + Send + Sync + 'static>;
 pub struct AdminListener {
     metrics: Metrics,
     probe: Probe,
+    metrics_token: OnceLock<Option<Secret<String>>>,
     admin: OnceLock<Admin>,
     /// Port of the S3 API if the process is `cairn dev`; `None` in a cluster.
     dev_s3_port: Option<u16>,
@@ -78,12 +80,18 @@ impl AdminListener {
         Self {
             metrics,
             probe,
+            metrics_token: OnceLock::new(),
             admin: OnceLock::new(),
             dev_s3_port,
             controls: OnceLock::new(),
             stop: OnceLock::new(),
             pages: OnceLock::new(),
         }
+    }
+
+    /// Makes `/metrics` require a bearer token, if one is given. Later calls have no effect.
+    pub fn protect_metrics(&self, token: Option<Secret<String>>) {
+        self.metrics_token.get_or_init(|| token);
     }
 
     /// Enables the test controls of `cairn dev`, which return 503 until then. Later calls have no effect.
@@ -152,6 +160,16 @@ impl AdminListener {
             "/-/live" => text(StatusCode::OK, "live\n"),
             "/-/ready" => readiness("ready\n", (self.probe)()),
             "/-/writable" => readiness("writable\n", self.writable().await),
+            "/metrics" if !self.may_scrape(request.headers()) => {
+                let mut refusal = text(
+                    StatusCode::UNAUTHORIZED,
+                    "send the bearer token in console.metrics_token_file\n",
+                );
+                refusal
+                    .headers_mut()
+                    .insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+                refusal
+            }
             "/metrics" => with_type(
                 StatusCode::OK,
                 "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -180,6 +198,20 @@ impl AdminListener {
                     .map(|()| json_of(&activity::own(self.admin.get())))
             }
             Route::Command(endpoint) => endpoint.respond(self.admin.get()?, request).await,
+        })
+    }
+
+    fn may_scrape(&self, headers: &HeaderMap) -> bool {
+        let Some(Some(token)) = self.metrics_token.get() else {
+            return true;
+        };
+        let sent = headers
+            .get(header::AUTHORIZATION)
+            .and_then(|value| value.to_str().ok()?.split_once(' '));
+        // The time of comparing hashes reveals nothing about the token.
+        sent.is_some_and(|(scheme, sent)| {
+            scheme.eq_ignore_ascii_case("bearer")
+                && Sha256::digest(sent) == Sha256::digest(token.expose())
         })
     }
 

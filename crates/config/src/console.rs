@@ -1,8 +1,10 @@
 //! Settings of the console's port and its web pages: the section `[console]`.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use cairn_admin::listener::{BaseUrl, UrlError, is_reserved_path};
+use cairn_runtime::Secret;
 use serde::{Deserialize, Serialize};
 
 use crate::ConfigError;
@@ -18,6 +20,8 @@ pub struct ConsoleSection {
     public_url: String,
     /// URL at which browsers reach the S3 API; empty for the host name of the page with the S3 port.
     s3_url: String,
+    /// File with the bearer token that `/metrics` requires; empty for none.
+    metrics_token_file: PathBuf,
 }
 
 impl ConsoleSection {
@@ -29,6 +33,29 @@ impl ConsoleSection {
     /// Returns `console.s3_url`, if it is set.
     pub fn s3_url(&self) -> Option<BaseUrl> {
         BaseUrl::parse_origin(&self.s3_url).ok()
+    }
+
+    /// Reads the token in `console.metrics_token_file`, if that is set.
+    ///
+    /// # Errors
+    /// The file is unreadable, or has no usable token.
+    pub fn metrics_token(&self) -> Result<Option<Secret<String>>, ConfigError> {
+        let path = &self.metrics_token_file;
+        if path.as_os_str().is_empty() {
+            return Ok(None);
+        }
+        let invalid = |reason: &str| {
+            ConfigError::value(
+                "console.metrics_token_file",
+                format!("cannot be used: {}: {reason}", path.display()),
+            )
+        };
+        let text = std::fs::read_to_string(path).map_err(|error| invalid(&error.to_string()))?;
+        let token = text.trim();
+        if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(invalid("expected one word of ASCII characters"));
+        }
+        Ok(Some(Secret::new(token.to_owned())))
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
@@ -60,6 +87,7 @@ impl Default for ConsoleSection {
             pages: true,
             public_url: String::new(),
             s3_url: String::new(),
+            metrics_token_file: PathBuf::new(),
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use cairn_keys::key_name;
+use cairn_types::account::CanonicalId;
 use cairn_types::encryption::KmsParameters;
 use http::Uri;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,8 @@ pub struct EncryptionSection {
     pub enabled: bool,
     /// Name, alias or ARN of the key for SSE-KMS requests that name none; empty for the built-in key.
     pub default_kms_key: String,
+    /// Entries `KEY=OWNER`, each of which reserves a key for an account, a standalone user, or `*`.
+    pub key_owners: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -39,6 +42,7 @@ impl Default for EncryptionSection {
         Self {
             enabled: true,
             default_kms_key: String::new(),
+            key_owners: Vec::new(),
         }
     }
 }
@@ -56,7 +60,23 @@ impl Default for VaultSection {
 }
 
 impl EncryptionSection {
+    /// Returns `encryption.key_owners` as pairs of a key's name and an owner.
+    pub fn owners_by_key(&self) -> Vec<(String, String)> {
+        self.key_owners
+            .iter()
+            .filter_map(|entry| key_and_owner(entry))
+            .collect()
+    }
+
     pub(super) fn check(&self) -> Result<(), ConfigError> {
+        if let Some(entry) = self
+            .key_owners
+            .iter()
+            .find(|entry| key_and_owner(entry).is_none())
+        {
+            let expected = "KEY=OWNER, with the number of an account, the id of a user, or *";
+            return Err(invalid("encryption.key_owners", expected, entry));
+        }
         let id = &self.default_kms_key;
         // Responses carry the id in a header.
         let fits = id.len() <= KmsParameters::KEY_ID_LEN_MAX
@@ -102,6 +122,12 @@ impl VaultSection {
     pub fn namespace(&self) -> &str {
         self.namespace.trim_matches('/')
     }
+}
+
+fn key_and_owner(entry: &str) -> Option<(String, String)> {
+    let (key, owner) = entry.split_once('=')?;
+    let name = key_name(key)?;
+    (owner == "*" || CanonicalId::parse(owner).is_ok()).then(|| (name.to_owned(), owner.to_owned()))
 }
 
 #[cfg(test)]

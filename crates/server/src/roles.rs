@@ -101,6 +101,7 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
     let readiness = SharedProbe::starting();
     let stop = Stop::new(Arc::clone(&context.clock));
     let console = AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone()));
+    console.protect_metrics(config.console.metrics_token()?);
     let clock = Arc::clone(&context.clock);
     let authenticate = stopping::stop_check(&secrets.root.primary, &config.s3.region, clock);
     console.open_stop(authenticate, Arc::new(stop.clone()));

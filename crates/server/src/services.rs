@@ -50,6 +50,7 @@ impl Services {
         });
         let keys_config = KeysConfig {
             encrypts_by_default: section.enabled,
+            key_owners: section.owners_by_key(),
             default_kms_key: Some(section.default_kms_key.clone()).filter(|id| !id.is_empty()),
             replaces_lost_master_key: config.cluster.replace_lost_master_key,
             vault: remotes.vault.clone(),
