@@ -23,10 +23,11 @@ use std::sync::Arc;
 
 use crate::rate_limit::RateLimiter;
 use cairn_identity::IdentityService;
-use cairn_policy::Resource;
+use cairn_keys::Keys;
 use cairn_policy::context::Context;
 use cairn_policy::ownership::Ownership;
 use cairn_policy::user_names::split_tenant;
+use cairn_policy::{AccountNumber, Resource};
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::S3Error;
@@ -116,6 +117,7 @@ impl AuthorizationStage {
             | Operation::AbortMultipartUpload
             | Operation::ListParts
             | Operation::DeleteObjects
+            | Operation::PutBucketTagging
             | Operation::TagResource
             // Browsers send preflight requests without a signature; the bucket's CORS rules decide.
             | Operation::OptionsBucket
@@ -126,22 +128,29 @@ impl AuthorizationStage {
 }
 
 /// Authorizes each request against the rules of its bucket. Clones share the cache of rules.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct Authorizer {
     dialect: Dialect,
     identities: IdentityService,
     rules: RulesCache,
     limits: RateLimiter,
+    keys: Keys,
 }
 
 impl Authorizer {
     /// Creates an authorizer with an empty cache.
-    pub(crate) fn new(dialect: Dialect, identities: IdentityService, limits: RateLimiter) -> Self {
+    pub(crate) fn new(
+        dialect: Dialect,
+        identities: IdentityService,
+        limits: RateLimiter,
+        keys: Keys,
+    ) -> Self {
         Self {
             dialect,
             identities,
             rules: RulesCache::default(),
             limits,
+            keys,
         }
     }
 
@@ -183,7 +192,12 @@ impl Authorizer {
             return Err(Code::NoSuchBucket.into());
         }
         note::bucket(&access);
-        check_expected_owner(&parts.headers, &access.owner_ids(&entry))?;
+        if let Err(mismatch) = check_expected_owner(&parts.headers, &access.owner_ids(&entry)) {
+            let malformed = malformed_owner(parts, route).ok_or(mismatch)?;
+            // To outsiders, the difference between the errors would confirm a guess of the owner.
+            Box::pin(access.authorize_operation(route, &parts.headers)).await?;
+            return Err(malformed.into());
+        }
         self.check_anonymous_upload(&caller, route)?;
         access.check_payer().await?;
         let stage = AuthorizationStage::of(route.operation);
@@ -287,6 +301,20 @@ async fn load_rules(
 ) -> Result<BucketRules, ApiError> {
     let account = account_of_owner(identities, &bucket.owner).await?;
     BucketRules::parse(bucket, account, settings, DEFAULT_OWNERSHIP)
+}
+
+/// Returns the error of the operations on bucket policies for an expected owner that is no account number.
+fn malformed_owner(parts: &Parts, route: &Route) -> Option<S3Error> {
+    let expected = context::text(&parts.headers, "x-amz-expected-bucket-owner")?;
+    let checks_form = matches!(
+        route.operation,
+        Operation::GetBucketPolicy | Operation::PutBucketPolicy | Operation::DeleteBucketPolicy
+    );
+    let message = format!(
+        "The value of the expected bucket owner parameter must be an AWS Account ID... [{expected}]"
+    );
+    (checks_form && AccountNumber::parse(&expected).is_err())
+        .then(|| S3Error::with_message(Code::InvalidBucketOwnerAWSAccountID, message))
 }
 
 /// Rejects `CreateBucket` if the caller is anonymous, or if the path names another tenant than the caller's.

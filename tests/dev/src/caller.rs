@@ -95,6 +95,16 @@ impl Caller {
 
     /// Creates a signed form that uploads a small object. Its boundary is `boundary`.
     pub fn upload_form(&self, bucket: &str, key: &str) -> Request {
+        self.upload_form_with(bucket, key, &[])
+    }
+
+    /// Like [`Self::upload_form`], with further fields.
+    pub fn upload_form_with(
+        &self,
+        bucket: &str,
+        key: &str,
+        further: &[(String, String)],
+    ) -> Request {
         let now = SigningTime::now();
         let mut fields = vec![
             ("key", key.to_owned()),
@@ -106,6 +116,11 @@ impl Caller {
             self.token
                 .clone()
                 .map(|token| ("x-amz-security-token", token)),
+        );
+        fields.extend(
+            further
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.clone())),
         );
         let conditions = fields
             .iter()

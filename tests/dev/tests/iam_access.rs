@@ -1,11 +1,15 @@
 //! S3 requests of IAM users and sessions, which share the owner id of their account's root, but not its rights.
 
+mod condition_matrix;
+mod cost;
 mod denials;
+mod disclosure;
 mod keys;
 mod owners;
 mod tags;
 
 use cairn_dev_tests::caller::Caller;
+use cairn_dev_tests::checksum::md5_base64;
 use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
@@ -53,6 +57,34 @@ fn get(path: &str) -> Request {
 
 fn put(path: &str) -> Request {
     Request::new("PUT", path)
+}
+
+/// Sets a body with its MD5.
+fn with_document(request: Request, document: &str) -> Request {
+    request
+        .header("content-md5", md5_base64(document.as_bytes()))
+        .body(document.to_owned())
+}
+
+fn delete_objects(bucket: &str, keys: &[&str]) -> Request {
+    let keys = keys.join("</Key></Object><Object><Key>");
+    with_document(
+        Request::new("POST", bucket).query("delete", ""),
+        &format!("<Delete><Object><Key>{keys}</Key></Object></Delete>"),
+    )
+}
+
+fn default_kms_key(bucket: &str, id: &str) -> Request {
+    put(bucket).query("encryption", "").body(format!(
+        "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+         <SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>{id}</KMSMasterKeyID>\
+         </ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
+    ))
+}
+
+/// Returns a statement of a bucket policy about all callers and all objects of `bucket`.
+fn for_everybody(effect: &str, action: &str, bucket: &str) -> String {
+    statement(effect, action, &format!("arn:aws:s3:::{bucket}/*")) + ",'Principal':'*'"
 }
 
 fn copy(source: &str) -> Request {

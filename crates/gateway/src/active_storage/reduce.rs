@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cairn_engine::{ReadError, ReduceError, ReduceRequest, Reduced};
 use cairn_s3::auth::Verified;
 use cairn_s3::code::Code;
-use cairn_s3::encryption::{CustomerKey, CustomerKeyUse};
+use cairn_s3::encryption::CustomerKey;
 use cairn_types::name::ObjectKey;
 use cairn_types::object::ObjectVersion;
 use http::request::Parts;
@@ -62,12 +62,7 @@ pub(super) async fn reduce(
         let version = Box::pin(meant_version(access, url)).await?;
         note::object_len(version.len);
         check_readable(&version)?;
-        let key = gateway.open_data_key(
-            access.caller(),
-            &version.headers,
-            customer,
-            CustomerKeyUse::Version,
-        );
+        let key = gateway.open_source_key(access, &version, customer);
         let key = key.await?;
         let request = ReduceRequest {
             range: document.range(version.len)?,

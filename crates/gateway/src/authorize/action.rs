@@ -50,6 +50,15 @@ pub(super) fn depends_on_object(action: Action) -> bool {
         || pair.is_some_and(|(plain, _)| *plain != Operation::DeleteObject.row().action)
 }
 
+/// Whether the parameter `versionId` selects the version that an operation works on.
+pub(super) fn addresses_version(operation: Operation) -> bool {
+    depends_on_object(operation.row().action)
+        || matches!(
+            operation,
+            Operation::DeleteObject | Operation::PutObjectRetention | Operation::PutObjectLegalHold
+        )
+}
+
 /// Additional IAM action that a write request needs permission for because of one of its headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum HeaderAction {

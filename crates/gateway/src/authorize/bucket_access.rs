@@ -1,7 +1,9 @@
 //! Permission checks for one request on one bucket. Tracks the bucket's rules and the permissions granted so
 //! far, and provides the settings guard.
 
+mod effective;
 mod prefix;
+mod replication;
 mod stored;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,9 +11,7 @@ use std::sync::{Arc, OnceLock};
 
 use cairn_engine::Engine;
 use cairn_identity::DEFAULT_ACCOUNT;
-use cairn_policy::authorization::{
-    AllowReason, Decision, DenyReason, Request as IamRequest, decide,
-};
+use cairn_policy::authorization::{AllowReason, Decision, DenyReason, Request as IamRequest};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, CanonicalId};
 use cairn_runtime::Mutex;
@@ -24,6 +24,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::SettingsGuard;
 use cairn_types::namespace::data::UploadKey;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::object::ObjectVersion;
 use cairn_types::settings::ObjectSettings;
 use cairn_types::tag::Tags;
 use cairn_types::version::NamedVersion;
@@ -33,12 +34,13 @@ use super::action::{BYPASS_GOVERNANCE, compares_etag, header_actions, versioned_
 use super::context::tag_conditions;
 use super::denial::denied;
 use super::permission_check::{ObjectAttributes, PermissionCheck};
-use super::upload_conditions::{INHERITED_KEYS, continued_upload, inherited_conditions};
+
 use super::{Authorizer, RequestCaller};
 use crate::acl::RequestedSettings;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::request_engine::RequestEngine;
 use crate::rules::BucketRules;
+use effective::Write;
 
 /// Maximum number of times that one metadata call is retried after the bucket's settings have changed.
 const SETTINGS_RETRIES_MAX: usize = 8;
@@ -53,10 +55,8 @@ pub(crate) struct BucketAccess {
     caller: Arc<RequestCaller>,
     engine: RequestEngine,
     state: Mutex<AccessState>,
-    /// Upload that the request adds a part to or completes.
-    upload: OnceLock<UploadInput>,
-    /// Condition keys of that upload. They are looked up once a policy needs them.
-    inherited: OnceLock<Context>,
+    /// Write to this bucket that the request performs.
+    write: OnceLock<Write>,
     /// Whether the request has been counted toward the bucket's rate.
     is_charged: AtomicBool,
 }
@@ -68,6 +68,8 @@ struct AccessState {
     is_fresh: bool,
     /// Permissions granted so far, for `SettingsRetries::reauthorize`.
     granted: Vec<PermissionCheck>,
+    /// Condition keys from the bucket's default encryption or from the upload, which override those of the headers.
+    effective: Option<Arc<Context>>,
 }
 
 /// Retry counter for a metadata call that is refused because the bucket's settings have changed.
@@ -99,14 +101,14 @@ impl BucketAccess {
             authorizer,
             caller,
             engine,
-            upload: OnceLock::new(),
-            inherited: OnceLock::new(),
+            write: OnceLock::new(),
             is_charged: AtomicBool::new(false),
             state: Mutex::new(AccessState {
                 entry,
                 rules,
                 is_fresh,
                 granted: Vec::new(),
+                effective: None,
             }),
         }
     }
@@ -219,10 +221,10 @@ impl BucketAccess {
     /// `AccessDenied`, `MethodNotAllowed` for a granted action that is reserved for the bucket owner, or the
     /// metadata is unavailable.
     pub(crate) async fn authorize(&self, check: PermissionCheck) -> Result<AllowReason, ApiError> {
-        let (mut decision, is_fresh) = self.decide(&check);
+        let (mut decision, is_fresh) = self.decide_effect(&check).await?;
         if !decision.is_allowed() && !is_fresh {
             self.refresh_and_reauthorize().await?;
-            decision = self.decide(&check).0;
+            decision = self.decide_effect(&check).await?.0;
         }
         tracing::debug!(action = %check.action, %decision, "authorization decided");
         match decision {
@@ -233,6 +235,31 @@ impl BucketAccess {
             }
             Decision::Deny(reason) => Err(self.denied(&check, &reason)),
         }
+    }
+
+    /// Whether the caller may also perform `action` on a version that was looked up under the settings guard.
+    /// `named` is the version id in the request.
+    pub(crate) fn allows(
+        &self,
+        action: Action,
+        object: &ObjectVersion,
+        named: Option<NamedVersion>,
+    ) -> bool {
+        self.decide(&self.check_on(action, object, named))
+            .0
+            .is_allowed()
+    }
+
+    /// Returns the check for `action`, or for its versioned variant if the request has `named` the version.
+    pub(crate) fn check_on(
+        &self,
+        action: Action,
+        object: &ObjectVersion,
+        named: Option<NamedVersion>,
+    ) -> PermissionCheck {
+        PermissionCheck::on_object(versioned_action(action, named.is_some()), &object.key)
+            .with_version(named)
+            .with_object(object, &self.rules().owner)
     }
 
     /// Whether the request sets an ACL, or has a permission only through one under the rules now in use.
@@ -272,9 +299,9 @@ impl BucketAccess {
         route: &Route,
         headers: &HeaderMap,
     ) -> Result<(), ApiError> {
-        if let Some(upload) = continued_upload(route) {
-            self.upload.get_or_init(|| upload);
-            self.inherit_conditions().await?;
+        if let Some(write) = Write::of(route) {
+            self.write.get_or_init(|| write);
+            self.derive_conditions().await?;
         }
         let check = |action| PermissionCheck {
             key: route.target.key().cloned(),
@@ -331,27 +358,15 @@ impl BucketAccess {
     }
 
     /// Authorizes a setting of a new object. If the setting `is_included` in the write permission of an ACL,
-    /// only the caller's own policies can still deny it.
+    /// it needs no other grant of the bucket, but can still be denied.
     async fn authorize_setting(
         &self,
         mut check: PermissionCheck,
         is_included: bool,
     ) -> Result<(), ApiError> {
         check.object = Some(ObjectAttributes::private(&self.new_object_owner()));
-        if !is_included {
-            return self.authorize(check).await.map(drop);
-        }
-        if !self.caller.has_policies() {
-            return Ok(());
-        }
-        self.with_request(&check, |request, _| match decide(request) {
-            Decision::Allow(_) => Ok(()),
-            Decision::Deny(reason) if reason.is_final() => Err(denied(request, &reason)),
-            Decision::Deny(_) => {
-                self.caller
-                    .authorize(check.action, request.resource, &check.conditions)
-            }
-        })
+        check.is_included_in_write = is_included;
+        self.authorize(check).await.map(drop)
     }
 
     /// Rejects anonymous callers that lack permission for `action`. Runs before the list of objects is read from
@@ -487,22 +502,6 @@ impl BucketAccess {
         Ok(self.rules())
     }
 
-    /// Looks up the condition keys of the request's upload, if a policy in use refers to them.
-    async fn inherit_conditions(&self) -> Result<(), ApiError> {
-        let rules = self.rules();
-        let (policy, identity) = (rules.as_iam_bucket().policy, self.caller.identity.as_ref());
-        if let (Some(upload), None) = (self.upload.get(), self.inherited.get())
-            && (policy.is_some_and(|policy| policy.uses_any_key(&INHERITED_KEYS))
-                || identity.is_some_and(|identity| identity.uses_any_key(&INHERITED_KEYS)))
-        {
-            let (engine, bucket) = (self.engine.get(), self.entry());
-            // Boxed, so that the look-up does not enlarge the future of every request.
-            let conditions = Box::pin(inherited_conditions(&engine, &bucket, upload)).await?;
-            self.inherited.get_or_init(|| conditions);
-        }
-        Ok(())
-    }
-
     /// Fetches the current rules of the bucket, and checks the payment and all granted permissions again.
     /// The settings guard accepts the request after a refresh, so it can no longer reveal that outdated rules
     /// granted a permission.
@@ -511,10 +510,10 @@ impl BucketAccess {
         if !self.has_payer() {
             return Err(Code::AccessDenied.into());
         }
-        self.inherit_conditions().await?;
+        self.derive_conditions().await?;
         let granted = self.state.lock().granted.clone();
         for check in &granted {
-            if let Decision::Deny(reason) = self.decide(check).0 {
+            if let Decision::Deny(reason) = self.decide_effect(check).await?.0 {
                 tracing::debug!(action = %check.action, "request denied after a settings change");
                 return Err(self.denied(check, &reason));
             }
@@ -525,12 +524,35 @@ impl BucketAccess {
     /// Evaluates `check` against the rules in use. Also returns whether those rules were fetched after the
     /// request began.
     fn decide(&self, check: &PermissionCheck) -> (Decision, bool) {
-        self.with_request(check, |request, is_fresh| (decide(request), is_fresh))
+        self.with_request(check, |request, is_fresh| {
+            let decision = match self.caller.decide(request) {
+                Decision::Deny(reason)
+                    if self.caller.is_replication
+                        && !reason.is_final()
+                        && replication::is_implied(request) =>
+                {
+                    Decision::Allow(AllowReason::Unrestricted)
+                }
+                Decision::Deny(reason) if check.is_included_in_write && !reason.is_final() => {
+                    if self.caller.has_policies() {
+                        self.caller.decide(&IamRequest {
+                            bucket: None,
+                            object: None,
+                            ..*request
+                        })
+                    } else {
+                        Decision::Allow(AllowReason::Unrestricted)
+                    }
+                }
+                decision => decision,
+            };
+            (decision, is_fresh)
+        })
     }
 
     /// Returns the error for a denied check.
     fn denied(&self, check: &PermissionCheck, reason: &DenyReason) -> ApiError {
-        self.with_request(check, |request, _| denied(request, reason))
+        self.with_request(check, |request, _| denied(&self.caller, request, reason))
     }
 
     /// Calls `evaluate` with all inputs of the decision about `check`, and with `AccessState::is_fresh`.
@@ -539,19 +561,22 @@ impl BucketAccess {
         check: &PermissionCheck,
         evaluate: impl FnOnce(&IamRequest<'_>, bool) -> T,
     ) -> T {
-        let (entry, rules, is_fresh) = {
+        let (entry, rules, is_fresh, effective) = {
             let state = self.state.lock();
             let (entry, rules) = (Arc::clone(&state.entry), Arc::clone(&state.rules));
-            (entry, rules, state.is_fresh)
+            (entry, rules, state.is_fresh, state.effective.clone())
         };
         let mut conditions = self
             .caller
             .conditions(rules.as_iam_bucket().policy, &check.conditions);
-        if let Some(inherited) = self.inherited.get() {
-            for key in INHERITED_KEYS {
-                conditions.to_mut().remove(key);
+        if let Some(effective) = effective {
+            conditions.to_mut().overlay(&effective);
+        }
+        if check.action == Operation::PutBucketTagging.row().action {
+            // The request replaces or removes all tags that the bucket has.
+            for (key, _) in &rules.tags {
+                conditions.to_mut().add_text("aws:TagKeys", key);
             }
-            conditions.to_mut().overlay(inherited);
         }
         let requester = self.caller.requester();
         evaluate(

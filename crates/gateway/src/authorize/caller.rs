@@ -2,28 +2,35 @@
 
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use cairn_policy::acl::CannedAcl;
 use cairn_policy::authorization::{
-    Decision, Request as IamRequest, decide, decide_action, disclose_action,
+    Decision, Request as IamRequest, StepBudget, decide_action, decide_within, disclose_action,
 };
 use cairn_policy::context::Context;
 use cairn_policy::policy::Policy;
 use cairn_policy::requester::Requester;
-use cairn_policy::{Action, CanonicalId, Identity, Resource};
+use cairn_policy::{Action, CanonicalId, Identity, Resource, Subject};
 use cairn_s3::auth::Verified;
+use cairn_s3::body::PayloadForm;
 use cairn_s3::operations::Operation;
-use cairn_s3::route::Route;
+use cairn_s3::route::{RequestTarget, Route};
 use cairn_types::namespace::feed::{ChangeKind, Origin};
+use http::HeaderValue;
 use http::request::Parts;
 
 use super::context::{self, RequestEnvironment};
-use super::denial::{access_denied, denied, is_iam_principal};
+use super::denial::{access_denied, denied};
 use crate::api_error::ApiError;
+use crate::in_process::InProcessCaller;
 use crate::pipeline::HOST_ID;
 use crate::request_id::HttpRequestId;
 use crate::rules::BucketRules;
+
+/// Steps of policy evaluation after which a request lets others run: a few hundred microseconds.
+const YIELD_STEPS: usize = 100_000;
 
 /// Caller of a request, with the properties of the request that ACLs and policies depend on.
 #[derive(Debug)]
@@ -38,7 +45,14 @@ pub(crate) struct RequestCaller {
     pub(super) accepts_charges: bool,
     /// Whether the request's method can change objects.
     pub(super) may_change: bool,
+    /// Whether the request is from this cluster's own replication.
+    pub(super) is_replication: bool,
     client: Option<IpAddr>,
+    /// Bucket or object that the request addresses.
+    pub(crate) target: RequestTarget,
+    /// Limit on the work of all decisions about the request.
+    pub(crate) budget: StepBudget,
+    steps_since_yield: AtomicUsize,
     /// Id of an S3 request, and its operation before a form became a `PutObject`.
     request: Option<(HttpRequestId, Operation)>,
     /// Values of the policy condition keys for this request. They are collected on demand, because most policies
@@ -58,13 +72,14 @@ impl RequestCaller {
         let canned_acl = canned_acl.and_then(|acl| acl.to_str().ok());
         let (mut headers, query, operation) =
             (parts.headers.clone(), route.query.clone(), route.operation);
-        // A copy ignores this header unless it replaces the tags, so the header must not satisfy a condition.
-        // Decisions about other callers stay as they were released.
-        if operation == Operation::CopyObject
-            && verified.identity().is_some_and(is_iam_principal)
-            && context::text(&headers, "x-amz-tagging-directive").as_deref() != Some("REPLACE")
+        // A hash that is not verified, such as one in a form, must not satisfy a condition.
+        if verified.payload() == PayloadForm::Unsigned
+            && headers.contains_key("x-amz-content-sha256")
         {
-            headers.remove("x-amz-tagging");
+            headers.insert(
+                "x-amz-content-sha256",
+                HeaderValue::from_static("UNSIGNED-PAYLOAD"),
+            );
         }
         let method = verified.signature_method();
         let RequestEnvironment {
@@ -86,14 +101,42 @@ impl RequestCaller {
         };
         Self {
             may_change: !parts.method.is_safe(),
+            is_replication: parts.extensions.get::<InProcessCaller>().is_some(),
             client,
             request: None,
+            target: route.target.clone(),
+            budget: StepBudget::default(),
+            steps_since_yield: AtomicUsize::new(0),
             region,
             canned_acl: canned_acl.and_then(|acl| CannedAcl::parse(acl.trim())),
             accepts_charges: (parts.headers.get("x-amz-request-payer"))
                 .is_some_and(|payer| payer == "requester"),
             conditions: LazyLock::new(Box::new(conditions)),
             identity: verified.caller().identity().cloned(),
+        }
+    }
+
+    /// Creates the caller for decisions about replication outside any request, and so without headers.
+    pub(crate) fn of_replication(
+        identity: Arc<Identity>,
+        target: RequestTarget,
+        environment: RequestEnvironment<'_>,
+    ) -> Self {
+        let conditions = context::environment_conditions(&http::HeaderMap::new(), environment);
+        Self {
+            identity: Some(identity),
+            region: environment.region.into(),
+            canned_acl: None,
+            accepts_charges: false,
+            may_change: false,
+            // No permission is implied: these decisions concern the source.
+            is_replication: false,
+            client: environment.client,
+            target,
+            budget: StepBudget::default(),
+            steps_since_yield: AtomicUsize::new(0),
+            request: None,
+            conditions: LazyLock::new(Box::new(move || conditions)),
         }
     }
 
@@ -156,9 +199,39 @@ impl RequestCaller {
         &self.region
     }
 
-    /// Whether IAM policies govern the caller.
-    pub(crate) fn is_iam_principal(&self) -> bool {
-        self.identity.as_deref().is_some_and(is_iam_principal)
+    /// Returns the id of a standalone user, or else the number of the caller's account; `None` for an anonymous
+    /// caller.
+    pub(crate) fn owner_name(&self) -> Option<&str> {
+        self.identity
+            .as_deref()
+            .map(|identity| match identity.subject() {
+                Subject::Standalone { id, .. } => id.as_str(),
+                _ => identity.account().as_str(),
+            })
+    }
+
+    /// Whether the request goes on after a denial, to decide about its other entries.
+    pub(super) const fn is_bulk_request(&self) -> bool {
+        matches!(self.request, Some((_, Operation::DeleteObjects)))
+    }
+
+    /// Decides within the budget of the request.
+    pub(super) fn decide(&self, request: &IamRequest<'_>) -> Decision {
+        let available = self.budget.left();
+        let decision = decide_within(request, &self.budget);
+        self.steps_since_yield.fetch_add(
+            available.saturating_sub(self.budget.left()),
+            Ordering::Relaxed,
+        );
+        decision
+    }
+
+    /// Lets other requests run if the decisions since the last time have been costly.
+    pub(super) async fn yield_after_work(&self) {
+        if self.steps_since_yield.load(Ordering::Relaxed) > YIELD_STEPS {
+            self.steps_since_yield.store(0, Ordering::Relaxed);
+            tokio::task::yield_now().await;
+        }
     }
 
     /// Authorizes an action by the permissions from the caller's own account alone, such as creating a bucket.
@@ -179,16 +252,16 @@ impl RequestCaller {
             object: None,
             context: &self.conditions(None, conditions),
         };
-        let decision = decide(&request);
+        let decision = self.decide(&request);
         tracing::debug!(%action, %decision, "authorization decided");
         match decision {
             Decision::Allow(_) => Ok(()),
-            Decision::Deny(reason) => Err(denied(&request, &reason)),
+            Decision::Deny(reason) => Err(denied(self, &request, &reason)),
         }
     }
 
-    /// Authorizes an action on a KMS key. Without `needs_grant`, only an explicit denial counts. For anonymous
-    /// callers, the bucket's rules decide alone.
+    /// Authorizes an action on a KMS key. Without `needs_grant`, only an explicit denial counts. `further` has
+    /// the encryption context.
     ///
     /// # Errors
     /// `AccessDenied`.
@@ -197,11 +270,12 @@ impl RequestCaller {
         action: Action,
         key_arn: &str,
         needs_grant: bool,
+        mut further: Context,
     ) -> Result<(), ApiError> {
         let Some(identity) = &self.identity else {
             return Ok(());
         };
-        let mut further = Context::new();
+        further.add_text("kms:CallerAccount", identity.account().as_str());
         further.add_text(
             "kms:ViaService",
             &format!("s3.{}.amazonaws.com", self.region),

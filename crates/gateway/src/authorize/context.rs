@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use cairn_policy::context::{Context, Value};
-use cairn_s3::auth::SignatureMethod;
+use cairn_s3::auth::{SignatureLocation, SignatureMethod, SignatureVersion};
 use cairn_s3::date::{parse_amz_date, parse_iso8601};
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
@@ -14,6 +14,7 @@ use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 use http::HeaderMap;
 
+use super::action::addresses_version;
 use crate::origin::Encryption;
 
 /// Inputs for policy conditions that do not come from the request line or the headers.
@@ -29,29 +30,72 @@ pub(crate) struct RequestEnvironment<'a> {
     pub(crate) now: Timestamp,
 }
 
-/// Headers whose condition key is `s3:` followed by the header's name.
-const PREFIXED_HEADERS: [&str; 15] = [
-    "x-amz-acl",
-    "x-amz-bucket-namespace",
-    "x-amz-content-sha256",
-    "x-amz-grant-full-control",
-    "x-amz-grant-read",
-    "x-amz-grant-read-acp",
-    "x-amz-grant-write",
-    "x-amz-grant-write-acp",
-    "x-amz-metadata-directive",
-    "x-amz-object-ownership",
-    "x-amz-server-side-encryption",
-    "x-amz-server-side-encryption-aws-kms-key-id",
-    "x-amz-server-side-encryption-customer-algorithm",
-    "x-amz-storage-class",
-    "x-amz-website-redirect-location",
+/// Operations whose headers determine the settings of a new object. A form has become a `PutObject`.
+pub(super) const CREATIONS: [Operation; 3] = [
+    Operation::PutObject,
+    Operation::CopyObject,
+    Operation::CreateMultipartUpload,
 ];
 
-/// Headers of conditional requests with their condition keys.
-const CONDITION_HEADERS: [(&str, &str); 2] = [
-    ("if-match", "s3:if-match"),
-    ("if-none-match", "s3:if-none-match"),
+/// Headers whose condition key is `s3:` followed by the header's name, with the operations that apply them.
+/// Elsewhere a header has no effect, so it must not satisfy a condition.
+const PREFIXED_HEADERS: [(&[&str], &[Operation]); 6] = [
+    (
+        &[
+            "x-amz-acl",
+            "x-amz-grant-full-control",
+            "x-amz-grant-read",
+            "x-amz-grant-read-acp",
+            "x-amz-grant-write",
+            "x-amz-grant-write-acp",
+        ],
+        &[
+            Operation::PutObject,
+            Operation::CopyObject,
+            Operation::CreateMultipartUpload,
+            Operation::CreateBucket,
+            Operation::PutBucketAcl,
+            Operation::PutObjectAcl,
+        ],
+    ),
+    (
+        &["x-amz-bucket-namespace", "x-amz-object-ownership"],
+        &[Operation::CreateBucket],
+    ),
+    (&["x-amz-metadata-directive"], &[Operation::CopyObject]),
+    (
+        &[
+            "x-amz-server-side-encryption",
+            "x-amz-server-side-encryption-aws-kms-key-id",
+            "x-amz-storage-class",
+            "x-amz-website-redirect-location",
+        ],
+        &CREATIONS,
+    ),
+    (
+        &["x-amz-server-side-encryption-customer-algorithm"],
+        &[
+            Operation::PutObject,
+            Operation::CopyObject,
+            Operation::CreateMultipartUpload,
+            Operation::GetObject,
+            Operation::HeadObject,
+            Operation::GetObjectAttributes,
+            Operation::ListParts,
+        ],
+    ),
+    (
+        &["if-match", "if-none-match"],
+        &[
+            Operation::PutObject,
+            Operation::CopyObject,
+            Operation::CreateMultipartUpload,
+            Operation::CompleteMultipartUpload,
+            Operation::DeleteObject,
+            Operation::GetObject,
+            Operation::HeadObject,
+        ],
+    ),
 ];
 
 /// Headers that describe the client with their condition keys.
@@ -85,18 +129,9 @@ pub(super) fn request_conditions(
     if let Some(method) = signature {
         add_signature(&mut context, query, method, environment.now);
     }
-    add_headers(&mut context, headers);
-    // Only these operations apply the lock and tagging headers. In other operations the headers have no
-    // effect, so they must not satisfy a policy condition.
-    if matches!(
-        operation,
-        Operation::PutObject | Operation::CopyObject | Operation::CreateMultipartUpload
-    ) {
-        add_object_settings(&mut context, headers, environment.now);
-    }
-    if operation == Operation::DeleteObjects {
-        // The header has no effect here: see `delete_entry_conditions`.
-        context.remove("s3:if-match");
+    add_headers(&mut context, headers, operation);
+    if CREATIONS.contains(&operation) {
+        add_object_settings(&mut context, headers, operation, environment.now);
     }
     let creates_object = matches!(
         operation,
@@ -180,21 +215,29 @@ pub(crate) fn environment_conditions(
 fn add_signature(context: &mut Context, query: &Query, method: SignatureMethod, now: Timestamp) {
     context.add_text("s3:authType", method.location.name());
     context.add_text("s3:signatureversion", method.version.name());
-    if let Some(signed) = query.get("X-Amz-Date").and_then(parse_amz_date) {
+    if (method.location, method.version) == (SignatureLocation::Query, SignatureVersion::Four)
+        && let Some(signed) = query.get("X-Amz-Date").and_then(parse_amz_date)
+    {
         let age = now.as_millis().saturating_sub(signed.as_millis());
         let age = i64::try_from(age).unwrap_or(i64::MAX);
         context.add("s3:signatureAge", Value::Number(age));
     }
 }
 
-fn add_headers(context: &mut Context, headers: &HeaderMap) {
-    for name in PREFIXED_HEADERS {
-        if let Some(text) = text(headers, name) {
+fn add_headers(context: &mut Context, headers: &HeaderMap, operation: Operation) {
+    let applied = PREFIXED_HEADERS
+        .iter()
+        .filter(|(_, operations)| operations.contains(&operation))
+        .flat_map(|(names, _)| *names);
+    for name in applied.chain(&["x-amz-content-sha256"]) {
+        // Operations ignore or reject an empty value.
+        if let Some(text) = text(headers, name).filter(|text| !text.is_empty()) {
             context.add_text(&format!("s3:{name}"), &text);
         }
     }
-    add_mapped_headers(context, headers, &CONDITION_HEADERS);
-    if let Some(source) = text(headers, "x-amz-copy-source") {
+    if matches!(operation, Operation::CopyObject | Operation::UploadPartCopy)
+        && let Some(source) = text(headers, "x-amz-copy-source")
+    {
         // If the copy source is malformed, its raw text is used. That is harmless, because the operation
         // rejects it before anything is copied.
         let path = cairn_s3::input::copy_source_path(&source);
@@ -203,18 +246,30 @@ fn add_headers(context: &mut Context, headers: &HeaderMap) {
 }
 
 /// Adds the condition keys for the lock and the tags of a new object.
-fn add_object_settings(context: &mut Context, headers: &HeaderMap, now: Timestamp) {
+fn add_object_settings(
+    context: &mut Context,
+    headers: &HeaderMap,
+    operation: Operation,
+    now: Timestamp,
+) {
     add_mapped_headers(context, headers, &LOCK_HEADERS);
     if let Some(until) = text(headers, "x-amz-object-lock-retain-until-date")
         && let Some(until) = parse_iso8601(&until)
     {
         add_remaining_days(context, until, now);
     }
-    if let Some(tags) = text(headers, "x-amz-tagging")
+    if applies_tagging_header(operation, headers)
+        && let Some(tags) = text(headers, "x-amz-tagging")
         && let Ok(tags) = Query::parse(Some(&tags))
     {
         add_tags(context, tags.iter());
     }
+}
+
+/// Whether a new object gets the tags in `x-amz-tagging`. A copy ignores them unless it replaces the tags.
+fn applies_tagging_header(operation: Operation, headers: &HeaderMap) -> bool {
+    operation != Operation::CopyObject
+        || text(headers, "x-amz-tagging-directive").as_deref() == Some("REPLACE")
 }
 
 fn add_mapped_headers(context: &mut Context, headers: &HeaderMap, keys: &[(&str, &str)]) {
@@ -265,7 +320,9 @@ fn add_query(context: &mut Context, query: &Query, operation: Operation) {
             context.add_text("aws:TagKeys", key);
         }
     }
-    if let Some(version) = query.get_nonempty("versionId") {
+    if addresses_version(operation)
+        && let Some(version) = query.get_nonempty("versionId")
+    {
         context.add_text("s3:VersionId", version);
     }
 }
@@ -372,6 +429,7 @@ mod tests {
             ("x-amz-metadata-directive", "COPY"),
             ("x-amz-server-side-encryption", "AES256"),
             ("x-amz-tagging", "team=red&level=1%202"),
+            ("x-amz-tagging-directive", "REPLACE"),
             ("x-amz-object-lock-mode", "GOVERNANCE"),
             ("referer", "http://example.com/"),
             ("if-none-match", "*"),
@@ -406,7 +464,7 @@ mod tests {
         ] {
             assert_eq!(text(&listing, key).as_deref(), Some(value), "{key}");
         }
-        let other = context(ANONYMOUS, "/bucket/key?prefix=a&versionId=null", &[]);
+        let other = context(ANONYMOUS, "/bucket/key?acl&prefix=a&versionId=null", &[]);
         assert_eq!(text(&other, "s3:prefix"), None);
         assert_eq!(text(&other, "s3:VersionId").as_deref(), Some("null"));
     }

@@ -1,22 +1,27 @@
 //! Errors for denied requests.
 
-use cairn_policy::authorization::{Decision, DenyReason, Request as IamRequest, decide, disclose};
+use cairn_policy::authorization::{Decision, DenyReason, Request as IamRequest, disclose};
 use cairn_policy::{Identity, Subject};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use http::HeaderValue;
 
+use super::RequestCaller;
 use crate::api_error::ApiError;
 
 /// Whether IAM policies govern a caller: an IAM user, a session, or a standalone user who has policies.
-pub(super) fn is_iam_principal(identity: &Identity) -> bool {
+fn is_iam_principal(identity: &Identity) -> bool {
     identity.has_policies()
         || identity.session().is_some()
         || matches!(identity.subject(), Subject::User(_))
 }
 
 /// Returns the error for a denied action of S3.
-pub(super) fn denied(request: &IamRequest<'_>, reason: &DenyReason) -> ApiError {
+pub(super) fn denied(
+    caller: &RequestCaller,
+    request: &IamRequest<'_>,
+    reason: &DenyReason,
+) -> ApiError {
     if *reason == DenyReason::ReservedForOwner {
         return Code::MethodNotAllowed.into();
     }
@@ -33,12 +38,18 @@ pub(super) fn denied(request: &IamRequest<'_>, reason: &DenyReason) -> ApiError 
     };
     if is_outsider
         && request.object.is_some()
-        && let Decision::Deny(reason) = decide(&without_object)
+        && let Decision::Deny(reason) = caller.decide(&without_object)
     {
-        return denied(&without_object, &reason);
+        return denied(caller, &without_object, &reason);
     }
     let message = reason.message(identity, request.action, request.resource);
-    access_denied(identity, &message, disclose(request, reason))
+    // Disclosing takes further decisions, and the entries of a response have no headers for the reason.
+    let denied_by = if caller.is_bulk_request() {
+        None
+    } else {
+        disclose(request, reason)
+    };
+    access_denied(identity, &message, denied_by)
 }
 
 /// Returns `AccessDenied`. Only IAM users and sessions get `message`, because programs of other callers may rely

@@ -21,6 +21,8 @@ pub(crate) struct PermissionCheck {
     pub(crate) object: Option<ObjectAttributes>,
     /// Additional condition keys. They override keys of the same name that come from the request's head.
     pub(crate) conditions: Context,
+    /// Whether the write permission of an ACL includes the action, so that it needs no other grant of the bucket.
+    pub(crate) is_included_in_write: bool,
 }
 
 /// Attributes of an object or an upload that ACLs and policies depend on.
@@ -94,6 +96,7 @@ impl PermissionCheck {
             key: None,
             object: None,
             conditions: Context::new(),
+            is_included_in_write: false,
         }
     }
 }

@@ -2,12 +2,19 @@
 //!
 //! Source: AWS, "Using server-side encryption with AWS KMS keys (SSE-KMS)", section "Permissions".
 
+use cairn_crypto::DataKey;
 use cairn_keys::{DEFAULT_KEY, Keys, key_name};
-use cairn_policy::Action;
+use cairn_policy::context::Context;
+use cairn_policy::{Action, Resource};
+use cairn_s3::code::Code;
+use cairn_s3::encryption::{CustomerKey, CustomerKeyUse};
+use cairn_s3::error::S3Error;
 use cairn_types::encryption::EncryptionMode;
+use cairn_types::object::{ObjectHeaders, ObjectVersion};
 
+use crate::Gateway;
 use crate::api_error::ApiError;
-use crate::authorize::RequestCaller;
+use crate::authorize::{BucketAccess, RequestCaller};
 
 /// Action for creating an object or an upload.
 pub(super) const GENERATE_DATA_KEY: Action = Action::new("kms:GenerateDataKey");
@@ -23,8 +30,53 @@ pub(super) fn key_arn(region: &str, name: &str) -> String {
     format!("arn:aws:kms:{region}:{KMS_ACCOUNT}:key/{name}")
 }
 
-/// Authorizes the use of the KMS key in `mode`, if it has one. Policies see the key's canonical ARN, so that
-/// another spelling of its id evades no denial.
+impl RequestCaller {
+    /// Returns the ARN by which policies see a key, so that another spelling of its id evades no denial.
+    pub(crate) fn kms_key_arn(&self, keys: &Keys, id: &str) -> String {
+        key_arn(self.region(), name_of(keys, id))
+    }
+}
+
+impl Gateway {
+    /// Like `open_data_key`, for a version that the request's path need not address, such as a copy's source.
+    pub(crate) async fn open_source_key(
+        &self,
+        access: &BucketAccess,
+        version: &ObjectVersion,
+        customer: Option<&CustomerKey>,
+    ) -> Result<Option<DataKey>, ApiError> {
+        if let Some(encryption) = &version.headers.encryption {
+            let bucket = access.entry();
+            let object = Resource::Object(&bucket.name, &version.key);
+            authorize_for(
+                object,
+                &self.keys,
+                access.caller(),
+                DECRYPT,
+                &encryption.mode,
+            )?;
+        }
+        self.unseal(&version.headers, customer, CustomerKeyUse::Version)
+            .await
+    }
+
+    /// Authorizes reading the checksums of the request's object or upload. They confirm a guess of the content,
+    /// so they need the permission to decrypt it.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(crate) fn authorize_checksums(
+        &self,
+        caller: &RequestCaller,
+        stored: &ObjectHeaders,
+    ) -> Result<(), ApiError> {
+        stored.encryption.as_ref().map_or(Ok(()), |encryption| {
+            authorize_key(&self.keys, caller, DECRYPT, &encryption.mode)
+        })
+    }
+}
+
+/// Authorizes the use of the KMS key in `mode`, if it has one, for the object that the request addresses.
 ///
 /// # Errors
 /// `AccessDenied`.
@@ -34,23 +86,47 @@ pub(super) fn authorize_key(
     action: Action,
     mode: &EncryptionMode,
 ) -> Result<(), ApiError> {
-    let id = match mode {
-        EncryptionMode::Kms(kms) if kms.key_id.is_empty() => keys.default_kms_key(),
-        EncryptionMode::Kms(kms) => &kms.key_id,
-        EncryptionMode::ClusterDefault | EncryptionMode::S3 | EncryptionMode::Customer => {
-            return Ok(());
-        }
-    };
-    let name = key_name(id).unwrap_or(id);
-    // Like `aws/s3` on AWS, the built-in key is open to all who are not explicitly denied.
-    let needs_grant = name != DEFAULT_KEY;
-    caller.authorize_kms(action, &key_arn(caller.region(), name), needs_grant)
+    authorize_for(caller.target.resource(), keys, caller, action, mode)
 }
 
-/// Authorizes a rule that replicates versions with SSE-KMS. It decrypts them, whichever key they have.
-///
-/// # Errors
-/// `AccessDenied`.
-pub(crate) fn authorize_key_replication(caller: &RequestCaller) -> Result<(), ApiError> {
-    caller.authorize_kms(DECRYPT, &key_arn(caller.region(), "*"), true)
+fn authorize_for(
+    object: Resource<'_>,
+    keys: &Keys,
+    caller: &RequestCaller,
+    action: Action,
+    mode: &EncryptionMode,
+) -> Result<(), ApiError> {
+    let EncryptionMode::Kms(kms) = mode else {
+        return Ok(());
+    };
+    let name = name_of(keys, &kms.key_id);
+    if !caller.acts_for_cluster_root() && !keys.admits(name, caller.owner_name()) {
+        let message =
+            "The KMS key is not open to this caller. See the setting encryption.key_owners.";
+        return Err(S3Error::with_message(Code::AccessDenied, message).into());
+    }
+    let protected = match object {
+        Resource::Object(bucket, _) if kms.is_bucket_key_enabled => Resource::Bucket(bucket),
+        _ => object,
+    };
+    let mut conditions = Context::new();
+    conditions.add_encryption_context(&protected.to_string(), &kms.context);
+    // Like `aws/s3` on AWS, the built-in key is open to all who are not explicitly denied.
+    let needs_grant = name != DEFAULT_KEY;
+    caller.authorize_kms(
+        action,
+        &key_arn(caller.region(), name),
+        needs_grant,
+        conditions,
+    )
+}
+
+/// Returns the name of the key with an id. The empty id stands for the default key.
+fn name_of<'a>(keys: &'a Keys, id: &'a str) -> &'a str {
+    let id = if id.is_empty() {
+        keys.default_kms_key()
+    } else {
+        id
+    };
+    key_name(id).unwrap_or(id)
 }

@@ -10,6 +10,7 @@ use cairn_types::settings::{Document, DocumentKind, SettingChange};
 
 use super::bucket_settings;
 use super::{OperationContext, OperationResult, with_index};
+use crate::authorize::PermissionCheck;
 use crate::request_body::RequestBody;
 
 const KIND: DocumentKind = DocumentKind::Tagging;
@@ -20,8 +21,16 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Sets the bucket's tags. An empty set removes them.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let pairs = context.read_document(body, parse_tagging).await?;
-    let tags = PutBucketTaggingInput::parse(&context.request(), pairs)?.tags;
+    let pairs = context.read_document(body, parse_tagging).await;
+    let tags =
+        pairs.and_then(|pairs| Ok(PutBucketTaggingInput::parse(&context.request(), pairs)?.tags));
+    let mut check = PermissionCheck::on_bucket(context.action());
+    check
+        .conditions
+        .add_request_tags(tags.as_deref().unwrap_or_default());
+    // A denial comes before an error in the document.
+    context.bucket_access()?.authorize(check).await?;
+    let tags = tags?;
     if tags.array_windows().any(|[left, right]| left.0 == right.0) {
         // Gateways of earlier releases cannot read a repeated key.
         let engine = context.engine();

@@ -7,7 +7,6 @@ use cairn_client::Indexed;
 use cairn_engine::{CopyFrom, CopySource as CopyBytes, ReadError};
 use cairn_policy::Action;
 use cairn_s3::code::Code;
-use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{
     CopyObjectInput, CopySource, MetadataDirective, TaggingDirective, check_expected_source_owner,
@@ -15,6 +14,7 @@ use cairn_s3::input::{
 use cairn_s3::operations::Operation;
 use cairn_s3::output::{object_copied, set_committed_version, set_copied_version, set_version};
 use cairn_types::checksum::ChecksumAlgorithm;
+use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::Committed;
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
 use cairn_types::version::{NamedVersion, Versioning};
@@ -23,8 +23,6 @@ use http::HeaderMap;
 use super::commit::{NewObject, commit};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
-use crate::authorize::PermissionCheck;
-use crate::authorize::action::versioned_action;
 use crate::bucket_headers::add_bucket_charge;
 use crate::cold_tier::check_readable;
 use crate::copy_body::CopyBody;
@@ -69,21 +67,14 @@ pub(super) async fn open_source(
         let version = found.await.map_err(with_source)?.value;
         note::copy_source(&access, source, Some(version.len));
         if copies_tags && !version.settings.tags.is_empty() {
-            let action = versioned_action(
-                Operation::GetObjectTagging.row().action,
-                source.version.is_some(),
-            );
-            let check =
-                PermissionCheck::on_object(action, &source.key).with_version(source.version);
+            let action = Operation::GetObjectTagging.row().action;
             access
-                .authorize(check.with_object(&version, &access.rules().owner))
+                .authorize(access.check_on(action, &version, source.version))
                 .await?;
         }
         check_readable(&version)?;
         let (gateway, customer) = (context.gateway, source.customer_key.as_ref());
-        let key =
-            gateway.open_data_key(caller, &version.headers, customer, CustomerKeyUse::Version);
-        let key = key.await?;
+        let key = gateway.open_source_key(&access, &version, customer).await?;
         let now = context.gateway.clock.now();
         source.conditions.check_copy_source(&version, now)?;
         let range = range(version.len)?;
@@ -119,17 +110,22 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = context.parse_write(CopyObjectInput::parse).await?;
     let access = Arc::clone(context.bucket_access()?);
     // The response can begin before the commit, so its encryption must not depend on outdated rules.
-    input.check_against(&access.fresh_rules().await?.encryption)?;
+    let change = input.check_against(&access.fresh_rules().await?.encryption);
     let target = context.target(&input.key)?;
     let mut settings = context.resolve_settings(input.settings).await?;
     access.new_object_settings(&settings).await?;
-    // Roots and standalone users without policies copy tags without the permissions that AWS requires.
-    let checks_tags = input.tagging == TaggingDirective::Copy && access.caller().is_iam_principal();
+    let checks_tags = input.tagging == TaggingDirective::Copy;
     let CopyOriginal {
         version,
         bytes,
         mut response_headers,
     } = open_source(context, &input.source, checks_tags, full_range).await?;
+    // The encryption is not copied, so a version with SSE-KMS changes even if the request names none.
+    if !(version.headers.encryption.as_ref())
+        .is_some_and(|stored| matches!(stored.mode, EncryptionMode::Kms(_)))
+    {
+        change?;
+    }
     quota::check_len(&access, Some(bytes.len())).await?;
     let headers = match input.metadata {
         MetadataDirective::Copy => ObjectHeaders {

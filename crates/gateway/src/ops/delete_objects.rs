@@ -29,6 +29,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         .read_declared_document(body, declaration, parse_delete)
         .await?;
     let input = DeleteObjectsInput::parse(&context.request(), document)?;
+    access.caller().budget.add_items(input.entries.len());
     let authorize_all = || authorize_entries(context, access, &input.entries);
     let entries = access.authorize_by_same_rules(authorize_all).await?;
     let targets = entries.iter().filter_map(|entry| match entry {

@@ -7,7 +7,8 @@ use cairn_client::Indexed;
 use cairn_engine::{Download, Engine, ReadError};
 use cairn_runtime::error_chain;
 use cairn_s3::encryption::CustomerKeyUse;
-use cairn_s3::input::{ByteRange, ReadObjectInput, ReadPlan};
+use cairn_s3::input::{ByteRange, ReadObjectInput, ReadPlan, ResponseOverrides};
+use cairn_s3::operations::Operation;
 use cairn_s3::output::{
     describes_parts, object_head, set_legal_hold, set_part_checksum, set_retention,
     set_tagging_count, set_version,
@@ -29,6 +30,10 @@ use crate::response_body::{ResponseBody, StreamError};
 /// Returns an object, or only its headers for `HeadObject`.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ReadObjectInput::parse(&context.request())?;
+    // MinIO sends any text in UTF-8.
+    if !context.gateway.config.is_drop_in() {
+        ResponseOverrides::check_characters(&context.request())?;
+    }
     for _ in context.request_engine.read_attempts() {
         match Box::pin(read(context, &input)).await {
             Err(ReadFailure::Replaced) => {}
@@ -60,10 +65,17 @@ async fn read(
     let with_content = context.parts.method != Method::HEAD;
     let object =
         access.authorized_version(&input.key, input.version, context.action(), with_content);
-    let object = object.await?;
+    let mut object = object.await?;
     note::object_len(object.value.len);
     if with_content {
         check_readable(&object.value)?;
+    } else if input.includes_checksum
+        && context
+            .gateway
+            .authorize_checksums(access.caller(), &object.value.headers)
+            .is_err()
+    {
+        object.value.checksum = None;
     }
     let (gateway, stored) = (context.gateway, &object.value.headers);
     let plan = input.plan(&object.value, gateway.clock.now())?;
@@ -169,17 +181,26 @@ fn response_head(
 ) -> Response<()> {
     let mut head = object_head(input, plan, &object.value);
     let headers = head.headers_mut();
-    set_tagging_count(headers, object.value.settings.tags.len());
     headers.insert("x-cairn-index", HeaderValue::from(object.index));
-    let lock = &object.value.settings.lock;
-    set_retention(headers, lock);
-    set_legal_hold(headers, lock);
+    // These headers need the permission of the operation that reads the same setting.
+    let may =
+        |operation: Operation| access.allows(operation.row().action, &object.value, input.version);
+    let (tags, lock) = (&object.value.settings.tags, &object.value.settings.lock);
+    if !tags.is_empty() && may(Operation::GetObjectTagging) {
+        set_tagging_count(headers, tags.len());
+    }
+    if lock.retention.is_some() && may(Operation::GetObjectRetention) {
+        set_retention(headers, lock);
+    }
+    if lock.legal_hold.is_some() && may(Operation::GetObjectLegalHold) {
+        set_legal_hold(headers, lock);
+    }
     if let Some(checksum) = part_checksum {
         set_part_checksum(headers, checksum, &object.value);
     }
     let (rules, version) = (access.rules(), &object.value);
     if input.version.is_none() {
-        let (tags, created) = (&version.settings.tags, version.last_modified);
+        let created = version.last_modified;
         rules.report_expiration(headers, &input.key, version.len, tags, created);
     }
     // As in S3, the version id `null` is reported only if versioning has been enabled or suspended on the

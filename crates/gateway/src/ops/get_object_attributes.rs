@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cairn_engine::{Engine, ReadError};
 use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::input::{ObjectAttribute, ObjectAttributesInput};
+use cairn_s3::operations::Operation;
 use cairn_s3::output::{ObjectAttributesOutput, PartAttributes, describes_parts};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, ObjectVersion};
@@ -20,6 +21,13 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     for _ in context.request_engine.read_attempts() {
         let object = access.authorized_version(&input.key, input.version, context.action(), false);
         let object = object.await?;
+        let read = Operation::GetObject.row().action;
+        access
+            .authorize(access.check_on(read, &object.value, input.version))
+            .await?;
+        context
+            .gateway
+            .authorize_checksums(access.caller(), &object.value.headers)?;
         let (stored, customer) = (&object.value.headers, input.customer_key.as_ref());
         context
             .gateway

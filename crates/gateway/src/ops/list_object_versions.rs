@@ -7,8 +7,10 @@ use cairn_s3::input::ListVersionsInput;
 use cairn_s3::output::ListVersionsOutput;
 use cairn_types::namespace::data::ListVersions;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::version::NamedVersion;
 
 use super::{OperationContext, OperationResult, with_index};
+use crate::cold_tier::listed_restores;
 
 /// Returns a page of versions and delete markers.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
@@ -32,9 +34,19 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         .bucket_access()?
         .retry_on_settings_change(list)
         .await?;
+    let restores = listed_restores(context, &page.value.versions, |row| {
+        let class = row.object.as_ref().map(|object| object.storage_class);
+        (
+            &row.key,
+            Some(NamedVersion::of(row.version, row.is_null)),
+            class.unwrap_or_default(),
+        )
+    })
+    .await?;
     let owners = page.value.versions.iter().flat_map(|row| &row.owner);
     let next = page.value.next.as_ref();
     let output = ListVersionsOutput {
+        restores,
         input,
         owners: context.row_owners(owners)?,
         versions: &page.value.versions,

@@ -12,6 +12,7 @@ use cairn_types::namespace::root::BucketEntry;
 
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
+use crate::cold_tier::listed_restores;
 
 /// Returns a page of objects in the format of `ListObjects`.
 pub(super) async fn serve_v1(context: OperationContext<'_>) -> OperationResult {
@@ -25,6 +26,10 @@ pub(super) async fn serve_v1(context: OperationContext<'_>) -> OperationResult {
     };
     let (page, owners) = list(context, &query).await?;
     let output = ListObjectsOutput {
+        restores: listed_restores(context, &page.value.objects, |row| {
+            (&row.key, None, row.storage_class)
+        })
+        .await?,
         input: &input,
         owners,
         objects: &page.value.objects,
@@ -46,6 +51,10 @@ pub(super) async fn serve_v2(context: OperationContext<'_>) -> OperationResult {
     };
     let (page, owners) = list(context, &query).await?;
     let output = ListObjectsV2Output {
+        restores: listed_restores(context, &page.value.objects, |row| {
+            (&row.key, None, row.storage_class)
+        })
+        .await?,
         input: &input,
         owners,
         objects: &page.value.objects,

@@ -14,7 +14,7 @@ use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
 use cairn_types::version::NamedVersion;
 
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult, bucket_acl, with_index};
 use crate::acl::RequestedAcl;
 use crate::api_error::ApiError;
 use crate::request_body::RequestBody;
@@ -40,15 +40,16 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let document = context.read_document(body, parse_access_control);
     let input = PutObjectAclInput::parse(&context.request(), document.await?)?;
-    let requested = &RequestedAcl::resolve(context.gateway, input.acl).await?;
     let (key, access) = (&input.key, context.bucket_access()?);
     // Fetch the current rules first, because outdated cached rules could reject a valid ACL.
     access.refresh_rules().await?;
     let object = access.authorized_version(key, input.version, context.action(), false);
     let object = &object.await.map_err(reject_delete_marker)?.value;
+    // Only after the authorization, because the result shows which users exist.
+    let requested = &RequestedAcl::resolve(context.gateway, input.acl).await?;
     let set = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let rules = access.rules();
-        rules.check_acl_change(requested)?;
+        bucket_acl::check_change(&rules, requested)?;
         let acl = requested.for_object(owner_of(object, &rules), &rules.owner)?;
         if let Some(acl) = &acl {
             rules.check_public_acl(acl)?;

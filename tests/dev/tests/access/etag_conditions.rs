@@ -164,6 +164,7 @@ fn permission_to_compare_an_etag_follows_tags_versions_and_acls() {
     let share = setting("PUT", "acl").header("x-amz-grant-write", "id=ben");
     assert_eq!(team.send("ann", share).status, 200);
     assert_eq!(code(&team, guess()), "AccessDenied");
+    team.send("ann", object("DELETE")).ok();
     assert_eq!(code(&team, object("PUT")), "");
     assert_eq!(code(&team, guess()), "PreconditionFailed");
     let missing = Request::key("PUT", "bucket", "missing").header("if-match", OTHER_ETAG);

@@ -1,9 +1,9 @@
 //! Permissions on the keys of SSE-KMS.
 
-use cairn_dev_tests::policy::{deny, statement};
+use cairn_dev_tests::policy::{deny, document, statement};
 use cairn_dev_tests::request::Request;
 
-use super::{Account, allowing, conditional, copy, get, put};
+use super::{Account, allowing, conditional, copy, default_kms_key, for_everybody, get, put};
 
 const KEY_ARN: &str = "arn:aws:kms:us-east-1:000000000000:key/pay";
 
@@ -113,4 +113,85 @@ fn identity_policy_sees_the_encryption_of_the_upload_in_each_part() {
         account.statuses(uploads.map(|create| part_of(&account, create))),
         [200, 403]
     );
+}
+
+#[test]
+fn grant_of_a_bucket_opens_a_key_only_to_its_owners() {
+    for (owners, expected) in [
+        ("", [200, 200, 200, 403]),
+        ("pay=*", [200; 4]),
+        ("alias/pay=ben,other=*", [200, 403, 403, 403]),
+        ("pay=111122223333,pay=000000000000", [403, 200, 200, 403]),
+    ] {
+        let account = start(&[("CAIRN_ENCRYPTION_KEY_OWNERS", owners)]);
+        let ben = account.server.add_standalone_user("ben");
+        let acme = account.server.add_account("acme", "111122223333");
+        account.permit(&[allowing("*")]);
+        account.root.put_bucket_policy(
+            "bucket",
+            &document(&[for_everybody("Allow", "s3:*", "bucket")]),
+        );
+        let write = with_key(put("/bucket/key"), "pay");
+        account.root.send(write.clone()).ok();
+        for request in [write, get("/bucket/key"), copy("bucket/key")] {
+            let responses = [
+                ben.send(request.clone()),
+                acme.send(request.clone()),
+                account.ann.send(request.clone()),
+                ben.send_as_is(request),
+            ];
+            assert_eq!(
+                responses.map(|response| response.status),
+                expected,
+                "{owners}"
+            );
+        }
+    }
+}
+
+#[test]
+fn condition_follows_a_changed_default_key() {
+    let account = start(&[]);
+    account.permit(&[
+        allowing("*"),
+        conditional(
+            "Deny",
+            "s3:PutObject",
+            "s3:x-amz-server-side-encryption-aws-kms-key-id",
+            KEY_ARN,
+        ),
+    ]);
+    for (key, status) in [("default", 200), ("pay", 403), ("default", 200)] {
+        account.root.send(default_kms_key("/bucket", key)).ok();
+        assert_eq!(account.statuses([put("/bucket/key")]), [status]);
+    }
+}
+
+#[test]
+fn copy_decrypts_in_the_context_of_its_source() {
+    let account = start(&[]);
+    account.root.send(with_key(put("/bucket/key"), "pay")).ok();
+    for (key, status) in [("key", 200), ("copy", 403)] {
+        let arn = format!("arn:aws:s3:::bucket/{key}");
+        account.permit(&[
+            allowing("s3:*"),
+            conditional("Allow", "kms:*", "kms:EncryptionContext:aws:s3:arn", &arn),
+        ]);
+        assert_eq!(account.statuses([copy("bucket/key")]), [status]);
+    }
+}
+
+#[test]
+fn copy_onto_itself_may_change_nothing_but_the_encryption() {
+    let account = start(&[]);
+    account.root.send(with_key(put("/bucket/copy"), "pay")).ok();
+    let copied = account.root.send(copy("bucket/copy"));
+    assert_eq!(
+        copied.ok().header("x-amz-server-side-encryption"),
+        Some("AES256")
+    );
+    account
+        .root
+        .send(copy("bucket/copy"))
+        .assert_error(400, "InvalidRequest");
 }

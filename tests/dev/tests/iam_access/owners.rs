@@ -5,7 +5,7 @@ use cairn_dev_tests::policy::allow;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::xml;
 
-use super::{Account, allowing, get, put};
+use super::{Account, allowing, delete_objects, get, put};
 
 const ACME: &str = "111122223333";
 
@@ -109,4 +109,32 @@ fn grant_to_an_account_reaches_its_users_as_far_as_their_policies_allow() {
         acme.send(get("/shared/key").query("acl", "")).field("ID"),
         ACME
     );
+}
+
+#[test]
+fn write_grant_covers_the_objects_of_others_only_in_the_ceph_dialect() {
+    for (dialect, expected) in [("aws", "AccessDenied"), ("ceph", "")] {
+        let account = Account::start(&[("CAIRN_S3_DIALECT", dialect)]);
+        let acme = account.server.add_account("acme", ACME);
+        let shared = put("/shared")
+            .header("x-amz-object-ownership", "ObjectWriter")
+            .header("x-amz-acl", "public-read-write");
+        account.root.send(shared).ok();
+        let changes = |key| {
+            [
+                Request::key("PUT", "shared", key),
+                Request::key("DELETE", "shared", key),
+                delete_objects("/shared", &[key]),
+            ]
+        };
+        for (foreign, own) in changes("key").into_iter().zip(changes("own")) {
+            for request in [acme.sign(foreign.clone()), foreign] {
+                account.root.send(put("/shared/key")).ok();
+                assert_eq!(acme.send_as_is(request).status_and_code().1, expected);
+            }
+            acme.send(put("/shared/own")).ok();
+            assert_eq!(acme.send(own).ok().code(), None);
+        }
+        acme.send_as_is(put("/shared/new")).ok();
+    }
 }

@@ -1,10 +1,10 @@
-//! Tags of buckets and objects in the conditions of identity policies. No bucket has a policy.
+//! Tags of buckets and objects in the conditions of policies.
 
-use cairn_dev_tests::policy::deny;
+use cairn_dev_tests::policy::{deny, document};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::xml;
 
-use super::{Account, allowing, conditional, copy, get, put};
+use super::{Account, allowing, conditional, copy, for_everybody, get, put};
 
 fn team_tag(team: &str) -> String {
     format!("<Tag><Key>team</Key><Value>{team}</Value></Tag>")
@@ -126,4 +126,71 @@ fn tags_that_a_copy_ignores_satisfy_no_condition() {
     let ignored = copy("bucket/key").header("x-amz-tagging", "team=red");
     let applied = ignored.clone().header("x-amz-tagging-directive", "REPLACE");
     assert_eq!(account.statuses([ignored, applied]), [403, 200]);
+}
+
+#[test]
+fn denied_tag_key_is_neither_set_in_another_case_nor_removed() {
+    let account = Account::start(&[]);
+    let denial =
+        conditional("Deny", "*", "aws:TagKeys", "kéy").replace("Equals", "EqualsIgnoreCase");
+    account.permit(&[allowing("*"), denial]);
+    let tagging = |key| set_tags(&team_tag("red").replace("team", key));
+    for (key, is_denied) in [
+        ("kéy", true),
+        ("KÉY", true),
+        ("\u{212a}éy", true),
+        ("key", false),
+    ] {
+        let of_user = account.ann.iam(
+            "TagUser",
+            &[
+                ("UserName", "ann"),
+                ("Tags.member.1.Key", key),
+                ("Tags.member.1.Value", "red"),
+            ],
+        );
+        let responses = [of_user, account.ann.send(tagging(key))];
+        assert_eq!(
+            responses.map(|response| response.status == 403),
+            [is_denied; 2],
+            "{key}"
+        );
+    }
+    for removal in [
+        tagging("other"),
+        Request::new("DELETE", "/bucket").query("tagging", ""),
+    ] {
+        for (key, status) in [("kéy", 403), ("key", 204)] {
+            account.root.send(tagging(key)).ok();
+            assert_eq!(account.statuses([removal.clone()]), [status]);
+        }
+    }
+}
+
+#[test]
+fn denial_of_tagging_binds_roots_even_if_an_acl_allows_the_write() {
+    let account = Account::start(&[]);
+    let acme = account.server.add_account("acme", "111122223333");
+    let shared = put("/shared")
+        .header("x-amz-object-ownership", "ObjectWriter")
+        .header("x-amz-acl", "public-read-write");
+    account.root.send(shared).ok();
+    let tagged = put("/shared/key").header("x-amz-tagging", "scanned=clean");
+    acme.send(tagged.clone()).ok();
+    acme.send(put("/acme")).ok();
+    acme.send(put("/acme/key").header("x-amz-tagging", "scanned=clean"))
+        .ok();
+    let copying = put("/shared/key").header("x-amz-copy-source", "acme/key");
+    acme.send(copying.clone()).ok();
+    account.root.put_bucket_policy(
+        "shared",
+        &document(&[for_everybody("Deny", "s3:PutObjectTagging", "shared")]),
+    );
+    for caller in [&acme, &account.root] {
+        for request in [&tagged, &copying] {
+            caller
+                .send(request.clone())
+                .assert_error(403, "AccessDenied");
+        }
+    }
 }

@@ -17,7 +17,7 @@ GetObject | ?versionId | GetObjectVersion
 HeadObject | ?versionId | GetObjectVersion
 GetObjectAcl | ?versionId | GetObjectVersionAcl
 PutObjectAcl | ?versionId | PutObjectVersionAcl
-GetObjectAttributes | ?versionId | GetObjectVersionAttributes
+GetObjectAttributes | ?versionId | GetObjectVersionAttributes GetObjectVersion
 GetObjectTagging | ?versionId | GetObjectVersionTagging
 PutObjectTagging | ?versionId | PutObjectVersionTagging
 DeleteObjectTagging | ?versionId | DeleteObjectVersionTagging
@@ -110,7 +110,10 @@ impl Case {
                 .permissions
                 .push(("s3:GetObject".to_owned(), "/bucket/source")),
             "PutBucketAcl" | "PutObjectAcl" => case.selectors.push("x-amz-acl:public-read"),
-            "GetObjectAttributes" => case.selectors.push("x-amz-object-attributes:ETag"),
+            "GetObjectAttributes" => {
+                case.selectors.push("x-amz-object-attributes:ETag");
+                case.permissions.push(("s3:GetObject".to_owned(), resource));
+            }
             "UntagResource" => case.selectors.push("?tagKeys=state"),
             _ => {}
         }
