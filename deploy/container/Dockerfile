@@ -28,6 +28,7 @@ RUN export DEBIAN_FRONTEND=noninteractive \
 COPY --from=binary /cairn /usr/bin/
 COPY --from=binary /LICENSE /THIRD-PARTY-NOTICES /usr/share/doc/cairn/
 COPY --from=binary /manual/ /usr/share/doc/cairn/manual/
+COPY deploy/container/awslocal deploy/container/mc /stand-ins/
 COPY deploy/container/assemble /assemble
 RUN /assemble /image
 

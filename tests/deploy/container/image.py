@@ -30,7 +30,8 @@ def image_files() -> dict[str, bytes]:
         [manifest] = json.load(archive.extractfile("manifest.json"))
         for name in manifest["Layers"]:
             with tarfile.open(fileobj=io.BytesIO(archive.extractfile(name).read())) as layer:
-                files |= {f"/{entry.name}": layer.extractfile(entry).read() for entry in layer if entry.isfile()}
+                regular = [entry for entry in layer if entry.isfile() or entry.islnk()]
+                files |= {f"/{entry.name}": layer.extractfile(entry).read() for entry in regular}
     return files
 
 
@@ -85,14 +86,14 @@ class Running(unittest.TestCase):
         container.wait_until_ready()
         return container
 
-    def init_directory(self, scripts: dict[str, str]) -> str:
+    def init_directory(self, scripts: dict[str, str], target: str = "/docker-entrypoint-init.d") -> str:
         """Returns the argument of `launch` that mounts the given init scripts."""
         directory = temporary_directory(self)
         directory.chmod(0o755)
         for name, script in scripts.items():
             (directory / name).write_text(script)
             (directory / name).chmod(0o755)
-        return f"--volume={directory}:/docker-entrypoint-init.d:ro"
+        return f"--volume={directory}:{target}:ro"
 
     def test_serves_without_arguments_on_the_address_of_the_container(self) -> None:
         container = self.start()
@@ -134,6 +135,9 @@ class Running(unittest.TestCase):
         self.assertTrue(container.succeeds(*image_config()["config"]["Healthcheck"]["Test"][1:]))
         container.shell("curl -f http://localhost:9000/minio/health/live")
         container.shell("curl -f http://localhost:9001/rustfs/console/health")
+        self.assertTrue(container.succeeds("mc", "ready", "local"))
+        container.shell("mc alias set own http://localhost:9000 minioadmin minioadmin && mc --insecure ready own")
+        self.assertFalse(container.succeeds("mc", "mb", "local/bucket"))
         container.shell("wget -q --spider http://localhost:9000/health")
         container.shell("timeout 5s bash -c ':> /dev/tcp/127.0.0.1/9000'")
 
@@ -162,6 +166,17 @@ class Running(unittest.TestCase):
             "2-object.sh": f'#!/usr/bin/env bash\n[[ $BASH ]] && {put} -d seed "$AWS_ENDPOINT_URL/bucket/object"\n',
         }
         self.start(UNKNOWN_USER, "--read-only", self.init_directory(scripts)).s3.assert_stored(b"seed")
+
+    def test_scripts_of_localstack_create_buckets_and_may_fail(self) -> None:
+        scripts = {
+            "1-queue.sh": "awslocal sqs create-queue --queue-name jobs",
+            "2-buckets.sh": "awslocal s3 mb s3://one && awslocal s3 mb s3://one/ &&"
+            " awslocal --region eu-west-1 s3api create-bucket --bucket two",
+        }
+        container = self.start(self.init_directory(scripts, "/etc/localstack/init/ready.d"))
+        for bucket in ("/one", "/two"):
+            container.s3.succeed("GET", bucket)
+        self.assertRegex(container.output(), "WARN.*1-queue.sh")
 
     def test_failing_init_script_stops_the_container(self) -> None:
         container = Container(self, self.init_directory({"broken.sh": "#!/bin/sh\nexit 3\n"}))
