@@ -11,7 +11,9 @@ mod target;
 use std::sync::{Arc, MutexGuard};
 
 use cairn_feed::Handler;
-use cairn_request_log::{AccessLogConfig, AccessLogs, AuditLog, BucketLog, RecentFailures};
+use cairn_request_log::{
+    AccessLogConfig, AccessLogs, AuditLog, BucketLog, EmptyLog, RecentFailures,
+};
 use cairn_runtime::{Mutex, SharedClock, Tasks};
 use http::{Method, Request, Response};
 use http_body::Body;
@@ -90,14 +92,14 @@ impl Gateway {
             .await?;
         let log = recording.note_response(&response);
         if let Some(log) = log.filter(|log| self.logs.access.is_due(log)) {
-            self.try_close_log(&log).await;
+            self.try_close_log(&log, EmptyLog::Skipped).await;
         }
         Ok(response.map(|body| body.with_recording(recording)))
     }
 
     /// Closes a log, and returns the key of its log object. After a failure, the log's consumer takes over.
-    pub(crate) async fn try_close_log(&self, log: &BucketLog) -> Option<String> {
-        let closed = self.logs.access.close(self, log).await;
+    pub(crate) async fn try_close_log(&self, log: &BucketLog, empty: EmptyLog) -> Option<String> {
+        let closed = self.logs.access.close(self, log, empty).await;
         closed
             .inspect_err(|error| tracing::debug!(%error, "failed to close a log"))
             .ok()?

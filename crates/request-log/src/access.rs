@@ -26,6 +26,7 @@ use tokio::sync::Semaphore;
 use crate::RequestRecord;
 use append::Appender;
 pub use append::LoggedBucket;
+pub use close::EmptyLog;
 use close::OpenLog;
 use consume::LogConsumer;
 pub use rules::{BucketLog, LogRules, LogSource};

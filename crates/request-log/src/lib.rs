@@ -12,8 +12,8 @@ mod record;
 mod redact;
 
 pub use access::{
-    AccessLogConfig, AccessLogs, BucketLog, DeliveryError, LogObject, LogRules, LogSource,
-    LogStore, LoggedBucket,
+    AccessLogConfig, AccessLogs, BucketLog, DeliveryError, EmptyLog, LogObject, LogRules,
+    LogSource, LogStore, LoggedBucket,
 };
 pub use audit::{AuditConfig, AuditLog};
 pub use failures::{FailedRequest, FailureCause, RecentFailures};

@@ -215,23 +215,21 @@ fn line_describes_the_connection() {
 fn unsuitable_targets_are_refused() {
     let (_scratch, server, root) = start("log-targets", &[], "");
     create_target(&server.add_standalone_user("bob"), "foreign");
-    root.send(on_bucket("PUT", "private")).ok();
-    create_target(&root, "for-others");
-    allow_source(&root, "for-others", "other");
+
     root.send(on_bucket("PUT", "locked").header("x-amz-bucket-object-lock-enabled", "true"))
         .ok();
     allow_source(&root, "locked", BUCKET);
     for (target, cause) in [
         ("missing", "does not exist"),
         ("foreign", "same owner"),
-        ("private", "s3:PutObject"),
-        ("for-others", "s3:PutObject"),
         ("locked", "Object Lock"),
     ] {
         let refused = configure(&root, target, "");
         refused.assert_error(400, BAD_TARGET);
         assert!(refused.text().contains(cause), "{}", refused.text());
     }
+    let filter = "<Filter><S3Key><FilterRule><Name>prefix</Name><Value>a</Value></FilterRule></S3Key></Filter>";
+    configure(&root, LOGS, filter).assert_error(400, "InvalidArgument");
     let stored = root.send(on_bucket("GET", BUCKET).query("logging", ""));
     assert_eq!(stored.field("TargetBucket"), LOGS);
 }

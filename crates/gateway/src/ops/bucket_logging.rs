@@ -1,7 +1,7 @@
 //! `GetBucketLogging`, `PutBucketLogging`, and Ceph's `PostBucketLogging`, which closes the log.
 
 use cairn_policy::user_names::split_tenant;
-use cairn_request_log::{DeliveryError, LogRules, LogSource};
+use cairn_request_log::{DeliveryError, EmptyLog, LogRules, LogSource};
 use cairn_s3::code::Code;
 use cairn_s3::date::format_http_date;
 use cairn_s3::dialect::Dialect;
@@ -46,17 +46,33 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         Some(logging) => Some(Box::pin(checked_rules(context, &source, logging)).await?),
         None => None,
     };
-    let mut flushed = None;
+    let (gateway, mut flushed, mut is_refused) = (context.gateway, None, false);
     match (&mut rules, &source.log) {
         (Some(new), Some(old)) if new.logging == old.rules.logging => {
             new.modified = old.rules.modified;
         }
-        (_, Some(old)) => flushed = context.gateway.try_close_log(old).await,
+        (new, Some(old)) => {
+            let empty = if new.is_some() {
+                EmptyLog::Written
+            } else {
+                old.at_removal()
+            };
+            let closed = gateway.logs.access.close(gateway, old, empty).await;
+            is_refused = matches!(
+                closed,
+                Err(DeliveryError::Denied(_) | DeliveryError::NoTarget)
+            );
+            flushed = closed.unwrap_or_default();
+        }
         (_, None) => {}
     }
     let text = rules.as_ref().map(LogRules::encode);
     let consumers = rules.iter().map(LogRules::subscription).collect();
     let index = bucket_settings::subscribe(context, DocumentKind::Logging, text, consumers).await?;
+    if is_refused && let Some(log) = &source.log {
+        // The lines that the old target has refused now go to the new one.
+        flushed = gateway.try_close_log(log, EmptyLog::Written).await;
+    }
     let response = if dialect.serves_rgw_extensions() && source.log.is_some() {
         setting(write_flushed("PutBucketLoggingOutput", flushed.as_deref()))
     } else {
@@ -69,7 +85,13 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
 pub(super) async fn post(context: OperationContext<'_>) -> OperationResult {
     let gateway = context.gateway;
     let closed = match &context.bucket_access()?.fresh_rules().await?.log {
-        Some(log) => gateway.logs.access.close(gateway, log).await,
+        Some(log) => {
+            gateway
+                .logs
+                .access
+                .close(gateway, log, EmptyLog::Written)
+                .await
+        }
         None => Ok(None),
     };
     let key = closed.map_err(|error| rejection(&error, gateway.config.dialect))?;
@@ -103,6 +125,14 @@ async fn checked_rules(
     }
     if is_rgw {
         logging.grants.clear();
+    } else if !(logging.is_journal
+        || logging.key_prefix.is_empty() && logging.key_suffix.is_empty())
+    {
+        return Err(S3Error::with_message(
+            Code::InvalidArgument,
+            "A Filter needs the LoggingType Journal",
+        )
+        .into());
     }
     let rules = LogRules {
         logging,
@@ -120,9 +150,13 @@ async fn checked_rules(
         target_owner: target_owner.to_owned(),
         modified: now,
     };
-    target
-        .check(&rules, &rules.new_key(now, now))
-        .map_err(rejected)?;
+    // As on AWS, the target's permission may come later. The lines wait for it.
+    let checked = if is_rgw {
+        target.check(&rules, &rules.new_key(now, now))
+    } else {
+        target.check_settings()
+    };
+    checked.map_err(rejected)?;
     let is_logged =
         target.rules.log.is_some() || rules.logging.target.as_str() == rules.source.bucket;
     if is_rgw && (is_logged || target.rules.encryption.default.is_some()) {
@@ -131,6 +165,10 @@ async fn checked_rules(
         )));
     }
     target.acl(&rules.logging).await?;
+    let (access, logging) = (context.bucket_access()?, &rules.logging);
+    access
+        .refuse_denied_logging(&logging.target, &logging.prefix)
+        .await?;
     Ok(rules)
 }
 

@@ -21,7 +21,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         .is_some();
     if let Some(log) = &context.bucket_access()?.rules().log {
         // The feed of a deleted bucket no longer accepts the lines that are queued in this gateway.
-        context.gateway.try_close_log(log).await;
+        context.gateway.try_close_log(log, log.at_removal()).await;
     }
     match context.engine().buckets().delete(&input.bucket).await {
         Ok(()) => Ok(bucket_deleted().map(ResponseBody::full)),

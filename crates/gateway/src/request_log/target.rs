@@ -114,6 +114,11 @@ impl<'a> LogTarget<'a> {
                 self.entry.name, log.logging.prefix
             )));
         }
+        self.check_settings()
+    }
+
+    /// Checks that no setting of the bucket rules out log objects.
+    pub(crate) fn check_settings(&self) -> Result<(), DeliveryError> {
         let problem = if self.rules.payer == Payer::Requester {
             "must not be a requester-pays bucket"
         } else if self.rules.settings.lock.is_some() {

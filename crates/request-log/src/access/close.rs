@@ -40,6 +40,15 @@ pub(super) struct OpenLog {
     due: Duration,
 }
 
+/// Result of closing a log that has no lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EmptyLog {
+    /// No log object.
+    Skipped,
+    /// An empty log object, if the dialect has those.
+    Written,
+}
+
 /// Planned lines of one bucket.
 struct Claim {
     work: Work,
@@ -81,8 +90,9 @@ impl AccessLogs {
         &'a self,
         store: &'a dyn LogStore,
         log: &'a BucketLog,
+        empty: EmptyLog,
     ) -> BoxFuture<'a, Result<Option<String>, DeliveryError>> {
-        let closing = tokio::time::timeout(CLOSE_TIMEOUT, self.write_backlog(store, log));
+        let closing = tokio::time::timeout(CLOSE_TIMEOUT, self.write_backlog(store, log, empty));
         let timed_out = |_| Err(DeliveryError::Failed("timed out".to_owned()));
         closing
             .map(move |closed| closed.unwrap_or_else(timed_out))
@@ -93,19 +103,24 @@ impl AccessLogs {
         &self,
         store: &dyn LogStore,
         log: &BucketLog,
+        empty: EmptyLog,
     ) -> Result<Option<String>, DeliveryError> {
         self.appender.flush().await?;
         let _memory = self.objects.acquire().await;
         let (mut goal, mut written) = (None, None);
-        while let Some(work) = self.pending_work(log).await? {
-            if work.consumer.progress.cursor >= *goal.get_or_insert(work.consumer.head) {
+        let writes_empty = empty == EmptyLog::Written && self.dialect.writes_empty_log_objects();
+        while let Some(work) = self.work(log).await? {
+            let owes_object = writes_empty && written.is_none();
+            if work.consumer.progress.cursor >= *goal.get_or_insert(work.consumer.head)
+                && !owes_object
+            {
                 break;
             }
             if let Some(claim) = self.claim(store, work, None).await? {
                 let mut claims = self.claim_shares(store, &claim).await;
                 let key = claim.key.clone();
                 claims.insert(0, claim);
-                if self.deliver(store, &key, claims).await? {
+                if self.deliver(store, &key, claims, owes_object).await? {
                     written = Some(key);
                 }
             }
@@ -113,10 +128,9 @@ impl AccessLogs {
         Ok(written)
     }
 
-    async fn pending_work(&self, log: &BucketLog) -> Result<Option<Work>, DeliveryError> {
+    async fn work(&self, log: &BucketLog) -> Result<Option<Work>, DeliveryError> {
         let batch = self.feeds.batch(log.group, &log.consumer, 0).await?;
-        let work = batch.map(|batch| Work::new(log.group, batch));
-        Ok(work.filter(|work| work.consumer.progress.cursor < work.consumer.head))
+        Ok(batch.map(|batch| Work::new(log.group, batch)))
     }
 
     /// Saves a plan, or takes up the saved one. With `first`, the plan is for a share of that log object.
@@ -176,7 +190,8 @@ impl AccessLogs {
         let (mut claims, mut len) = (Vec::new(), first.excerpt.text.len());
         for (_, open) in others {
             if (len as u64) < self.config.roll_bytes
-                && let Ok(Some(work)) = self.pending_work(&open.log).await
+                && let Ok(Some(work)) = self.work(&open.log).await
+                && work.consumer.progress.cursor < work.consumer.head
                 && let Ok(Some(claim)) = self.claim(store, work, Some(first)).await
             {
                 len += claim.excerpt.text.len();
@@ -186,12 +201,13 @@ impl AccessLogs {
         claims
     }
 
-    /// Writes one log object and advances the cursors. Returns `false` if there were no lines.
+    /// Writes one log object and advances the cursors. Returns `false` if no object was needed.
     async fn deliver(
         &self,
         store: &dyn LogStore,
         key: &str,
         mut claims: Vec<Claim>,
+        owes_object: bool,
     ) -> Result<bool, DeliveryError> {
         let text: String = claims
             .iter_mut()
@@ -201,7 +217,7 @@ impl AccessLogs {
             .iter()
             .map(|claim| (claim.work.consumer.id.bucket, &claim.rules))
             .collect();
-        let stored = if text.is_empty() {
+        let stored = if text.is_empty() && !owes_object {
             None
         } else {
             Some(

@@ -91,13 +91,18 @@ impl LogConsumer {
         let (logs, consumer) = (&self.logs, &backlog.work.consumer);
         let newest = backlog.work.periods.last();
         let is_reconfigured = newest.is_some_and(|period| period.after > backlog.cursor().sequence);
-        if consumer.is_draining || is_reconfigured || backlog.len() >= logs.config.roll_bytes {
+        if consumer.is_draining || backlog.len() >= logs.config.roll_bytes {
             return 0;
         }
-        let mut age = logs.roll_time(&backlog.rules);
-        if logs.dialect.closes_logs_by_requests() {
-            age += REQUEST_GRACE;
+        let grace = if logs.dialect.closes_logs_by_requests() {
+            REQUEST_GRACE
+        } else {
+            Duration::ZERO
+        };
+        if is_reconfigured {
+            return backlog.rules.modified.as_millis() + millis(grace);
         }
+        let age = logs.roll_time(&backlog.rules) + grace;
         consumer
             .oldest_pending
             .map_or(0, |opened| opened.as_millis() + millis(age))

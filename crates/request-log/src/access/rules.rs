@@ -13,8 +13,8 @@ use cairn_types::settings::{BucketSettings, DocumentKind};
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::DeliveryError;
 use super::line::format_time;
+use super::{DeliveryError, EmptyLog};
 
 pub(super) const DAY_MS: u64 = 86_400_000;
 
@@ -63,6 +63,16 @@ pub struct BucketLog {
 }
 
 impl BucketLog {
+    /// Returns how the log is closed before its removal. Ceph's log of requests is never empty then, because it has
+    /// the removing request.
+    pub const fn at_removal(&self) -> EmptyLog {
+        if self.rules.logging.is_journal {
+            EmptyLog::Skipped
+        } else {
+            EmptyLog::Written
+        }
+    }
+
     /// Returns the log that a bucket's settings call for, if any.
     ///
     /// # Errors

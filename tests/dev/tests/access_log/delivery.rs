@@ -225,3 +225,26 @@ fn in_the_ceph_dialect_a_request_closes_one_object_for_all_buckets_of_a_prefix()
         1
     );
 }
+
+#[test]
+fn target_may_get_its_policy_after_the_configuration() {
+    let (_scratch, _server, root) = start("log-early", &[], JOURNAL);
+    root.send(on_bucket("PUT", "late")).ok();
+    configure(&root, "late", JOURNAL).ok();
+    root.send(put("early")).ok();
+    root.send(flush_request()).assert_error(400, BAD_TARGET);
+    assert!(log_objects(&root, "late").is_empty());
+    allow_source(&root, "late", BUCKET);
+    root.send(flush_request()).ok();
+    await_uploads(&root, "late", &["early"]);
+}
+
+#[test]
+fn only_the_ceph_dialect_flushes_an_empty_log() {
+    for (dialect, count) in [("aws", 0), ("ceph", 1)] {
+        let (_scratch, _server, root) =
+            start("log-empty", &[("CAIRN_S3_DIALECT", dialect)], JOURNAL);
+        root.send(flush_request()).ok();
+        assert_eq!(log_objects(&root, LOGS), vec![""; count]);
+    }
+}
