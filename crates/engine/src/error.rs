@@ -26,6 +26,8 @@ pub enum StageError<E: Error + Send + Sync + 'static> {
     /// The MD5 of the body differs from the declared one.
     #[error("the MD5 of the body differs from the declared one")]
     DigestMismatch {
+        /// MD5 that the source has declared.
+        declared: [u8; 16],
         /// MD5 of the bytes that were read.
         computed: [u8; 16],
     },

@@ -17,7 +17,7 @@ use cairn_client::{Indexed, MutateError};
 use cairn_crypto::DataKey;
 use cairn_crypto::body::BodyKey;
 use cairn_types::checksum::{Checksum, ObjectChecksum};
-use cairn_types::encryption::{Encryption, EncryptionMode};
+use cairn_types::encryption::{Encryption, EncryptionMode, encrypted_len};
 use cairn_types::etag::ETag;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::data::{Committed, UploadKey, WriteCondition, extents};
@@ -118,8 +118,42 @@ impl Engine {
         source: S,
         options: &StageOptions,
     ) -> Result<StagedBody, StageError<S::Error>> {
+        let format = options
+            .encryption
+            .as_ref()
+            .map_or(BodyFormat::Plain, |(key, _)| {
+                BodyFormat::Encrypt(BodyKey::new(key), options.part)
+            });
         // Boxed because this future is large, and would otherwise be part of the future of every caller.
-        let staged = Box::pin(self.store(target.group(), len.into(), source, options)).await;
+        let staged =
+            Box::pin(self.store(target.group(), len.into(), source, format, options)).await;
+        self.classify_failure(staged)
+    }
+
+    /// Like `stage`, for the encrypted form of `plain_len` bytes, which is stored unchanged. The data key in `options`
+    /// only masks the ETag. The declared MD5 is that of the encrypted bytes.
+    ///
+    /// # Errors
+    /// See `stage`.
+    pub async fn stage_encrypted<S: Source>(
+        &self,
+        target: &Target,
+        plain_len: u64,
+        source: S,
+        options: &StageOptions,
+    ) -> Result<StagedBody, StageError<S::Error>> {
+        let len = encrypted_len(plain_len).into();
+        let storing = self.store(target.group(), len, source, BodyFormat::Packages, options);
+        let mut staged = self.classify_failure(Box::pin(storing).await)?;
+        staged.len = plain_len;
+        Ok(staged)
+    }
+
+    /// Reports unavailable disks to the write probe, and distinguishes them from a full cluster.
+    fn classify_failure<E: std::error::Error + Send + Sync + 'static>(
+        &self,
+        staged: Result<StagedBody, StageError<E>>,
+    ) -> Result<StagedBody, StageError<E>> {
         if matches!(staged, Err(StageError::Unavailable { .. })) {
             self.shared.write_failed.notify_one();
         }
@@ -256,12 +290,10 @@ impl Engine {
         group: GroupId,
         length: BodyLength,
         source: S,
+        format: BodyFormat,
         options: &StageOptions,
     ) -> Result<StagedBody, StageError<S::Error>> {
-        let (class, encryption) = (options.storage_class, options.encryption.as_ref());
-        let format = encryption.map_or(BodyFormat::Plain, |(key, _)| {
-            BodyFormat::Encrypt(BodyKey::new(key), options.part)
-        });
+        let class = options.storage_class;
         let body = Body::new(source, length);
         let mut writer = BodyWriter::new(&self.shared, group, body, format, class);
         let content = writer.write(length).await?;
@@ -282,6 +314,11 @@ impl Engine {
 }
 
 impl StagedBody {
+    /// Sets the checksums of the clear text, for a body that has arrived encrypted. See `DeclaredChecksums`.
+    pub fn set_checksums(&mut self, checksum: Option<ObjectChecksum>, default: Option<Checksum>) {
+        (self.checksum, self.default_checksum) = (checksum, default);
+    }
+
     /// Changes the encryption after staging, and the ETag with it. That is possible if the body is already
     /// encrypted with `key`, or is inline and not encrypted. Otherwise returns `false` and changes nothing.
     #[must_use]
@@ -352,7 +389,9 @@ fn check_md5<E: std::error::Error + Send + Sync + 'static>(
     computed: [u8; 16],
 ) -> Result<(), StageError<E>> {
     match declared.md5 {
-        Some(md5) if md5 != computed => Err(StageError::DigestMismatch { computed }),
+        Some(declared) if declared != computed => {
+            Err(StageError::DigestMismatch { declared, computed })
+        }
         Some(_) | None => Ok(()),
     }
 }

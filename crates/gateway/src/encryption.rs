@@ -18,7 +18,6 @@ use crate::authorize::RequestCaller;
 use crate::origin::{self, Origin};
 
 pub(crate) use chosen::ChosenEncryption;
-pub(crate) use key_access::authorize_key_replication;
 use key_access::{DECRYPT, authorize_key, key_arn};
 
 impl Gateway {
@@ -70,7 +69,9 @@ impl Gateway {
         let customer = customer.map(wrapping_key);
         match self.keys.open(encryption, customer.as_ref()).await {
             Err(KeyError::WrongCustomerKey) => Err(usage.wrong_key(self.config.dialect).into()),
-            opened => Ok(Some(opened?)),
+            opened => opened
+                .map(Some)
+                .map_err(|error| key_failure(&self.config.region, error)),
         }
     }
 
@@ -129,6 +130,14 @@ impl Gateway {
             Some(name) => key_arn(&self.config.region, name),
             None => id.to_owned(),
         }
+    }
+}
+
+/// Converts an error of a key provider. Like AWS, it names a disabled key by its ARN.
+fn key_failure(region: &str, error: KeyError) -> ApiError {
+    match error {
+        KeyError::Disabled(name) => KeyError::Disabled(key_arn(region, &name)).into(),
+        error => error.into(),
     }
 }
 

@@ -2,6 +2,7 @@
 //! its own file.
 
 mod abort_multipart_upload;
+mod account_limits;
 mod bucket_acl;
 mod bucket_cors;
 mod bucket_encryption;
@@ -124,6 +125,9 @@ pub(crate) fn dispatch(
     context: OperationContext<'_>,
     body: RequestBody,
 ) -> BoxFuture<'_, OperationResult> {
+    if cairn_s3::replication::is_sealed_request(&context.parts.headers) {
+        return replica::sealed::serve(context, body);
+    }
     match context.route.operation {
         Operation::ListBuckets => list_buckets::serve(context).boxed(),
         Operation::CreateBucket => create_bucket::serve(context, body).boxed(),
@@ -423,7 +427,11 @@ impl<'a> OperationContext<'a> {
             Ok(engine.uploads().info(&bucket, &upload).await?)
         };
         let access = self.bucket_access()?;
-        Ok(access.retry_on_settings_change(look_up).await?.value)
+        let info = access.retry_on_settings_change(look_up).await?.value;
+        if info.settings.replication.is_some() && !self.parts.method.is_safe() {
+            replica::check_sender(*self).await?;
+        }
+        Ok(info)
     }
 
     /// Returns an ACL as XML, with the display names of all accounts if the dialect shows them.

@@ -120,18 +120,6 @@ impl Rules {
         }
         Some(response)
     }
-
-    /// Returns the CORS response headers for an actual (non-preflight) request. The map is empty if no rule
-    /// matches.
-    pub fn actual(&self, origin: &str, method: CorsMethod) -> HeaderMap {
-        let matching = self
-            .0
-            .iter()
-            .find_map(|rule| Some((rule, rule.match_origin(origin, method)?)));
-        matching.map_or_else(HeaderMap::new, |(rule, pattern)| {
-            rule.response_headers(origin, pattern)
-        })
-    }
 }
 
 impl Rule {
@@ -210,12 +198,7 @@ pub fn preflight(
             ),
         ));
     }
-    let requested = text(request, &header::ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default();
-    let requested: Vec<&str> = requested
-        .split(',')
-        .map(str::trim)
-        .filter(|name| !name.is_empty())
-        .collect();
+    let requested = requested_headers(request);
     let forbidden = |resource_type: &str| {
         S3Error::new(Code::AccessForbidden)
             .detail("Method", name.unwrap_or("OPTIONS"))
@@ -233,16 +216,21 @@ pub fn preflight(
 /// Returns the CORS response headers for an actual (non-preflight) request. The map is empty if no rule
 /// matches. Error responses need these headers too.
 ///
-/// As on AWS, a request with `Access-Control-Request-Method` is matched by that header instead of its own
-/// method.
+/// As on AWS, `Access-Control-Request-Method` and `Access-Control-Request-Headers` count as in a preflight.
 pub fn actual(rules: &Rules, method: &Method, request: &HeaderMap) -> HeaderMap {
     let Some(origin) = text(request, &header::ORIGIN) else {
         return HeaderMap::new();
     };
     let requested = text(request, &header::ACCESS_CONTROL_REQUEST_METHOD);
     CorsMethod::parse(requested.unwrap_or(method.as_str()))
-        .map(|method| rules.actual(origin, method))
+        .and_then(|method| rules.preflight(origin, method, &requested_headers(request)))
         .unwrap_or_default()
+}
+
+fn requested_headers(request: &HeaderMap) -> Vec<&str> {
+    let list = text(request, &header::ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default();
+    let names = list.split(',').map(str::trim);
+    names.filter(|name| !name.is_empty()).collect()
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {

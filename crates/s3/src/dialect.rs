@@ -2,13 +2,12 @@
 //!
 //! Source: AWS, "Amazon S3 API Reference", and responses recorded from S3 and from Ceph's gateway.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use cairn_policy::Convention;
 use cairn_policy::ownership::Ownership;
 use http::StatusCode;
 
 use crate::code::Code;
+use crate::encoded_word;
 
 /// S3 server whose behaviour Cairn follows where AWS and Ceph differ. The dialect is set for the whole
 /// cluster.
@@ -265,6 +264,16 @@ impl Dialect {
         }
     }
 
+    /// Whether an `UploadPartCopy` range that starts behind the source has an error of its own (AWS).
+    pub const fn distinguishes_copy_range_behind_end(self) -> bool {
+        matches!(self, Self::Aws)
+    }
+
+    /// Whether `response-*` parameters are limited to the characters of ISO 8859-1 (AWS).
+    pub const fn restricts_response_overrides(self) -> bool {
+        matches!(self, Self::Aws)
+    }
+
     /// Whether a preflight request without `Access-Control-Request-Method` is a `BadRequest` (Ceph). On AWS,
     /// such a request matches no rule.
     pub const fn requires_method_in_preflight(self) -> bool {
@@ -322,6 +331,11 @@ impl Dialect {
         matches!(self, Self::Ceph)
     }
 
+    /// Whether flushing or reconfiguring a log writes a log object even if there are no lines (Ceph).
+    pub const fn writes_empty_log_objects(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
     /// Whether Ceph's permissions and errors apply to logging: only the bucket's owner configures it, the
     /// target may have another owner, and the target's policy has to name the service and the bare prefix.
     pub const fn checks_logging_as_rgw(self) -> bool {
@@ -359,6 +373,11 @@ impl Dialect {
         matches!(self, Self::Aws)
     }
 
+    /// Whether the ACL permission `WRITE` allows replacing and deleting the objects of other owners (Ceph).
+    pub const fn grants_write_on_foreign_objects(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
     /// Whether an ACL may name an IAM user by its unique id (Ceph). On AWS, grantees are accounts.
     pub const fn accepts_grants_to_iam_users(self) -> bool {
         matches!(self, Self::Ceph)
@@ -389,13 +408,17 @@ impl Dialect {
 }
 
 impl HeaderEncoding {
-    /// Encodes text as the value of a header.
+    /// Returns stored metadata as the value of a header. Encoded words are stored as they were sent, and decoded
+    /// here if a header can carry their text.
     pub fn encode(self, text: &str) -> Vec<u8> {
-        if text.is_ascii() {
-            return text.as_bytes().to_vec();
-        }
+        let fits = |plain: &String| {
+            plain.trim() == plain && plain.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+        };
         match self {
-            Self::EncodedWord => format!("=?UTF-8?B?{}?=", STANDARD.encode(text)).into_bytes(),
+            Self::EncodedWord if text.is_ascii() => encoded_word::decode(text)
+                .filter(fits)
+                .map_or_else(|| text.into(), String::into_bytes),
+            Self::EncodedWord => encoded_word::encode(text).into_bytes(),
             Self::Latin1 => {
                 let letters = text.chars().map(|letter| u8::try_from(u32::from(letter)));
                 let letters: Result<Vec<u8>, _> = letters.collect();
@@ -417,7 +440,7 @@ mod tests {
         for dialect in [Dialect::Aws, Dialect::Ceph] {
             assert_eq!(encode(dialect, "plain"), b"plain");
         }
-        assert_eq!(encode(Dialect::Aws, "Zo\u{eb}"), b"=?UTF-8?B?Wm/Dqw==?=");
+        assert_eq!(encode(Dialect::Aws, "Zo\u{eb}"), b"=?UTF-8?Q?Zo=C3=AB?=");
         assert_eq!(encode(Dialect::Ceph, "Zo\u{eb}"), b"Zo\xeb");
         assert_eq!(encode(Dialect::Ceph, "\u{20ac}"), "\u{20ac}".as_bytes());
     }

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, header};
@@ -58,6 +60,13 @@ impl ErrorFormat {
 }
 
 impl S3Error {
+    /// Creates `BadDigest` for a body that does not match its `Content-MD5`.
+    pub fn bad_md5(declared: [u8; 16], computed: [u8; 16]) -> Self {
+        Self::new(Code::BadDigest)
+            .detail("ExpectedDigest", STANDARD.encode(declared))
+            .detail("CalculatedDigest", STANDARD.encode(computed))
+    }
+
     /// Creates an error with the default message of its code.
     pub const fn new(code: Code) -> Self {
         Self {

@@ -44,7 +44,9 @@ pub use copy::{
 };
 pub use delete_objects::{DeleteEntry, DeleteObjectsInput};
 pub use encoding::KeyEncoding;
-pub use list_objects::{ListObjectsInput, ListObjectsV2Input, ListUploadsInput};
+pub use list_objects::{
+    ListObjectsInput, ListObjectsV2Input, ListUploadsInput, lists_restore_status,
+};
 pub use lock::{
     PutObjectLockInput, PutRetentionInput, bypasses_governance, check_retention_is_in_future,
     default_retention, object_lock,

@@ -18,6 +18,7 @@ pub mod code;
 pub mod cors;
 pub mod date;
 pub mod dialect;
+pub mod encoded_word;
 pub mod encryption;
 pub mod endpoint;
 pub mod error;

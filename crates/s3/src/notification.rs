@@ -21,6 +21,8 @@ pub struct Rule {
     pub prefix: Option<KeyFilter>,
     /// Required end of the key.
     pub suffix: Option<KeyFilter>,
+    /// Whether the document lists the suffix before the prefix.
+    pub(crate) is_suffix_first: bool,
 }
 
 /// Prefix or suffix. AWS expects it form-encoded and MinIO plain, so a key can match either spelling.
@@ -43,13 +45,34 @@ impl KeyFilter {
 impl Rule {
     /// Returns the name of the event for a change, such as `s3:ObjectCreated:Put`, if the rule selects it.
     pub fn event_name(&self, kind: ChangeKind, key: &str) -> Option<&'static str> {
-        let has_key = spellings(self.prefix.as_ref()).any(|prefix| key.starts_with(prefix))
-            && spellings(self.suffix.as_ref()).any(|suffix| key.ends_with(suffix));
-        if !has_key {
+        if !self.has_key(key) {
             return None;
         }
         let mut events = self.events.iter();
         events.find_map(|event| event.select(kind, self.destination.format))
+    }
+
+    /// Whether a key passes the filters. In MinIO's rules, `*` stands for any text.
+    fn has_key(&self, key: &str) -> bool {
+        let is_minio = self.destination.format == EventFormat::Minio;
+        let is_wildcard = |letter| is_minio && letter == '*';
+        let has_prefix = |prefix: &str| {
+            let mut pieces = prefix.split(is_wildcard);
+            let rest = key.strip_prefix(pieces.next()?)?;
+            pieces.try_fold(rest, |rest, piece| Some(rest.split_once(piece)?.1))
+        };
+        let has_suffix = |suffix: &str| {
+            let mut pieces = suffix.rsplit(is_wildcard);
+            let rest = key.strip_suffix(pieces.next()?)?;
+            pieces.try_fold(rest, |rest, piece| Some(rest.rsplit_once(piece)?.0))
+        };
+        spellings(self.prefix.as_ref()).any(|prefix| has_prefix(prefix).is_some())
+            && spellings(self.suffix.as_ref()).any(|suffix| has_suffix(suffix).is_some())
+    }
+
+    /// Returns the starts that a selected key can have.
+    pub fn prefixes(&self) -> impl Iterator<Item = &str> {
+        spellings(self.prefix.as_ref())
     }
 
     /// Whether two rules can select the same event although they must not. AWS never allows that, MinIO does

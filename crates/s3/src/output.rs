@@ -31,7 +31,7 @@ pub use object::{
     DeleteObjectsOutput, DeletedEntry, object_copied, object_deleted, object_head, object_stored,
     set_part_checksum,
 };
-pub use restore::{not_restored, restore_requested, set_always_restored, set_restore};
+pub use restore::{RestoreStatus, not_restored, restore_requested, set_restore};
 pub use settings::{
     bucket_policy, bucket_policy_status, bucket_policy_stored, bucket_tags_stored,
     object_configured, preflight, set_legal_hold, set_retention, set_tagging_count, setting,

@@ -37,6 +37,11 @@ const HEADERS: &[(&str, HeaderRule)] = &[
     ),
     ("x-amz-if-match-initiated-time", HeaderRule::Reject),
     ("x-amz-mfa", HeaderRule::Reject),
+    // No object has annotations, so both directives hold.
+    (
+        "x-amz-object-annotation-directive",
+        HeaderRule::AllowOnly(&["COPY", "EXCLUDE"]),
+    ),
     ("x-amz-object-lock-*", HeaderRule::Reject),
     ("x-amz-rename-source*", HeaderRule::Reject),
     ("x-amz-server-side-encryption*", HeaderRule::Reject),
@@ -64,6 +69,10 @@ pub fn refuse(parts: &Parts, query: &Query) -> Result<(), S3Error> {
                 check(name, value.to_str().unwrap_or("?").trim(), *rule)?;
             }
         }
+    }
+    // As an ordinary upload, an append of Ceph would replace the object.
+    if parts.method == Method::PUT && query.get("append").is_some_and(|value| value != "false") {
+        return Err(S3Error::unsupported_parameter("append"));
     }
     refuse_delete_conditions(parts)?;
     refuse_upload_conditions(&parts.headers, query)
@@ -173,5 +182,13 @@ mod tests {
         assert_eq!(check_request(&condition, "/b/k"), Ok(()));
         let part = "/b/k?partNumber=1&uploadId=u";
         assert_eq!(check_request(&condition, part), Err(Code::NotImplemented));
+    }
+
+    #[test]
+    fn append_is_rejected() {
+        assert_eq!(
+            check_request(&[], "/b/k?append=true&position=5"),
+            Err(Code::NotImplemented)
+        );
     }
 }

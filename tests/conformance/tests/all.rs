@@ -13,6 +13,7 @@
 )]
 
 mod encryption_requests;
+mod request_members;
 mod samples;
 mod upload_requests;
 
@@ -89,6 +90,7 @@ mod raw_not_implemented;
 mod raw_parity;
 mod raw_presigned;
 mod raw_presigned_headers;
+mod raw_recorded;
 mod raw_resource_tags;
 mod raw_responses;
 mod raw_signature_two;

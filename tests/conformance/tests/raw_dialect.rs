@@ -245,7 +245,7 @@ async fn encoding_of_non_ascii_metadata() {
         let response = connection.read_response("GET").unwrap();
         let value = response.header("x-amz-meta-name");
         match dialect {
-            Dialect::Aws => assert_eq!(value, Some("=?UTF-8?B?Wm/Dqw==?=")),
+            Dialect::Aws => assert_eq!(value, Some("=?UTF-8?Q?Zo=C3=AB?=")),
             // The harness reads headers as UTF-8, but this header is ISO 8859-1.
             Dialect::Ceph => assert!(value.unwrap().starts_with("Zo"), "{value:?}"),
         }

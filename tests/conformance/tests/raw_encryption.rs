@@ -204,7 +204,8 @@ fn kms_key_has_several_ids_and_a_disabled_one_opens_nothing() {
         let is_refused = || bucket.endpoint().exchange(object("GET", bucket)).status != 200;
         assert!(wait::until(Duration::from_secs(30), is_refused));
         for request in [object("GET", bucket), put.header(KEY_ID, name)] {
-            fail(bucket, request, 400, "KMS.DisabledException");
+            let refused = fail(bucket, request, 400, "KMS.DisabledException");
+            assert_eq!(refused.field("Message"), format!("{arn} is disabled."));
         }
         Sse::Kms.succeed(bucket, object("HEAD", bucket));
     }

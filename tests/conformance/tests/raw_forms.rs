@@ -567,3 +567,33 @@ fn rejected_form_reports_the_failed_condition() {
     assert_eq!(xml::texts(&response.body, "Condition"), [condition]);
     assert_absent(&bucket, "key");
 }
+
+#[test]
+fn metadata_is_literal_and_a_file_without_a_name_replaces_nothing() {
+    let bucket = Bucket::create_blocking();
+    for (sent, returned) in [
+        ("ÄMÄZÕÑ S3", "=?UTF-8?Q?=C3=84M=C3=84Z=C3=95=C3=91_S3?="),
+        ("\0\u{1}\u{2}", "=?UTF-8?B?AAEC?="),
+        ("=?UTF-8?B?YWJj?=", "=?UTF-8?B?YWJj?="),
+    ] {
+        let form = Form::new("content")
+            .field("key", "a-${filename}")
+            .field("x-amz-meta-a", sent)
+            .signed(
+                &bucket,
+                r#"["starts-with", "$key", ""], ["starts-with", "$x-amz-meta-a", ""]"#,
+            );
+        let body = String::from_utf8(form.body())
+            .unwrap()
+            .replace("; filename=\"name.txt\"", "");
+        let request = form
+            .request(&bucket)
+            .with("content-length", body.len().to_string())
+            .body(body);
+        assert_eq!(endpoint().connect().exchange(&request).status, 204);
+        assert_eq!(
+            get(&bucket, "a-${filename}").header("x-amz-meta-a"),
+            Some(returned)
+        );
+    }
+}

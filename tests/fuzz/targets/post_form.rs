@@ -68,7 +68,7 @@ fn parse_fields(fields: &Fields) {
     {
         drop(policy.check(fields, "bucket", NOW));
     }
-    if let (Ok(upload), Ok(verified)) = (PostUpload::parse(fields), verified) {
+    if let (Ok(upload), Ok(verified)) = (PostUpload::parse(fields, Dialect::Aws), verified) {
         drop(BodyDeclaration::of_form(
             &upload.headers,
             &verified,

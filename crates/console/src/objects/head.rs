@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cairn_s3::date::parse_http_date;
+use cairn_s3::encoded_word;
 use cairn_types::time::Timestamp;
 use http::{HeaderMap, Method, StatusCode};
 
@@ -198,9 +199,7 @@ fn decode_metadata(value: &[u8]) -> String {
     let Ok(text) = std::str::from_utf8(value) else {
         return value.iter().copied().map(char::from).collect();
     };
-    text.strip_prefix("=?UTF-8?B?")
-        .and_then(|rest| STANDARD.decode(rest.strip_suffix("?=")?).ok())
-        .and_then(|bytes| String::from_utf8(bytes).ok())
+    encoded_word::decode(text)
         // Any other encoded word was stored in that form by a client.
         .filter(|decoded| {
             !decoded.is_ascii() && !decoded.contains(|letter: char| letter.is_ascii_control())
@@ -217,14 +216,7 @@ mod tests {
     #[test]
     fn metadata_is_decoded_to_the_stored_text() {
         for encoding in [HeaderEncoding::EncodedWord, HeaderEncoding::Latin1] {
-            for stored in [
-                "",
-                "plain",
-                "Zürich",
-                "東京",
-                "=?UTF-8?B?YQ==?=",
-                "=?UTF-8?B?w7wK?=",
-            ] {
+            for stored in ["", "plain", "Zürich", "東京", "=?UTF-8?B?w7wK?="] {
                 assert_eq!(decode_metadata(&encoding.encode(stored)), stored);
             }
         }

@@ -120,7 +120,7 @@ async fn body_that_differs_from_its_declaration_creates_no_object_and_leaves_no_
             let is_as_expected = match at {
                 0 => matches!(
                     error,
-                    WriteError::Stage(StageError::DigestMismatch { computed }) if computed == md5(&bytes)
+                    WriteError::Stage(StageError::DigestMismatch { computed, .. }) if computed == md5(&bytes)
                 ),
                 1 | 2 => matches!(error, WriteError::Stage(StageError::Source(Cut))),
                 _ => matches!(error, WriteError::Stage(StageError::Length { .. })),

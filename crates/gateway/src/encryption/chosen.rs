@@ -13,7 +13,7 @@ use cairn_types::storage_class::StorageClass;
 use http::HeaderMap;
 
 use super::key_access::{GENERATE_DATA_KEY, authorize_key};
-use super::wrapping_key;
+use super::{key_failure, wrapping_key};
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::{BucketAccess, RequestCaller};
@@ -110,7 +110,11 @@ impl ChosenEncryption {
         // Encrypted bytes stay encrypted, even if the cluster's default is off.
         let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
         authorize_key(&self.keys, caller, GENERATE_DATA_KEY, &mode)?;
-        let encryption = self.keys.seal(&key, mode, None).await?;
+        let encryption = self
+            .keys
+            .seal(&key, mode, None)
+            .await
+            .map_err(|error| key_failure(caller.region(), error))?;
         if !staged.set_encryption(&key, encryption.clone()) {
             return Err(too_late());
         }
@@ -138,7 +142,11 @@ impl ChosenEncryption {
             let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
             authorize_key(keys, caller, GENERATE_DATA_KEY, &mode)?;
             let customer = requested.customer_key().map(wrapping_key);
-            Some(keys.generate(mode, customer.as_ref()).await?)
+            Some(
+                keys.generate(mode, customer.as_ref())
+                    .await
+                    .map_err(|error| key_failure(caller.region(), error))?,
+            )
         } else {
             None
         };

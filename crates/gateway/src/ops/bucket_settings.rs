@@ -14,7 +14,7 @@ use cairn_types::namespace::feed::Subscription;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
 
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult, account_limits, with_index};
 use crate::api_error::ApiError;
 use crate::rules::BucketRules;
 
@@ -76,7 +76,11 @@ pub(super) async fn change(
     let store = |engine: Engine, bucket: Arc<BucketEntry>| {
         let rules = access.rules();
         let change = require_unchanged(context, &rules).and_then(|()| new_setting(&rules));
-        async move { Ok(engine.buckets().change_settings(&bucket, &change?).await?) }
+        async move {
+            let change = change?;
+            account_limits::check_setting(context, &rules, &change).await?;
+            Ok(engine.buckets().change_settings(&bucket, &change).await?)
+        }
     };
     Ok(access.retry_on_settings_change(store).await?.index)
 }

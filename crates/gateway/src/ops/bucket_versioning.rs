@@ -8,12 +8,14 @@ use cairn_s3::error::S3Error;
 use cairn_s3::output::{bucket_configured, bucket_versioning};
 use cairn_s3::replication::announce_replicas;
 use cairn_s3::xml::versioning::parse_versioning;
+use cairn_types::namespace::MFA_DELETE_VERSION;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::DocumentKind;
 use cairn_types::version::Versioning;
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::request_body::RequestBody;
+use crate::rules::BucketRules;
 
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let get = |engine: Engine, bucket: Arc<BucketEntry>| async move {
@@ -23,7 +25,8 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
         .bucket_access()?
         .retry_on_settings_change(get)
         .await?;
-    let mut response = bucket_versioning(versioning.value);
+    let names_mfa_delete = has_mfa_delete(&context.bucket_access()?.rules());
+    let mut response = bucket_versioning(versioning.value, names_mfa_delete);
     if context.has_feeds().await? {
         announce_replicas(response.headers_mut());
     }
@@ -32,7 +35,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Enables or suspends versioning.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let versioning = context.read_document(body, parse_versioning).await?;
+    let (versioning, names_mfa_delete) = context.read_document(body, parse_versioning).await?;
     let access = context.bucket_access()?;
     access.fresh_rules().await?;
     let replicates = || {
@@ -59,7 +62,20 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         Ok(buckets.set_versioning(&bucket, versioning).await?.index)
     };
     match access.retry_on_settings_change(put).await {
-        Ok(index) => Ok(with_index(index, bucket_configured())),
+        Ok(index) => {
+            if names_mfa_delete
+                && !has_mfa_delete(&access.rules())
+                && context.engine().buckets().meta().apply_version().await? >= MFA_DELETE_VERSION
+            {
+                return bucket_settings::put_document(
+                    context,
+                    DocumentKind::MfaDelete,
+                    "Disabled".to_owned(),
+                )
+                .await;
+            }
+            Ok(with_index(index, bucket_configured()))
+        }
         Err(error) if error.code() == Code::InvalidBucketState => {
             let obstacle = if replicates() {
                 "A replication"
@@ -73,4 +89,12 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         }
         Err(error) => Err(error),
     }
+}
+
+/// Whether a client has ever sent `MfaDelete`. AWS returns the element only then, and Terraform compares it.
+fn has_mfa_delete(rules: &BucketRules) -> bool {
+    rules
+        .settings
+        .documents
+        .contains_key(&DocumentKind::MfaDelete)
 }

@@ -12,6 +12,7 @@ use cairn_s3::input::{CompleteUploadInput, IMPOSSIBLE_ETAG};
 use cairn_s3::output::CompleteUploadOutput;
 use cairn_s3::xml::complete_upload::parse_complete;
 use cairn_types::checksum::ChecksumAlgorithm;
+use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{Committed, UploadInfo, WriteCondition};
 use cairn_types::namespace::root::BucketEntry;
@@ -59,7 +60,10 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
             (result, _) => Ok(result?),
         }
     };
-    let committed = access.retry_on_settings_change(complete).await?;
+    let mut committed = access.retry_on_settings_change(complete).await?;
+    if info.as_ref().is_some_and(omits_checksum) {
+        committed.value.checksum = None;
+    }
     note::object_len(committed.value.len);
     let output = CompleteUploadOutput {
         location: &request_url(context.parts),
@@ -71,6 +75,20 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let headers = describe_version(context, input, info.as_ref(), &committed.value).await?;
     response.headers_mut().extend(headers);
     Ok(with_index(committed.index, response))
+}
+
+/// Whether the response omits the checksum: nobody has requested one, and it describes content that needs a key.
+fn omits_checksum(upload: &UploadInfo) -> bool {
+    let mode = upload
+        .headers
+        .encryption
+        .as_ref()
+        .map(|encryption| &encryption.mode);
+    upload.checksum.is_none()
+        && matches!(
+            mode,
+            Some(EncryptionMode::Customer | EncryptionMode::Kms(_))
+        )
 }
 
 /// Checks the checksums and the SSE-C key of the request against the open upload.

@@ -276,7 +276,8 @@ impl ClaimV4 {
     }
 
     /// Checks that `host` and all `x-amz-` headers are signed. Otherwise anybody who has a signed request
-    /// could add a header that changes its effect.
+    /// could add a header that changes its effect. The payload hash is exempt, because the canonical request
+    /// contains it anyway; a second value would not be covered.
     fn check_signed_headers(&self, parts: &Parts) -> Result<(), S3Error> {
         let is_signed = |name: &str| self.signed_headers.iter().any(|signed| signed == name);
         let mut unsigned: Vec<&str> = parts
@@ -284,6 +285,9 @@ impl ClaimV4 {
             .keys()
             .map(http::HeaderName::as_str)
             .filter(|name| name.starts_with("x-amz-") && !is_signed(name))
+            .filter(|name| {
+                *name != PAYLOAD_HEADER || parts.headers.get_all(PAYLOAD_HEADER).iter().count() > 1
+            })
             .collect();
         if !is_signed("host") {
             unsigned.push("host");

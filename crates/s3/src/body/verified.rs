@@ -79,7 +79,12 @@ pub enum BodyError {
     },
     /// The MD5 of the body differs from `Content-MD5`.
     #[error("the body does not match the declared MD5")]
-    Md5,
+    Md5 {
+        /// Value of the header.
+        declared: [u8; 16],
+        /// MD5 of the received bytes.
+        computed: [u8; 16],
+    },
     /// The body is the file of an HTML form upload, and that form is malformed or violates its policy.
     #[error(transparent)]
     Form(#[from] FormError),
@@ -216,7 +221,7 @@ where
         if let Some((md5, declared)) = md5 {
             let computed: [u8; 16] = md5.finalize().into();
             if computed != declared {
-                return Err(BodyError::Md5);
+                return Err(BodyError::Md5 { declared, computed });
             }
         }
         Ok(document.freeze())
@@ -424,7 +429,7 @@ impl From<BodyError> for S3Error {
                     algorithm.name()
                 ),
             ),
-            BodyError::Md5 => Self::new(Code::BadDigest),
+            BodyError::Md5 { declared, computed } => Self::bad_md5(declared, computed),
             BodyError::Form(error) => error.into(),
         }
     }

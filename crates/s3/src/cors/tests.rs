@@ -39,7 +39,7 @@ const METHODS: &str = "access-control-allow-methods";
 #[test]
 fn first_matching_rule_determines_the_response_headers() {
     let of = |origin, method| {
-        let headers = rules().actual(origin, method);
+        let headers = rules().preflight(origin, method, &[]).unwrap_or_default();
         let text = |name: &str| {
             headers
                 .get(name)
@@ -79,7 +79,7 @@ fn preflight_response_contains_all_settings_of_the_rule() {
 #[test]
 fn rule_for_all_origins_does_not_allow_credentials() {
     let rules = Rules::new(vec![rule(&[CorsMethod::Get], &["*"], &[])]).unwrap();
-    let response = rules.actual("https://a", CorsMethod::Get);
+    let response = rules.preflight("https://a", CorsMethod::Get, &[]).unwrap();
     assert_eq!(response[ORIGIN], "*");
     assert!(!response.contains_key(header::ACCESS_CONTROL_ALLOW_CREDENTIALS));
 }

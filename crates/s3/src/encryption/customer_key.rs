@@ -37,12 +37,22 @@ impl CustomerKey {
     /// # Errors
     /// `InvalidEncryptionAlgorithmError`; `InvalidArgument` if a header is missing or malformed.
     pub fn parse(headers: &HeaderMap) -> Result<Option<Self>, S3Error> {
-        Self::parse_headers(headers, CUSTOMER_HEADERS)
+        Self::parse_headers(headers, CUSTOMER_HEADERS, invalid_key)
+    }
+
+    /// Like `parse`, but a key of another length that matches its MD5 counts as the wrong key for the version.
+    pub(crate) fn parse_for_read(
+        headers: &HeaderMap,
+        dialect: Dialect,
+    ) -> Result<Option<Self>, S3Error> {
+        Self::parse_headers(headers, CUSTOMER_HEADERS, || {
+            CustomerKeyUse::Version.wrong_key(dialect)
+        })
     }
 
     /// Parses the key for the source of a copy.
     pub(crate) fn parse_source(headers: &HeaderMap) -> Result<Option<Self>, S3Error> {
-        Self::parse_headers(headers, SOURCE_CUSTOMER_HEADERS)
+        Self::parse_headers(headers, SOURCE_CUSTOMER_HEADERS, invalid_key)
     }
 
     /// Returns the error for a key that was sent without TLS.
@@ -64,6 +74,7 @@ impl CustomerKey {
     fn parse_headers(
         headers: &HeaderMap,
         names: [&'static str; 3],
+        wrong_len: impl FnOnce() -> S3Error,
     ) -> Result<Option<Self>, S3Error> {
         let missing = |what| invalid(format!("{REQUESTS_MUST} provide {what}."));
         let [algorithm, key, md5] = names.map(|name| header_text(headers, name));
@@ -76,14 +87,26 @@ impl CustomerKey {
         };
         if algorithm != AES256 {
             let error = S3Error::new(Code::InvalidEncryptionAlgorithmError);
-            return Err(error.detail("ArgumentName", ALGORITHM));
+            // A long value may be a key in the wrong header.
+            let shown = if algorithm.len() < 32 {
+                algorithm.as_str()
+            } else {
+                HIDDEN
+            };
+            return Err(error
+                .detail("ArgumentName", ALGORITHM)
+                .detail("ArgumentValue", shown));
         }
         let bytes = STANDARD.decode(key).unwrap_or_default();
+        let is_intact = STANDARD.encode(Md5::digest(&bytes)) == md5;
         let Ok(key) = bytes.try_into().map(Self) else {
-            let message = "The secret key was invalid for the specified algorithm.";
-            return Err(invalid(message.to_owned()).hint("the key must be 32 bytes in base64"));
+            return Err(if is_intact {
+                wrong_len()
+            } else {
+                invalid_key()
+            });
         };
-        if key.md5() != md5 {
+        if !is_intact {
             let message =
                 "The calculated MD5 hash of the key did not match the hash that was provided.";
             return Err(invalid(message.to_owned()));
@@ -106,12 +129,14 @@ impl CustomerKeyUse {
     pub fn check_presence(self, is_needed: bool, key: Option<&CustomerKey>) -> Result<(), S3Error> {
         let message = match (is_needed, key, self) {
             (true, Some(_), _) | (false, None, _) => return Ok(()),
-            (false, Some(_), _) => "The encryption parameters are not applicable to this object.",
+            (false, Some(_), Self::Version) => {
+                "The encryption parameters are not applicable to this object."
+            }
             (true, None, Self::Version) => {
                 "The object was stored using a form of Server Side Encryption. The correct parameters must be \
                  provided to retrieve the object."
             }
-            (true, None, Self::Upload) => {
+            (_, _, Self::Upload) => {
                 "The multipart upload initiate requested encryption. Subsequent part requests must include the \
                  appropriate encryption parameters."
             }
@@ -131,6 +156,11 @@ impl CustomerKeyUse {
             ),
         }
     }
+}
+
+fn invalid_key() -> S3Error {
+    let message = "The secret key was invalid for the specified algorithm.";
+    invalid(message.to_owned()).hint("the key must be 32 bytes in base64")
 }
 
 fn invalid(message: String) -> S3Error {

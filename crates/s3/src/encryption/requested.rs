@@ -39,24 +39,24 @@ impl RequestedEncryption {
     /// Parses the headers. An empty value is an error, because it would satisfy a policy that requires the
     /// header.
     pub(crate) fn parse(headers: &HeaderMap, dialect: Dialect) -> Result<Self, S3Error> {
-        let customer = CustomerKey::parse(headers)?;
+        let customer = CustomerKey::parse(headers);
         let algorithm = header_text(headers, ALGORITHM)?;
         let invalid = |message| {
             let value = algorithm.as_deref().unwrap_or_default();
             Err(S3Error::invalid_argument(ALGORITHM, value, message))
         };
         let mode = match (algorithm.as_deref(), &customer) {
-            (None, None) => None,
-            (None, Some(_)) => Some(EncryptionMode::Customer),
-            (Some(_), Some(_)) => {
+            (None, Ok(None)) => None,
+            (None, _) => Some(EncryptionMode::Customer),
+            (Some(_), Ok(Some(_)) | Err(_)) => {
                 return invalid(
                     "Server Side Encryption with Customer provided key is incompatible with the encryption \
                      method specified",
                 );
             }
-            (Some(AES256), None) => Some(EncryptionMode::S3),
-            (Some(AWS_KMS), None) => Some(EncryptionMode::Kms(kms_parameters(headers, dialect)?)),
-            (Some(_), None) => return invalid("The encryption method specified is not supported"),
+            (Some(AES256), _) => Some(EncryptionMode::S3),
+            (Some(AWS_KMS), _) => Some(EncryptionMode::Kms(kms_parameters(headers, dialect)?)),
+            (Some(_), _) => return invalid("The encryption method specified is not supported"),
         };
         let has_kms_headers = headers.contains_key(KEY_ID) || headers.contains_key(CONTEXT);
         if has_kms_headers && !matches!(mode, Some(EncryptionMode::Kms(_))) {
@@ -67,7 +67,7 @@ impl RequestedEncryption {
         }
         Ok(Self {
             mode,
-            customer,
+            customer: customer?,
             is_bucket_key_enabled: bucket_key(headers)?,
         })
     }

@@ -33,8 +33,8 @@ pub enum FormEvent {
     },
     /// Start of the file.
     File {
-        /// File name sent by the client; empty if there is none.
-        filename: String,
+        /// File name sent by the client.
+        filename: Option<String>,
     },
     /// Bytes of the file, never empty.
     Data(Bytes),
@@ -79,7 +79,7 @@ enum DecoderState {
 #[derive(Debug, Default)]
 struct PartHead {
     name: Option<String>,
-    filename: String,
+    filename: Option<String>,
 }
 
 /// Returns the boundary in a `Content-Type` header.
@@ -320,7 +320,7 @@ fn parse_head(head: &[u8]) -> Result<PartHead, FormError> {
         while let Some((name, value, after)) = next_parameter(rest)? {
             match name.to_ascii_lowercase().as_str() {
                 "name" => part.name = Some(value),
-                "filename" => part.filename = value,
+                "filename" => part.filename = Some(value),
                 _ => {}
             }
             rest = after;

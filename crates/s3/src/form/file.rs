@@ -53,7 +53,9 @@ where
                 if fields.has_duplicates() {
                     return Err(FormError::Malformed.into());
                 }
-                fields.insert_filename(&filename);
+                if let Some(filename) = filename {
+                    fields.insert_filename(&filename);
+                }
                 let file = FormFile {
                     body,
                     decoder,

@@ -8,6 +8,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use super::fields::Fields;
 use super::tagging::tagging_header;
 use crate::code::Code;
+use crate::dialect::{Dialect, HeaderEncoding};
+use crate::encoded_word;
 use crate::error::S3Error;
 use crate::route::parse_key;
 use crate::uri;
@@ -61,7 +63,7 @@ impl PostUpload {
     /// - `UserKeyMustBeSpecified`, `KeyTooLongError`, `InvalidURI`
     /// - `MalformedXML` for the field `tagging`
     /// - `InvalidArgument` for an empty key or a value that is not a valid header
-    pub fn parse(fields: &Fields) -> Result<Self, S3Error> {
+    pub fn parse(fields: &Fields, dialect: Dialect) -> Result<Self, S3Error> {
         let key = fields
             .get("key")
             .ok_or_else(|| S3Error::new(Code::UserKeyMustBeSpecified))?;
@@ -74,7 +76,7 @@ impl PostUpload {
         }
         Ok(Self {
             key: parse_key(key)?,
-            headers: headers(fields)?,
+            headers: headers(fields, dialect)?,
             response: PostResponse::parse(fields),
         })
     }
@@ -156,13 +158,22 @@ fn document(location: &str, bucket: &BucketName, key: &ObjectKey, etag: &str) ->
     xml.finish()
 }
 
-fn headers(fields: &Fields) -> Result<HeaderMap, S3Error> {
+fn headers(fields: &Fields, dialect: Dialect) -> Result<HeaderMap, S3Error> {
+    // A field is literal text. It is encoded if a header could not carry it, or would give it another meaning.
+    let needs_word = |value: &str| {
+        dialect.metadata_encoding() == HeaderEncoding::EncodedWord
+            && (value.contains(|letter: char| letter.is_ascii_control())
+                || encoded_word::decode(value).is_some())
+    };
     let mut headers = HeaderMap::new();
     for (name, value) in fields.iter() {
         let (header, value) = match name {
             "acl" => ("x-amz-acl", value.to_owned()),
             "tagging" => ("x-amz-tagging", tagging_header(value)?),
             name if SIGNING_FIELDS.contains(&name) => continue,
+            name if name.starts_with("x-amz-meta-") && needs_word(value.trim()) => {
+                (name, encoded_word::encode(value.trim()))
+            }
             name if name.starts_with("x-amz-") || HEADER_FIELDS.contains(&name) => {
                 (name, value.to_owned())
             }
@@ -196,19 +207,22 @@ mod tests {
 
     #[test]
     fn fields_are_converted_to_headers_of_a_put() {
-        let upload = PostUpload::parse(&fields(&[
-            ("key", "a/b"),
-            ("acl", "public-read"),
-            ("Content-Type", "text/plain"),
-            ("x-amz-meta-Name", "Zoë"),
-            ("X-Amz-Credential", "c"),
-            ("x-ignore-this", "i"),
-            ("submit", "Upload"),
-            (
-                "tagging",
-                "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>",
-            ),
-        ]))
+        let upload = PostUpload::parse(
+            &fields(&[
+                ("key", "a/b"),
+                ("acl", "public-read"),
+                ("Content-Type", "text/plain"),
+                ("x-amz-meta-Name", "Zoë"),
+                ("X-Amz-Credential", "c"),
+                ("x-ignore-this", "i"),
+                ("submit", "Upload"),
+                (
+                    "tagging",
+                    "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>",
+                ),
+            ]),
+            Dialect::Aws,
+        )
         .unwrap();
         assert_eq!(upload.key.as_str(), "a/b");
         assert_eq!(
@@ -235,7 +249,7 @@ mod tests {
     #[test]
     fn missing_key_and_invalid_header_values_are_rejected() {
         let code = |pairs: &[(&str, &str)]| {
-            let parsed = PostUpload::parse(&fields(pairs));
+            let parsed = PostUpload::parse(&fields(pairs), Dialect::Aws);
             parsed.map(|_| ()).map_err(|error| error.code())
         };
         assert_eq!(code(&[]), Err(Code::UserKeyMustBeSpecified));
@@ -255,7 +269,7 @@ mod tests {
     fn stored(pairs: &[(&str, &str)]) -> Response<Bytes> {
         let mut fields = fields(pairs);
         fields.push("key", "a b/c".to_owned());
-        let upload = PostUpload::parse(&fields).unwrap();
+        let upload = PostUpload::parse(&fields, Dialect::Aws).unwrap();
         let bucket = BucketName::parse("bucket").unwrap();
         let etag = ETag::from_md5([0x11; 16]);
         upload

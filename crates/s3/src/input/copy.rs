@@ -17,11 +17,11 @@ use super::request::Request;
 use super::tags::TaggingDirective;
 use super::versions::named_version;
 use crate::body::parse_checksum_algorithm;
-use crate::code::Code;
+
 use crate::dialect::Dialect;
 use crate::encryption::{BucketEncryption, CustomerKey, RequestedEncryption};
 use crate::error::S3Error;
-use crate::route::{parse_bucket, parse_key};
+use crate::route::{self, parse_bucket, parse_key};
 use crate::uri::{self, Plus};
 
 /// Object to copy, and the conditions on it.
@@ -98,13 +98,14 @@ pub struct UploadPartCopyInput {
 pub struct CopyRange {
     first: u64,
     last: u64,
-    beyond_end: Code,
+    dialect: Dialect,
 }
 
 /// Returns the decoded `bucket/key` in a value of `x-amz-copy-source`, without leading slash or version id.
-/// As in S3, a `+` is a space.
+/// As in S3, a `+` is a space, and the value may be a path-style URL.
 pub fn copy_source_path(value: &str) -> Option<String> {
     let path = value.split_once('?').map_or(value, |(path, _)| path);
+    let path = split_url(path).map_or(path, |(_, path)| path);
     let path = uri::decode(path, Plus::Space).ok()?;
     Some(path.strip_prefix('/').unwrap_or(&path).to_owned())
 }
@@ -126,6 +127,11 @@ impl CopySource {
             Some(("versionId", version)) => Some(named_version("versionId", version)?),
             _ => return Err(invalid()),
         };
+        if split_url(&text).is_some_and(|(host, _)| !is_own_endpoint(request, host)) {
+            return Err(
+                invalid().hint("a URL must be path-style, and name the endpoint of this request")
+            );
+        }
         let path = copy_source_path(&text).ok_or_else(invalid)?;
         let (bucket, key) = path.split_once('/').unwrap_or((&path, ""));
         if key.is_empty() {
@@ -237,7 +243,7 @@ impl CopyRange {
     /// Returns the range inside a source of `len` bytes.
     ///
     /// # Errors
-    /// `Dialect::copy_range_beyond_end` if the source is shorter than the range.
+    /// `InvalidRequest` or `Dialect::copy_range_beyond_end` if the source is shorter than the range.
     pub fn resolve(self, len: u64) -> Result<ByteRange, S3Error> {
         if self.last < len {
             return Ok(ByteRange {
@@ -245,8 +251,13 @@ impl CopyRange {
                 len: self.last - self.first + 1,
             });
         }
+        if self.first >= len && self.dialect.distinguishes_copy_range_behind_end() {
+            return Err(S3Error::invalid_request(
+                "The specified copy range is invalid for the source object size",
+            ));
+        }
         Err(S3Error::with_message(
-            self.beyond_end,
+            self.dialect.copy_range_beyond_end(),
             format!("Range specified is not valid for source object of size: {len}"),
         )
         .detail("ArgumentName", "x-amz-copy-source-range")
@@ -265,7 +276,7 @@ impl CopyRange {
             Some((first, last)) if first <= last => Ok(Self {
                 first,
                 last,
-                beyond_end: dialect.copy_range_beyond_end(),
+                dialect,
             }),
             _ => Err(S3Error::invalid_argument(
                 "x-amz-copy-source-range",
@@ -274,6 +285,28 @@ impl CopyRange {
                  zero-based offsets of the first and last bytes to copy",
             )),
         }
+    }
+}
+
+/// Returns the host and the path of a URL.
+fn split_url(text: &str) -> Option<(&str, &str)> {
+    let rest = text
+        .strip_prefix("https://")
+        .or_else(|| text.strip_prefix("http://"));
+    rest?.split_once('/')
+}
+
+/// Whether `host` is that of the request, without the bucket of a virtual-hosted request.
+fn is_own_endpoint(request: &Request<'_>, host: &str) -> bool {
+    let (Ok((bucket, key)), Some(own)) = (request.object(), route::host(request.parts)) else {
+        return false;
+    };
+    let depth = |path: &str| path.matches('/').count();
+    let path = uri::decode(request.parts.uri.path(), Plus::Space).unwrap_or_default();
+    if depth(&path) > depth(key.as_str()) + 1 {
+        own.eq_ignore_ascii_case(host)
+    } else {
+        own.eq_ignore_ascii_case(&format!("{bucket}.{host}"))
     }
 }
 

@@ -134,7 +134,9 @@ impl ListObjectsV2Input {
             token,
             limit: page_len(query, "max-keys")?,
             encoding: KeyEncoding::parse(request)?,
-            includes_owner: query.get("fetch-owner") == Some("true"),
+            includes_owner: query
+                .get("fetch-owner")
+                .is_some_and(|text| text.eq_ignore_ascii_case("true")),
         })
     }
 }
@@ -164,6 +166,23 @@ impl ListUploadsInput {
             limit: page_len(query, "max-uploads")?,
             encoding: KeyEncoding::parse(request)?,
         })
+    }
+}
+
+/// Returns whether a listing requests the `RestoreStatus` of its objects.
+///
+/// # Errors
+/// `InvalidArgument` for any other optional attribute.
+pub fn lists_restore_status(request: &Request<'_>) -> Result<bool, S3Error> {
+    const NAME: &str = "x-amz-optional-object-attributes";
+    match request.header(NAME)?.as_deref() {
+        None | Some("") => Ok(false),
+        Some(names) if names.split(',').all(|name| name.trim() == "RestoreStatus") => Ok(true),
+        Some(names) => Err(S3Error::invalid_argument(
+            NAME,
+            names,
+            "Invalid attribute name specified.",
+        )),
     }
 }
 

@@ -109,7 +109,7 @@ impl ReadObjectInput {
             includes_checksum: mode.is_some_and(|mode| mode.eq_ignore_ascii_case("ENABLED")),
             overrides: ResponseOverrides::parse(request)?,
             metadata_encoding: request.dialect.metadata_encoding(),
-            customer_key: CustomerKey::parse(request.headers())?,
+            customer_key: CustomerKey::parse_for_read(request.headers(), request.dialect)?,
             if_range: request.header("if-range")?,
             part_out_of_range: request.dialect.part_out_of_range(),
         })
@@ -169,6 +169,26 @@ impl ReadPlan {
 }
 
 impl ResponseOverrides {
+    /// Checks that the values have only characters of ISO 8859-1, if the dialect requires that.
+    ///
+    /// # Errors
+    /// `InvalidArgument`.
+    pub fn check_characters(request: &Request<'_>) -> Result<(), S3Error> {
+        let mut overrides = request
+            .query()
+            .iter()
+            .filter(|(name, _)| name.starts_with("response-"));
+        match overrides.find(|(_, text)| text.chars().any(|letter| letter > '\u{ff}')) {
+            Some((name, text)) if request.dialect.restricts_response_overrides() => {
+                let message = "Header value cannot be represented using ISO-8859-1.";
+                Err(S3Error::with_message(Code::InvalidArgument, message)
+                    .detail("ArgumentName", name)
+                    .detail("ArgumentValue", text))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         let overrides = Self {
             content_type: value(request, "response-content-type")?,

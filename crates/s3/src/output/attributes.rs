@@ -88,7 +88,8 @@ impl ObjectAttributesOutput<'_> {
         xml.value("PartsCount", &count);
         if describes_parts(self.object, self.input.dialect) {
             xml.value("PartNumberMarker", &self.input.after);
-            xml.value("NextPartNumberMarker", &next);
+            let marker = if self.input.after < last { next } else { 0 };
+            xml.value("NextPartNumberMarker", &marker);
             xml.value("MaxParts", &self.input.limit);
             xml.value("IsTruncated", &(next < last));
             for part in self.parts {

@@ -95,10 +95,11 @@ pub fn bucket_head(bucket: &BucketName) -> Response<Bytes> {
 
 /// Returns the response of `GetBucketLocation`. As in S3, the location is empty for `us-east-1`.
 pub fn bucket_location(region: &str) -> Response<Bytes> {
-    let mut xml = XmlWriter::with_root("LocationConstraint");
-    if region != "us-east-1" {
-        xml.characters(region);
+    if region == "us-east-1" {
+        return document(XmlWriter::with_empty_root("LocationConstraint"));
     }
+    let mut xml = XmlWriter::with_root("LocationConstraint");
+    xml.characters(region);
     document(xml)
 }
 

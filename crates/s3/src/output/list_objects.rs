@@ -5,6 +5,7 @@ use cairn_types::id::UploadId;
 use cairn_types::namespace::data::{ListedObject, ListedUpload};
 use http::Response;
 
+use super::restore::{RestoreStatus, write_restore};
 use super::{Owners, document};
 use crate::date::format_iso8601_seconds;
 use crate::input::{
@@ -22,6 +23,8 @@ pub struct ListObjectsOutput<'a> {
     pub owners: Owners,
     /// Listed objects, by key.
     pub objects: &'a [ListedObject],
+    /// Restores of the rows, in their order; empty unless requested.
+    pub restores: Vec<Option<RestoreStatus>>,
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
     /// Key or common prefix after which the next page starts, or `None` on the last page.
@@ -37,6 +40,8 @@ pub struct ListObjectsV2Output<'a> {
     pub owners: Owners,
     /// Listed objects, by key.
     pub objects: &'a [ListedObject],
+    /// Restores of the rows, in their order; empty unless requested.
+    pub restores: Vec<Option<RestoreStatus>>,
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
     /// Key or common prefix after which the next page starts, or `None` on the last page.
@@ -75,8 +80,15 @@ impl ListObjectsOutput<'_> {
         xml.value("MaxKeys", &input.limit);
         write_list_parameters(&mut xml, &input.delimiter, input.encoding);
         xml.value("IsTruncated", &self.next.is_some());
-        for object in self.objects {
-            write_object(&mut xml, object, input.encoding, Some(&self.owners));
+        for (at, object) in self.objects.iter().enumerate() {
+            let restore = self.restores.get(at).copied().flatten();
+            write_object(
+                &mut xml,
+                object,
+                restore,
+                input.encoding,
+                Some(&self.owners),
+            );
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
         document(xml)
@@ -107,8 +119,9 @@ impl ListObjectsV2Output<'_> {
         write_list_parameters(&mut xml, &input.delimiter, input.encoding);
         xml.value("IsTruncated", &self.next.is_some());
         let owners = Some(&self.owners).filter(|_| input.includes_owner);
-        for object in self.objects {
-            write_object(&mut xml, object, input.encoding, owners);
+        for (at, object) in self.objects.iter().enumerate() {
+            let restore = self.restores.get(at).copied().flatten();
+            write_object(&mut xml, object, restore, input.encoding, owners);
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
         document(xml)
@@ -159,6 +172,7 @@ pub(super) fn write_list_parameters(xml: &mut XmlWriter, delimiter: &str, encodi
 fn write_object(
     xml: &mut XmlWriter,
     object: &ListedObject,
+    restore: Option<RestoreStatus>,
     encoding: KeyEncoding,
     owners: Option<&Owners>,
 ) {
@@ -180,6 +194,7 @@ fn write_object(
             .write_as_owner(xml, owners.dialect);
     }
     xml.text("StorageClass", object.storage_class.name());
+    write_restore(xml, restore);
     xml.close("Contents");
 }
 

@@ -147,7 +147,11 @@ fn bucket_responses_match_s3() {
         bucket_head(&bucket()).headers()["x-amz-bucket-arn"],
         "arn:aws:s3:::bucket"
     );
-    assert_document(&bucket_location("us-east-1"), "LocationConstraint", "");
+    assert!(
+        bucket_location("us-east-1")
+            .body()
+            .ends_with(b"2006-03-01/\"/>")
+    );
     assert_document(&bucket_location("eu-x-1"), "LocationConstraint", "eu-x-1");
 }
 
@@ -163,6 +167,7 @@ fn list_objects_response_matches_s3() {
         prefix_encoding: KeyEncoding::Plain,
     };
     let output = ListObjectsOutput {
+        restores: Vec::new(),
         input: &input,
         owners: owners(),
         objects: &[listed("p&\u{1}")],
@@ -196,6 +201,7 @@ fn list_objects_v2_response_matches_s3() {
     let objects = [listed("a b/\u{1}é")];
     let respond = |input: &ListObjectsV2Input| {
         let output = ListObjectsV2Output {
+            restores: Vec::new(),
             input,
             owners: owners(),
             objects: &objects,
@@ -509,7 +515,7 @@ fn read_response_has_the_headers_of_the_object() {
         ("content-type", "binary/octet-stream"),
         ("content-length", "10"),
         ("cache-control", "no-cache"),
-        ("x-amz-meta-name", "=?UTF-8?B?Wm/Dqw==?="),
+        ("x-amz-meta-name", "=?UTF-8?Q?Zo=C3=AB?="),
     ] {
         assert_eq!(whole.headers()[name].as_bytes(), value.as_bytes(), "{name}");
     }
@@ -596,6 +602,7 @@ fn list_versions_response_matches_s3() {
     let versions = [row(2, false, None), row(1, true, Some(content))];
     let prefixes = ["ad/".to_owned()];
     let mut output = ListVersionsOutput {
+        restores: Vec::new(),
         input: &input,
         owners: owners(),
         versions: &versions,
@@ -631,7 +638,7 @@ fn versioning_status_is_empty_until_it_is_configured() {
         (Some(Versioning::Enabled), "<Status>Enabled</Status>"),
         (Some(Versioning::Suspended), "<Status>Suspended</Status>"),
     ] {
-        let response = bucket_versioning(versioning);
+        let response = bucket_versioning(versioning, false);
         assert_document(&response, "VersioningConfiguration", inner);
     }
 }

@@ -7,6 +7,7 @@ use cairn_types::version::{NamedVersion, Versioning};
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 
 use super::list_objects::{write_list_parameters, write_prefixes};
+use super::restore::{RestoreStatus, write_restore};
 use super::{Owners, document, set};
 use crate::date::format_iso8601_seconds;
 use crate::input::{KeyEncoding, ListVersionsInput, kind_name};
@@ -25,6 +26,8 @@ pub struct ListVersionsOutput<'a> {
     pub owners: Owners,
     /// Listed versions and delete markers, by key, newest first.
     pub versions: &'a [ListedVersion],
+    /// Restores of the rows, in their order; empty unless requested.
+    pub restores: Vec<Option<RestoreStatus>>,
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
     /// Key marker and version marker of the next page, or `None` on the last page.
@@ -32,13 +35,17 @@ pub struct ListVersionsOutput<'a> {
 }
 
 /// Returns the response of `GetBucketVersioning`. It is empty if versioning was never configured.
-pub fn bucket_versioning(versioning: Option<Versioning>) -> Response<Bytes> {
+pub fn bucket_versioning(
+    versioning: Option<Versioning>,
+    names_mfa_delete: bool,
+) -> Response<Bytes> {
     let mut xml = XmlWriter::with_root("VersioningConfiguration");
     let status = versioning.map(|versioning| match versioning {
         Versioning::Enabled => "Enabled",
         Versioning::Suspended => "Suspended",
     });
     xml.optional_text("Status", status);
+    xml.optional_text("MfaDelete", names_mfa_delete.then_some("Disabled"));
     document(xml)
 }
 
@@ -61,8 +68,9 @@ impl ListVersionsOutput<'_> {
         xml.value("MaxKeys", &input.limit);
         write_list_parameters(&mut xml, &input.delimiter, input.encoding);
         xml.value("IsTruncated", &self.next.is_some());
-        for version in self.versions {
-            write_version(&mut xml, version, input.encoding, &self.owners);
+        for (at, version) in self.versions.iter().enumerate() {
+            let restore = self.restores.get(at).copied().flatten();
+            write_version(&mut xml, version, restore, input.encoding, &self.owners);
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
         document(xml)
@@ -137,6 +145,7 @@ fn version_text(version: Option<NamedVersion>) -> String {
 fn write_version(
     xml: &mut XmlWriter,
     listed: &ListedVersion,
+    restore: Option<RestoreStatus>,
     encoding: KeyEncoding,
     owners: &Owners,
 ) {
@@ -167,5 +176,6 @@ fn write_version(
     owners
         .of(listed.owner.as_ref())
         .write_as_owner(xml, owners.dialect);
+    write_restore(xml, restore);
     xml.close(element);
 }

@@ -81,7 +81,11 @@ fn write_filter(xml: &mut XmlWriter, rule: &Rule) {
     };
     xml.open("Filter");
     xml.open("S3Key");
-    for (name, filter) in names.into_iter().zip([&rule.prefix, &rule.suffix]) {
+    let mut filters = [(names[0], &rule.prefix), (names[1], &rule.suffix)];
+    if rule.is_suffix_first {
+        filters.reverse();
+    }
+    for (name, filter) in filters {
         if let Some(filter) = filter {
             xml.group("FilterRule", &[("Name", name), ("Value", &filter.text)]);
         }
@@ -113,6 +117,7 @@ fn read_rule(element: &Element) -> Result<Rule, S3Error> {
         events: read_events(element)?,
         prefix: None,
         suffix: None,
+        is_suffix_first: false,
     };
     if let Some(filter) = element.optional_child("Filter")? {
         for key in filter.children(&["S3Key"])? {
@@ -177,6 +182,7 @@ fn read_filter(element: &Element, rule: &mut Rule) -> Result<(), S3Error> {
         ));
     }
     *filter = Some(KeyFilter::new(value, rule.destination.format));
+    rule.is_suffix_first = part == "prefix" && rule.suffix.is_some();
     Ok(())
 }
 

@@ -9,15 +9,16 @@ use crate::xml::reader::{Element, invalid_text};
 /// Maximum number of elements. A valid document has at most three: the root, `Status` and `MfaDelete`.
 const ELEMENT_LIMIT: usize = 4;
 
-/// Parses the new versioning status of a bucket.
+/// Parses the new versioning status of a bucket. Also returns whether the document has `MfaDelete`.
 ///
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`, `IllegalVersioningConfigurationException` without a `Status`,
 /// `NotImplemented` for MFA delete.
-pub fn parse_versioning(document: &[u8]) -> Result<Versioning, S3Error> {
+pub fn parse_versioning(document: &[u8]) -> Result<(Versioning, bool), S3Error> {
     let root = Element::parse_body(document, "VersioningConfiguration", ELEMENT_LIMIT)?;
     root.children(&["Status", "MfaDelete"])?;
-    match root.optional("MfaDelete")?.map(str::trim) {
+    let mfa_delete = root.optional("MfaDelete")?;
+    match mfa_delete.map(str::trim) {
         None | Some("Disabled") => {}
         Some("Enabled") => {
             return Err(S3Error::with_message(
@@ -28,8 +29,8 @@ pub fn parse_versioning(document: &[u8]) -> Result<Versioning, S3Error> {
         Some(other) => return Err(invalid_text("MfaDelete", other, "Disabled")),
     }
     match root.optional("Status")?.map(str::trim) {
-        Some("Enabled") => Ok(Versioning::Enabled),
-        Some("Suspended") => Ok(Versioning::Suspended),
+        Some("Enabled") => Ok((Versioning::Enabled, mfa_delete.is_some())),
+        Some("Suspended") => Ok((Versioning::Suspended, mfa_delete.is_some())),
         Some(other) => Err(invalid_text("Status", other, "Enabled or Suspended")),
         None => Err(S3Error::with_message(
             Code::IllegalVersioningConfigurationException,
@@ -46,7 +47,9 @@ mod tests {
     fn status_is_parsed_and_other_settings_are_rejected() {
         let parse = |inner: &str| {
             let document = format!("<VersioningConfiguration>{inner}</VersioningConfiguration>");
-            parse_versioning(document.as_bytes()).map_err(|error| error.code())
+            parse_versioning(document.as_bytes())
+                .map(|(status, _)| status)
+                .map_err(|error| error.code())
         };
         let enabled = "<Status>Enabled</Status>";
         assert_eq!(parse(enabled), Ok(Versioning::Enabled));

@@ -35,6 +35,13 @@ impl XmlWriter {
         xml
     }
 
+    /// Creates a document whose root is an empty-element tag, in the namespace of S3.
+    pub fn with_empty_root(name: &str) -> Self {
+        let mut xml = Self::document();
+        xml.push_tag("<", name, &format!(" xmlns=\"{NAMESPACE}\"/>"));
+        xml
+    }
+
     /// Creates a document without the XML declaration, which is sent separately.
     pub const fn fragment() -> Self {
         Self {

@@ -163,6 +163,8 @@ fn copy_object_cases(bucket: &Bucket) -> Vec<ErrorCase> {
         Request::key("PUT", bucket.name(), "copy").header("x-amz-copy-source", source)
     };
     let own = |key: &str| format!("/{}/{key}", bucket.name());
+    let existing = Request::key("PUT", bucket.name(), "copy");
+    bucket.endpoint().exchange(existing).ok();
     vec![
         copy.no_such_key(base_request(own("absent"))),
         copy.no_such_bucket(base_request(format!("/{}/key", unique_name()))),

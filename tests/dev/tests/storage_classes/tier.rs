@@ -166,10 +166,12 @@ fn damaged_or_missing_copy_is_not_restored_until_it_is_put_back() {
         eventually(server, || server.log().contains(reason));
         assert!(is_archived(server, "key"));
         assert_eq!(restore_header(server, "key"), "ongoing-request=\"true\"");
+        assert_listed(server, "<IsRestoreInProgress>true<");
         assert_eq!(restore(server, "key", LONG), 409);
 
         succeed(tier, object("PUT", &copy).body(content.clone()));
         await_restore(server, "key", &content);
+        assert_listed(server, ">false</IsRestoreInProgress><RestoreExpiryDate>");
         assert_eq!(restore(server, "key", 1), 200);
         eventually(server, || is_archived(server, "key"));
     }
@@ -323,6 +325,16 @@ fn is_archived(server: &Server, key: &str) -> bool {
 fn restore(server: &Server, key: &str, days: u32) -> u16 {
     let body = format!("<RestoreRequest><Days>{days}</Days></RestoreRequest>");
     send(server, object("POST", key).query("restore", "").body(body)).status
+}
+
+/// Asserts that each kind of listing contains a text if it is to include `RestoreStatus`.
+fn assert_listed(server: &Server, text: &str) {
+    for (name, value) in [("prefix", ""), ("list-type", "2"), ("versions", "")] {
+        let list = object("GET", "")
+            .query(name, value)
+            .header("x-amz-optional-object-attributes", "RestoreStatus");
+        assert!(succeed(server, list).text().contains(text), "{name}");
+    }
 }
 
 fn restore_header(server: &Server, key: &str) -> String {

@@ -28,7 +28,21 @@ resource "aws_s3_bucket" "round" {
 
 resource "aws_s3_bucket_versioning" "round" {
   bucket = aws_s3_bucket.round.id
-  versioning_configuration { status = "Enabled" }
+  versioning_configuration {
+    status     = "Enabled"
+    mfa_delete = "Disabled"
+  }
+}
+
+resource "aws_s3_bucket" "requests" {
+  bucket = "${var.bucket}-requests"
+}
+
+# The target has no policy yet, as in the first run of the usual module.
+resource "aws_s3_bucket_logging" "round" {
+  bucket        = aws_s3_bucket.round.id
+  target_bucket = aws_s3_bucket.requests.id
+  target_prefix = "round/"
 }
 
 resource "aws_s3_bucket_public_access_block" "round" {

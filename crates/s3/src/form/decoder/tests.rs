@@ -35,7 +35,7 @@ fn field(name: &str, value: &str) -> FormEvent {
 
 fn file(filename: &str) -> FormEvent {
     FormEvent::File {
-        filename: filename.to_owned(),
+        filename: Some(filename.to_owned()),
     }
 }
 
@@ -86,7 +86,7 @@ fn fields_and_file_are_decoded_and_the_rest_is_ignored() {
 fn empty_file_is_decoded() {
     let form = b"preamble\r\n--B\r\nContent-Disposition: form-data; name=\"FILE\"\r\n\r\n\r\n--B--";
     let (events, is_complete) = decode(form, "B", &[]).unwrap();
-    assert_eq!(events, [file(""), FormEvent::End]);
+    assert_eq!(events, [FormEvent::File { filename: None }, FormEvent::End]);
     assert!(is_complete);
 }
 

@@ -133,3 +133,10 @@ fn names_and_filters_mean_what_they_do_on_the_server_of_the_arn() {
         assert_eq!(name.unwrap_or_default(), expected, "{arn} {words}");
     }
 }
+
+#[test]
+fn filters_are_written_in_the_order_of_the_request() {
+    let rules = parse(&queue(AWS, "ObjectCreated:* suffix=b prefix=a")).unwrap();
+    let written = write_notification(&rules);
+    assert!(written.find("Suffix").unwrap() < written.find("Prefix").unwrap());
+}

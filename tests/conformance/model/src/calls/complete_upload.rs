@@ -15,7 +15,7 @@ use crate::call::{
 };
 use crate::document::Element;
 use crate::draw::{Draw, OTHER_ETAG};
-use crate::model::{ChecksumForm, Model, Object, Upload};
+use crate::model::{ChecksumForm, Encryption, Model, Object, Upload};
 
 const MALFORMED: (u16, &str) = (400, "MalformedXML");
 const INVALID_PART: (u16, &str) = (400, "InvalidPart");
@@ -106,7 +106,12 @@ impl CompleteUpload {
         refusals.add_if(small.next().is_some(), TOO_SMALL);
     }
 
-    fn check_object(&self, root: &Element, object: &Object) -> Result<(), Difference> {
+    fn check_object(
+        &self,
+        root: &Element,
+        object: &Object,
+        has_checksum: bool,
+    ) -> Result<(), Difference> {
         expect_text(root, "Bucket", Some(&self.target.bucket))?;
         expect_text(root, "Key", Some(&self.target.key))?;
         expect_equal(
@@ -116,7 +121,7 @@ impl CompleteUpload {
         )?;
         if let Some(checksum) = &object.checksum {
             let name = format!("Checksum{}", checksum.algorithm.name());
-            expect_text(root, &name, Some(&checksum.value))?;
+            expect_text(root, &name, has_checksum.then_some(checksum.value.as_str()))?;
         }
         Ok(())
     }
@@ -144,7 +149,7 @@ impl CompleteUpload {
             && let Some(object) = &version.object
         {
             let root = root(response, "CompleteMultipartUploadResult")?;
-            self.check_object(&root, object)?;
+            self.check_object(&root, object, true)?;
             expect_version(response, "x-amz-version-id", &version.id)?;
         }
         Ok(FollowUp::None)
@@ -182,7 +187,11 @@ impl Call for CompleteUpload {
             return Ok(FollowUp::None);
         };
         let root = root(response, "CompleteMultipartUploadResult")?;
-        self.check_object(&root, &object)?;
+        let needs_key = matches!(
+            upload.settings.encryption,
+            Encryption::Kms | Encryption::Customer(_)
+        );
+        self.check_object(&root, &object, upload.checksum.is_some() || !needs_key)?;
         let returned = response.header("x-amz-version-id");
         let id = new_version(model, &target.bucket, returned)?;
         let sequence = model.commit(&target.bucket, &target.key, &id, Some(object));

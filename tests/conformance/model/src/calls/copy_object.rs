@@ -56,6 +56,8 @@ impl CopyObject {
         let changes = self.replaces_headers
             || self.settings.storage_class.is_some()
             || self.settings.encryption != Encryption::Unspecified
+            || (self.source.find(model))
+                .is_some_and(|(_, object)| object.settings.encryption == Encryption::Kms)
             || self.source.customer_key.is_sent()
             || self.source.version.is_some();
         refusals.add_if(is_same && !changes, INVALID_REQUEST);

@@ -9,8 +9,8 @@ use super::copy_source::CopySource;
 use super::rows::observe_time;
 use super::upload::Target;
 use crate::call::{
-    Access, Call, CheckResult, Difference, ErrorForm, FollowUp, INVALID_ARGUMENT, Refusals,
-    expect_header, root,
+    Access, Call, CheckResult, Difference, ErrorForm, FollowUp, INVALID_ARGUMENT, INVALID_REQUEST,
+    Refusals, expect_header, root,
 };
 use crate::draw::Draw;
 use crate::model::{Body, Model, Part, Upload};
@@ -166,7 +166,12 @@ impl Call for UploadPartCopy {
             .map(|(_, object)| object.body.clone());
         let body = original.unwrap_or_else(|| Body::from_seed(0, 0));
         let range = self.range.clone().unwrap_or(0..body.len());
-        refusals.add_if(range.end > body.len(), INVALID_ARGUMENT);
+        let beyond_end = if range.start < body.len() {
+            INVALID_ARGUMENT
+        } else {
+            INVALID_REQUEST
+        };
+        refusals.add_if(range.end > body.len(), beyond_end);
         if refusals.check(response, 200, ErrorForm::MayFollow200)? {
             return Ok(FollowUp::None);
         }
