@@ -115,6 +115,22 @@ impl Engine {
         })
     }
 
+    /// Like `get`, for the bytes of an encrypted version as they are stored. `range` counts those bytes.
+    pub fn get_encrypted<'a>(
+        &'a self,
+        bucket: &'a Arc<BucketEntry>,
+        version: &'a ObjectVersion,
+        range: Range<u64>,
+    ) -> BoxFuture<'a, Result<Download, ReadError>> {
+        let rows = PartRows::ByEntry(self.uploads(), bucket);
+        Box::pin(self.download(
+            rows,
+            version,
+            range,
+            ReadForm::Stored { is_encrypted: true },
+        ))
+    }
+
     /// Starts a download of either form of a version's bytes.
     pub(crate) async fn download(
         &self,

@@ -1,26 +1,41 @@
-//! S3 requests of the replication to a bucket of the same cluster.
+//! Rights of the replication, and its S3 requests to buckets of the same cluster.
 //!
-//! They take the same path as those of clients, so policies, encryption, quotas and logs apply to them.
+//! The requests take the same path as those of clients, so policies, encryption, quotas and logs apply to them.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
-use cairn_replication::LocalGateway;
+use cairn_identity::{Directory, Role};
+use cairn_policy::authorization::trusts_service;
+use cairn_policy::context::Value;
+use cairn_policy::{CanonicalId, Credential, Identity, SecretKey, Subject};
+use cairn_replication::{Actor, CopyError, LocalGateway, Sender, Transfer};
+use cairn_s3::code::Code;
+use cairn_s3::route::RequestTarget;
+use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::namespace::root::BucketEntry;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::header::CONNECTION;
-use http::{HeaderValue, Request};
+use http::{HeaderMap, HeaderValue, Request};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use tokio::io::DuplexStream;
 use tokio::sync::watch;
 
+use crate::api_error::ApiError;
+use crate::authorize::action::{REPLICATE_DELETE, REPLICATE_OBJECT};
+use crate::authorize::context::{RequestEnvironment, environment_conditions};
+use crate::authorize::{BucketAccess, RequestCaller};
 use crate::body_drain::DrainedBody;
 use crate::origin::Encryption;
 use crate::request_body::UnreadFlag;
+use crate::request_engine::RequestEngine;
 use crate::{Gateway, TrustedProxies, listen};
+
+/// Service that the role of replication rules must trust.
+pub(crate) const S3_PRINCIPAL: &str = "s3.amazonaws.com";
 
 /// Request extension that takes the place of the lookup of an access key. No request from the network has it.
 #[derive(Clone)]
@@ -29,7 +44,7 @@ pub(crate) struct InProcessCaller(pub(crate) Credential);
 impl LocalGateway for Gateway {
     fn serve_as(
         self: Arc<Self>,
-        owner: String,
+        sender: Sender,
         secret: SecretKey,
         connection: DuplexStream,
     ) -> BoxFuture<'static, ()> {
@@ -37,9 +52,9 @@ impl LocalGateway for Gateway {
         let flag = unread.clone();
         let service = service_fn(move |request: Request<Incoming>| {
             let (gateway, unread) = (Arc::clone(&self), flag.clone());
-            let (owner, secret) = (owner.clone(), secret.clone());
+            let (sender, secret) = (sender.clone(), secret.clone());
             async move {
-                let identity = gateway.owner_identity(&owner).await?;
+                let identity = gateway.writer_identity(&sender).await?;
                 let mut request = request.map(|body| {
                     gateway.request_body(DrainedBody::without_drain(body), unread.clone())
                 });
@@ -70,9 +85,151 @@ impl LocalGateway for Gateway {
             }
         })
     }
+
+    fn authorize<'a>(
+        &'a self,
+        sender: &'a Sender,
+        transfer: Option<Transfer<'a>>,
+    ) -> BoxFuture<'a, Result<(), CopyError>> {
+        Box::pin(async move {
+            // Rules without an actor were checked when they were stored.
+            let Some(actor) = &sender.actor else {
+                return Ok(());
+            };
+            let identity = self.actor_identity(actor, &sender.bucket).await;
+            let identity = identity.map_err(|error| CopyError::Unavailable(error.to_string()))?;
+            let Some(transfer) = transfer else {
+                return Ok(());
+            };
+            let decided =
+                self.authorize_transfer(identity, actor.is_role, &sender.bucket.name, transfer);
+            decided.await.map_err(|error| {
+                let message = error.s3_error.message();
+                match error.code() {
+                    Code::AccessDenied => {
+                        CopyError::Refused(format!("AccessDenied at the source: {message}"))
+                    }
+                    _ => CopyError::Unavailable(message.to_owned()),
+                }
+            })
+        })
+    }
 }
 
 impl Gateway {
+    /// Returns a permission checker with the current rules of a bucket, for the replication of a key.
+    pub(crate) async fn replication_access(
+        &self,
+        identity: Arc<Identity>,
+        bucket: &BucketName,
+        key: &ObjectKey,
+    ) -> Result<Arc<BucketAccess>, ApiError> {
+        let target = RequestTarget::Object(bucket.clone(), key.clone());
+        let caller = Arc::new(RequestCaller::of_replication(
+            identity,
+            target,
+            self.own_environment(),
+        ));
+        let engine = RequestEngine::new(&self.engine, &self.clock);
+        let access = self
+            .authorizer
+            .bucket_access(&caller, bucket, &engine)
+            .await?;
+        access.refresh_rules().await?;
+        Ok(access)
+    }
+
+    /// Whether a role lets S3 assume it for the replication of a bucket.
+    pub(crate) fn is_trusted_by(
+        &self,
+        directory: &Directory,
+        role: &Role,
+        bucket: &BucketEntry,
+    ) -> bool {
+        let mut context = environment_conditions(&HeaderMap::new(), self.own_environment());
+        let account = directory
+            .account_root(&bucket.owner)
+            .map_or(cairn_identity::DEFAULT_ACCOUNT, |_| &bucket.owner);
+        context.add_text("aws:SourceArn", &format!("arn:aws:s3:::{}", bucket.name));
+        context.add_text("aws:SourceAccount", account);
+        context.add("aws:PrincipalIsAWSService", Value::Flag(true));
+        directory
+            .trust_policy(role)
+            .is_ok_and(|policy| trusts_service(&policy, S3_PRINCIPAL, &context))
+    }
+
+    fn own_environment(&self) -> RequestEnvironment<'_> {
+        RequestEnvironment {
+            client: Some(Ipv4Addr::UNSPECIFIED.into()),
+            encryption: Encryption::Tls(None),
+            region: &self.config.region,
+            now: self.clock.now(),
+        }
+    }
+
+    async fn authorize_transfer(
+        &self,
+        identity: Arc<Identity>,
+        is_role: bool,
+        source: &BucketName,
+        transfer: Transfer<'_>,
+    ) -> Result<(), ApiError> {
+        let Transfer {
+            destination,
+            key,
+            object,
+        } = transfer;
+        let access = self.replication_access(identity, source, key).await?;
+        access.authorize_source(key, object, is_role)?;
+        if destination.remote.is_some() {
+            let action = object.map_or(REPLICATE_DELETE, |_| REPLICATE_OBJECT);
+            access.authorize_remote(action, destination, key)?;
+        }
+        // Checksums and bytes need the same permission on the KMS key.
+        object.map_or(Ok(()), |object| {
+            self.authorize_checksums(access.caller(), &object.headers)
+        })
+    }
+
+    /// Returns the identity that the role or the author of a bucket's rules has now.
+    async fn actor_identity(
+        &self,
+        actor: &Actor,
+        bucket: &BucketEntry,
+    ) -> io::Result<Arc<Identity>> {
+        let (service, arn) = (&self.identities.service, &actor.arn);
+        let directory = service.current().await.map_err(io::Error::other)?;
+        let identity = service
+            .delegated(&directory, &actor.delegation)
+            .ok_or_else(|| {
+                io::Error::other(format!(
+                    "the rules act as {arn}, which is deleted or suspended: store them again"
+                ))
+            })?;
+        if let (true, Subject::Role(role)) = (actor.is_role, identity.subject())
+            && !directory
+                .get(&role.id)
+                .is_some_and(|role| self.is_trusted_by(&directory, role, bucket))
+        {
+            return Err(io::Error::other(format!(
+                "the role {arn} no longer trusts {S3_PRINCIPAL}"
+            )));
+        }
+        Ok(Arc::new(identity))
+    }
+
+    /// Returns the identity that writes to a destination. The root user's rules write as the owner of their source,
+    /// so that the copies belong to that owner, and end with the destination's grant.
+    async fn writer_identity(&self, sender: &Sender) -> io::Result<Arc<Identity>> {
+        if let Some(actor) = &sender.actor {
+            let identity = self.actor_identity(actor, &sender.bucket).await?;
+            if !identity.acts_for_cluster_root() || identity.has_policies() {
+                return Ok(identity);
+            }
+        }
+        self.owner_identity(&sender.bucket.owner).await
+    }
+
     /// Returns the identity of a bucket's owner, unless the owner is suspended.
     async fn owner_identity(&self, owner: &str) -> io::Result<Arc<Identity>> {
         let service = &self.identities.service;

@@ -5,6 +5,7 @@
 
 mod attributes;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::Engine;
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::CopyError;
 use crate::link::Link;
 use crate::status::destinations;
-use crate::{PARALLEL_KEYS, Replication, ReplicationError};
+use crate::{Omission, PARALLEL_KEYS, Replication, ReplicationError};
 
 /// Time after which a page starts no further listing.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -58,6 +59,9 @@ pub struct ComparePage {
     pub destination: String,
     /// Number of the source's versions that this page has compared.
     pub compared: u64,
+    /// Numbers of the source's versions that the rules leave out, wholly or in part.
+    #[serde(default)]
+    pub skipped: BTreeMap<Omission, u64>,
     /// At most one difference per version and side.
     pub differences: Vec<Difference>,
     /// Position of the next page; `None` after the last one.
@@ -95,6 +99,8 @@ pub enum DifferenceKind {
     Tags,
     /// Retention or legal hold.
     Lock,
+    /// Grants of the ACL.
+    Acl,
     /// One side does not return the version.
     Unreadable,
 }
@@ -107,8 +113,9 @@ impl std::fmt::Display for DifferenceKind {
 
 /// Result for one version.
 enum Verdict {
-    /// No rule selects the version, or it no longer exists.
+    /// There is nothing to compare, for example because the version no longer exists.
     Skipped,
+    Omitted(Omission),
     Equal,
     Differs(DifferenceKind, String),
 }
@@ -178,7 +185,9 @@ impl ComparePosition {
 
 impl ComparePage {
     fn add(&mut self, key: &str, version: String, verdict: Verdict) {
-        if let Verdict::Differs(kind, detail) = verdict {
+        if let Verdict::Omitted(omission) = verdict {
+            *self.skipped.entry(omission).or_default() += 1;
+        } else if let Verdict::Differs(kind, detail) = verdict {
             self.differences.push(Difference {
                 key: key.to_owned(),
                 version,
@@ -238,7 +247,10 @@ impl Comparison<'_> {
             .collect();
         let verdicts = run_checks(checks).await?;
         for (listed, verdict) in listing.versions.iter().zip(verdicts) {
-            page.compared += u64::from(!matches!(verdict, Verdict::Skipped));
+            page.compared += u64::from(matches!(
+                verdict,
+                Verdict::Equal | Verdict::Differs(..) | Verdict::Omitted(Omission::Acl)
+            ));
             page.add(
                 listed.key.as_str(),
                 NamedVersion::of(listed.version, listed.is_null).to_string(),
@@ -293,19 +305,19 @@ impl Comparison<'_> {
             .source
             .version(key, listed.version, listed.is_null)
             .await?;
-        let Some(version) = version.filter(|version| {
-            link.rules
-                .of_version(key, version.object.as_deref())
-                .is_some()
-        }) else {
+        let Some(version) = version else {
             return Ok(Verdict::Skipped);
+        };
+        let rule = match link.rules.of_version(key, version.object.as_deref()) {
+            Ok(rule) => rule,
+            Err(omission) => return Ok(Verdict::Omitted(omission)),
         };
         let copy = version.state.copy(&link.name);
         if let Some(id) = link.remote_id(version.id, copy)
-            && let Some(found) = link.head(key, &id).await?
+            && let Some(found) = link.head(key, &id, version.object.as_deref()).await?
         {
             return match &version.object {
-                Some(object) => Box::pin(self.check_attributes(object, &id, &found)).await,
+                Some(object) => Box::pin(self.check_attributes(object, rule, &id, &found)).await,
                 None if found.is_empty() => Ok(Verdict::Equal),
                 None => Ok(Verdict::Differs(
                     DifferenceKind::Content,
@@ -313,9 +325,10 @@ impl Comparison<'_> {
                 )),
             };
         }
-        if (version.state.replica.is_some() && !self.request.replicas)
-            || link.has_copy_without_id(&version)
-        {
+        if version.state.replica.is_some() && !self.request.replicas {
+            return Ok(Verdict::Omitted(Omission::Replica));
+        }
+        if link.has_copy_without_id(&version) {
             return Ok(Verdict::Skipped);
         }
         let detail = copy.map_or("it has not been sent", |copy| {
@@ -347,7 +360,7 @@ impl Comparison<'_> {
             && !link.capabilities.is_native
             && let Some(current) = link.source.list_key(&original.key, None).await?.0.first()
             && let Some(id) = link.remote_id(current.version, link.copy_of(current))
-            && link.head(&original.key, &id).await?.is_some()
+            && link.head(&original.key, &id, None).await?.is_some()
         {
             return Ok(Verdict::Differs(
                 DifferenceKind::Order,

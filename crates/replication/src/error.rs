@@ -10,7 +10,7 @@ use cairn_runtime::error_chain;
 use cairn_types::namespace::Refusal;
 
 /// Codes of client errors that concern the whole destination, and end without a change of the version.
-const PASSING_CODES: [&str; 9] = [
+const PASSING_CODES: [&str; 10] = [
     "NoSuchBucket",
     "InvalidAccessKeyId",
     "RequestTimeTooSkewed",
@@ -20,6 +20,7 @@ const PASSING_CODES: [&str; 9] = [
     "QuotaExceeded",
     "XMinioAdminBucketQuotaExceeded",
     "ExpiredToken",
+    "InvalidToken",
 ];
 
 /// Codes of client errors that a damaged or interrupted transfer causes.
@@ -41,7 +42,7 @@ pub enum ReplicationError {
 
 /// Reason why a change has not reached its destination.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum CopyError {
+pub enum CopyError {
     /// One side is out of service. The change is retried without end.
     #[error("{0}")]
     Unavailable(String),
@@ -61,8 +62,7 @@ impl From<io::Error> for CopyError {
         let Some(rejection) = Rejection::of(&error) else {
             return Self::Doubtful(error_chain(&error));
         };
-        let text = format!("{rejection}: {:.200}", rejection.message);
-        let text = text.trim_end_matches([':', ' ']).to_owned();
+        let text = rejection.to_string();
         match (rejection.status.as_u16(), rejection.code.as_str()) {
             (408 | 429, _) => Self::Unavailable(text),
             (_, code) if PASSING_CODES.contains(&code) => Self::Unavailable(text),

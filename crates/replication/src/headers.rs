@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use cairn_s3::date::parse_iso8601;
 use cairn_s3::output::{set_legal_hold, set_retention};
-use cairn_s3::replication::Rule;
+use cairn_s3::replication::{Rule, SealedHeaders};
 use cairn_s3::uri::encode;
 use cairn_s3::xml::lock::{parse_hold, parse_mode};
 use cairn_types::encryption::EncryptionMode;
@@ -82,15 +82,42 @@ pub(crate) fn edited(mut request: Builder, edit: impl FnOnce(&mut HeaderMap)) ->
 }
 
 /// Requests the form of encryption that was requested for the source. Otherwise the destination's default applies.
-pub(crate) fn with_encryption(request: Builder, object: &ObjectVersion, rule: &Rule) -> Builder {
+/// `sse_s3` is the setting of the remote.
+pub(crate) fn with_encryption(
+    request: Builder,
+    object: &ObjectVersion,
+    rule: &Rule,
+    sse_s3: Option<bool>,
+) -> Builder {
     match encryption_mode(object) {
-        Some(EncryptionMode::S3) => request.header(ENCRYPTION, "AES256"),
-        Some(EncryptionMode::Kms(_)) => with_optional(
-            request.header(ENCRYPTION, "aws:kms"),
-            "x-amz-server-side-encryption-aws-kms-key-id",
-            rule.destination.kms_key.as_deref(),
-        ),
-        Some(EncryptionMode::ClusterDefault | EncryptionMode::Customer) | None => request,
+        Some(EncryptionMode::Kms(_)) => with_kms(request, rule.destination.kms_key.as_deref()),
+        Some(EncryptionMode::Customer) => with_sealed_key(request, Some(object)),
+        mode if sse_s3.unwrap_or(mode == Some(&EncryptionMode::S3)) => {
+            request.header(ENCRYPTION, "AES256")
+        }
+        _ => request,
+    }
+}
+
+pub(crate) fn with_kms(request: Builder, key: Option<&str>) -> Builder {
+    let request = request.header(ENCRYPTION, "aws:kms");
+    with_optional(request, "x-amz-server-side-encryption-aws-kms-key-id", key)
+}
+
+/// Returns the headers for a version with SSE-C, which travels as it is stored.
+pub(crate) fn sealed(object: &ObjectVersion) -> Option<SealedHeaders> {
+    let encryption = object.headers.encryption.as_ref()?;
+    (encryption.mode == EncryptionMode::Customer).then(|| SealedHeaders {
+        key: encryption.sealed_key.clone(),
+        ..SealedHeaders::default()
+    })
+}
+
+/// Marks a request about a version, if that has SSE-C.
+pub(crate) fn with_sealed_key(request: Builder, object: Option<&ObjectVersion>) -> Builder {
+    match object.and_then(sealed) {
+        Some(sealed) => edited(request, |headers| sealed.write(headers)),
+        None => request,
     }
 }
 

@@ -7,6 +7,7 @@
 //! All destinations are reached by S3 requests. A *native* destination is a Cairn, which keeps version ids and
 //! times. A *foreign* one assigns its own, so the versions of a key must arrive there once and in order.
 
+mod acl;
 mod compare;
 mod error;
 mod headers;
@@ -15,6 +16,7 @@ mod native;
 mod pass;
 mod remotes;
 mod rules;
+mod sender;
 mod source;
 mod state;
 mod status;
@@ -30,24 +32,34 @@ use futures::future::BoxFuture;
 use tokio::io::DuplexStream;
 
 pub use compare::{ComparePage, CompareRequest, Difference, DifferenceKind};
-pub use error::ReplicationError;
+pub use error::{CopyError, ReplicationError};
 pub use remotes::{Destination, Remote, Remotes};
+pub use rules::Omission;
+pub use sender::{Actor, Sender, Transfer};
 pub use status::{DestinationStatus, ResyncStatus, RuleStatus, failed_versions, resync, status};
 pub use version_status::Rules;
 
 /// Number of keys that are copied or compared at the same time, per destination.
 const PARALLEL_KEYS: usize = 16;
 
-/// Gateway of this process, through which the buckets of the same cluster are reached.
+/// Gateway of this process, which decides about rights and leads to the buckets of the same cluster.
 pub trait LocalGateway: Send + Sync {
     /// Serves an HTTP/1.1 connection until it ends. Requests that are signed with `secret` count as those of the
-    /// bucket owner with the canonical id `owner`.
+    /// sender.
     fn serve_as(
         self: Arc<Self>,
-        owner: String,
+        sender: Sender,
         secret: SecretKey,
         connection: DuplexStream,
     ) -> BoxFuture<'static, ()>;
+
+    /// Checks that the sender still exists, and that it may now read the source of `transfer` and use its remote. A
+    /// denial is `Refused`.
+    fn authorize<'a>(
+        &'a self,
+        sender: &'a Sender,
+        transfer: Option<Transfer<'a>>,
+    ) -> BoxFuture<'a, Result<(), CopyError>>;
 }
 
 /// Services that replication uses.

@@ -13,13 +13,14 @@ use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::ListedVersion;
 use cairn_types::namespace::feed::{Consumer, Period};
+use cairn_types::object::ObjectVersion;
 use cairn_types::replication::CopyState;
 use http::{HeaderMap, Request, Response};
 
 use crate::error::{CopyError, if_present};
 use crate::rules::RuleSet;
 use crate::source::{Source, Version};
-use crate::{Dependencies, Destination};
+use crate::{Dependencies, Destination, Sender, Transfer, headers};
 
 /// Maximum wait for a setting of the destination. The client's own timeouts suit transfers, and would hide a
 /// silent server for minutes.
@@ -30,6 +31,10 @@ pub(crate) struct Link {
     pub(crate) source: Source,
     /// Name of the destination.
     pub(crate) name: String,
+    pub(crate) destination: Destination,
+    pub(crate) sender: Sender,
+    /// See `Remote::sse_s3`.
+    pub(crate) sse_s3: Option<bool>,
     pub(crate) client: Bucket,
     pub(crate) capabilities: Capabilities,
     pub(crate) rules: RuleSet,
@@ -97,8 +102,13 @@ impl Link {
         let destination = destination.ok_or_else(|| {
             CopyError::Unavailable("the bucket no longer has this destination".to_owned())
         })?;
-        let client = destination.client(services, &current.bucket.owner)?;
         let rules = RuleSet::of(periods)?;
+        let sender = Sender {
+            bucket: Arc::clone(&current.bucket),
+            actor: rules.actor(),
+        };
+        services.local.authorize(&sender, None).await?;
+        let client = destination.client(services, &sender)?;
         // Somebody else may have taken the name of a deleted destination.
         let account = rules
             .iter()
@@ -115,10 +125,28 @@ impl Link {
         Ok(Self {
             rules,
             capabilities: Capabilities::probe(&client, current.settings.lock.is_some()).await?,
-            source: Source::new(Arc::clone(services), current),
+            source: Source::new(Arc::clone(services), current, sender.actor.as_ref()),
+            sse_s3: services.remotes.sse_s3(&destination),
             name,
+            destination,
+            sender,
             client,
         })
+    }
+
+    /// Checks the sender's current rights for a version, or without `object` for a delete marker or a deletion.
+    pub(crate) async fn authorize(
+        &self,
+        key: &ObjectKey,
+        object: Option<&ObjectVersion>,
+    ) -> Result<(), CopyError> {
+        let transfer = Transfer {
+            destination: &self.destination,
+            key,
+            object,
+        };
+        let gateway = &self.source.services.local;
+        gateway.authorize(&self.sender, Some(transfer)).await
     }
 
     /// Returns the id that a version has at the destination, if it is known.
@@ -150,14 +178,12 @@ impl Link {
         &self,
         key: &ObjectKey,
         id: &str,
+        original: Option<&ObjectVersion>,
     ) -> Result<Option<HeaderMap>, CopyError> {
+        let request = headers::with_sealed_key(Request::head(self.target(key, id)), original);
         let is_marker =
             |rejection: &Rejection| rejection.status == 405 || rejection.is_delete_marker;
-        match self
-            .client
-            .call(Request::head(self.target(key, id)), Bytes::new())
-            .await
-        {
+        match self.client.call(request, Bytes::new()).await {
             Err(error) if Rejection::of(&error).is_some_and(is_marker) => {
                 Ok(Some(HeaderMap::new()))
             }

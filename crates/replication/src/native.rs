@@ -23,8 +23,8 @@ pub(crate) fn settings(request: Builder, version: &Version, lock: Option<ObjectL
     })
 }
 
-/// Marks a request that deletes a version.
-pub(crate) fn deletion(request: Builder, version: VersionId) -> Builder {
+/// Marks a request that needs only the id of a version, such as its deletion.
+pub(crate) fn identified(request: Builder, version: VersionId) -> Builder {
     let described = ReplicaHeaders {
         replica: Replica {
             version,

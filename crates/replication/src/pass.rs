@@ -10,6 +10,7 @@
 
 mod changes;
 mod foreign;
+mod outage;
 mod settings;
 mod transfer;
 mod version;
@@ -27,10 +28,10 @@ use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::error::CopyError;
-use crate::link::{Capabilities, Link};
+use crate::link::Link;
 use crate::rules::RuleSet;
 use crate::state::{SavedState, Walk};
-use crate::{PARALLEL_KEYS, Replication};
+use crate::{Omission, PARALLEL_KEYS, Replication};
 
 /// Time after which a phase of a step starts no further transfer, so that the step ends and saves its progress.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,6 +65,8 @@ struct PassResults {
     copies: Vec<RecordedCopy>,
     /// Errors that will be retried.
     errors: Vec<String>,
+    /// Omissions of the running walk. They count once the walk has passed their key.
+    omissions: Vec<(ObjectKey, Omission)>,
 }
 
 impl Handler for Replication {
@@ -105,6 +108,8 @@ impl Replication {
         let is_relevant = |entry| rules.relevant(entry, &work.consumer.id.name).is_some();
         if state.walk.is_none() && state.uploads.is_empty() && !work.entries.iter().any(is_relevant)
         {
+            let omission = |entry| rules.omission(entry, &work.consumer.id.name);
+            state.count(work.entries.iter().filter_map(omission));
             step.cursor = work.entries.last().map(|entry| entry.position);
             return Ok(());
         }
@@ -133,14 +138,24 @@ impl Replication {
 
 impl Pass {
     async fn run(&mut self, work: &Work, step: &mut Step) -> Result<(), CopyError> {
-        let cursor = self.follow(&work.entries).await;
+        let (cursor, omissions) = self.follow(&work.entries).await;
         self.store_copies().await?;
         step.cursor = cursor;
+        self.results().state.count(omissions);
         if let Some(walk) = &self.walk {
             self.deadline = timer_now() + PHASE_TIMEOUT;
+            self.results().omissions.clear();
             let rest = self.walk_page(walk).await?;
             self.store_copies().await?;
-            self.results().state.walk = rest;
+            let PassResults {
+                state, omissions, ..
+            } = &mut *self.results();
+            omissions.retain(|(key, _)| {
+                rest.as_ref()
+                    .is_none_or(|rest| key.as_str() <= rest.after.as_str())
+            });
+            state.count(omissions.iter().map(|(_, omission)| *omission));
+            state.walk = rest;
         }
         self.abort_needless_uploads().await
     }
@@ -169,7 +184,7 @@ impl Pass {
 
     /// Records the result of sending a change. Returns `None` after a success, the reason if the change has failed
     /// for good, and an error if it has to be retried.
-    async fn settle(
+    fn settle(
         &self,
         key: &ObjectKey,
         version: VersionId,
@@ -184,8 +199,7 @@ impl Pass {
             Err(CopyError::Doubtful(reason)) if self.is_doubted_too_long(version) => reason,
             Err(error) => return Err(error),
         };
-        // The version is not at fault if the whole destination has become unusable during this step.
-        Capabilities::probe(&self.link.client, self.link.capabilities.has_lock).await?;
+
         reason.truncate(reason.floor_char_boundary(CopyState::MAX_TEXT_LEN));
         self.count("failed");
         let state = &mut self.results().state;

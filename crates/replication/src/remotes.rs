@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_policy::SecretKey;
-use cairn_remote::{Bucket, BucketConfig, HttpClient};
+use cairn_remote::{Bucket, BucketConfig, Credentials, HttpClient};
 use cairn_runtime::SystemClock;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -17,7 +17,7 @@ use futures::future::try_join_all;
 
 use crate::error::CopyError;
 use crate::link::Capabilities;
-use crate::{Dependencies, rules};
+use crate::{Actor, Dependencies, Sender, rules};
 
 /// Maximum wait for a remote while a configuration is checked.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -32,12 +32,12 @@ pub struct Remote {
     pub http: HttpClient,
     /// Region in signatures; printable ASCII.
     pub region: String,
-    /// Id of the access key; printable ASCII.
-    pub access_key: String,
-    /// Secret of the access key.
-    pub secret_key: SecretKey,
+    /// Source of the keys.
+    pub credentials: Credentials,
     /// Canonical ids of those whose buckets may use the server, in addition to the root user; `*` for all.
     pub owners: Vec<String>,
+    /// Whether copies without SSE-KMS or SSE-C request SSE-S3; `None` if that depends on their source.
+    pub sse_s3: Option<bool>,
 }
 
 /// Configured servers by name. Clones share their connections.
@@ -76,25 +76,30 @@ impl Destination {
         })
     }
 
-    /// Creates the client with which a bucket of `owner` reaches the destination.
-    pub(crate) fn client(&self, services: &Dependencies, owner: &str) -> Result<Bucket, CopyError> {
+    /// Creates the client with which a sender reaches the destination.
+    pub(crate) fn client(
+        &self,
+        services: &Dependencies,
+        sender: &Sender,
+    ) -> Result<Bucket, CopyError> {
         if let Some(name) = &self.remote {
+            let owner = &sender.bucket.owner;
             let remote = services
                 .remotes
-                .permitted(name, owner, owner == services.root_owner);
+                .permitted(name, owner, *owner == services.root_owner);
             return Ok(remote?.client(&self.bucket));
         }
-        let (gateway, owner) = (Arc::clone(&services.local), owner.to_owned());
+        let (gateway, sender) = (Arc::clone(&services.local), sender.clone());
         let serve = move |connection| {
-            Arc::clone(&gateway).serve_as(owner.clone(), SecretKey::new(LOCAL_KEY), connection)
+            Arc::clone(&gateway).serve_as(sender.clone(), SecretKey::new(LOCAL_KEY), connection)
         };
         let own = Remote {
             http: HttpClient::in_process(Arc::new(serve)),
             // A gateway accepts signatures for any region.
             region: "us-east-1".to_owned(),
-            access_key: LOCAL_KEY.to_owned(),
-            secret_key: SecretKey::new(LOCAL_KEY),
+            credentials: Credentials::fixed(LOCAL_KEY, SecretKey::new(LOCAL_KEY)),
             owners: Vec::new(),
+            sse_s3: None,
         };
         Ok(own.client(&self.bucket))
     }
@@ -115,8 +120,7 @@ impl Remote {
             bucket: bucket.to_owned(),
             prefix: String::new(),
             region: self.region.clone(),
-            access_key: self.access_key.clone(),
-            secret_key: self.secret_key.clone(),
+            credentials: self.credentials.clone(),
         };
         Bucket::new(self.http.clone(), config, SystemClock::shared())
     }
@@ -140,10 +144,12 @@ impl Remotes {
         is_root_owned: bool,
         has_lock: bool,
         configuration: &Configuration,
+        actor: &Actor,
     ) -> Result<Vec<Subscription>, S3Error> {
-        let destinations = rules::by_destination(configuration)?;
+        let mut destinations = rules::by_destination(configuration)?;
         let (mut checks, mut subscriptions) = (Vec::new(), Vec::new());
-        for (destination, rules) in &destinations {
+        for (destination, rules) in &mut destinations {
+            rules.set_actor(actor);
             if let Some(name) = &destination.remote {
                 let remote = self.permitted(name, &source.owner, is_root_owned);
                 let remote = remote.map_err(|error| unusable(destination, &error))?;
@@ -157,6 +163,11 @@ impl Remotes {
         }
         try_join_all(checks).await?;
         Ok(subscriptions)
+    }
+
+    /// Returns [`Remote::sse_s3`] for a destination.
+    pub(crate) fn sse_s3(&self, destination: &Destination) -> Option<bool> {
+        self.0.get(destination.remote.as_ref()?)?.sse_s3
     }
 
     /// Returns a remote that `owner` may use. The error does not reveal whether the name exists.
@@ -204,10 +215,10 @@ mod tests {
                 .boxed()
         };
         let remote = Remote {
+            sse_s3: None,
             http: HttpClient::in_process(Arc::new(ignore)),
             region: "us-east-1".to_owned(),
-            access_key: "key".to_owned(),
-            secret_key: SecretKey::new("secret"),
+            credentials: Credentials::fixed("key", SecretKey::new("secret")),
             owners: Vec::new(),
         };
         let client = remote.client("copy");

@@ -11,14 +11,34 @@ use cairn_types::encryption::EncryptionMode;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::feed::{Change, ChangeKind, Entry, Payload, Period};
 use cairn_types::object::ObjectVersion;
+use serde::{Deserialize, Serialize};
 
-use crate::Destination;
 use crate::error::CopyError;
 use crate::headers::encryption_mode;
+use crate::{Actor, Destination};
 
-/// Enabled rules of one destination, highest priority first. A subscription stores them as XML.
+/// Enabled rules of one destination, highest priority first. A subscription stores them as XML, with the
+/// [`Actor`] as the text of `Role`, which gateways from before metadata format 9 leave empty and ignore.
 #[derive(Debug, Default)]
 pub(crate) struct RuleSet(Configuration);
+
+/// Reason why a version, a change or an attribute is left out on purpose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Omission {
+    /// No filter matches the version.
+    Filter,
+    /// The version has SSE-KMS, and its rule lacks `SseKmsEncryptedObjects`.
+    SseKms,
+    /// The rule lacks `DeleteMarkerReplication`.
+    DeleteMarker,
+    /// The rule lacks `DeleteReplication`.
+    Deletion,
+    /// The version is a replica itself.
+    Replica,
+    /// The version is copied, but not all grants of its ACL.
+    Acl,
+}
 
 /// Divides the enabled rules among their destinations.
 pub(crate) fn by_destination(
@@ -54,6 +74,14 @@ impl RuleSet {
             .map_err(|error| CopyError::Unavailable(format!("parse the stored rules: {error}")))
     }
 
+    pub(crate) fn actor(&self) -> Option<Actor> {
+        Actor::parse(&self.0.role)
+    }
+
+    pub(crate) fn set_actor(&mut self, actor: &Actor) {
+        self.0.role = actor.encode();
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         write_replication(&self.0).into()
     }
@@ -82,21 +110,37 @@ impl RuleSet {
         &self,
         key: &ObjectKey,
         object: Option<&ObjectVersion>,
-    ) -> Option<&Rule> {
+    ) -> Result<&Rule, Omission> {
         let Some(object) = object else {
-            return self
-                .of_key(key.as_str())
-                .pop()
-                .filter(|rule| rule.replicates_markers());
+            let rule = self.of_key(key.as_str()).pop().ok_or(Omission::Filter)?;
+            return rule
+                .replicates_markers()
+                .then_some(rule)
+                .ok_or(Omission::DeleteMarker);
         };
         let rule = self
             .iter()
-            .find(|rule| rule.filter.matches(key.as_str(), &object.settings.tags));
-        rule.filter(|rule| match encryption_mode(object) {
-            Some(EncryptionMode::Customer) => false,
-            Some(EncryptionMode::Kms(_)) => rule.kms_objects == Some(true),
-            Some(EncryptionMode::ClusterDefault | EncryptionMode::S3) | None => true,
-        })
+            .find(|rule| rule.filter.matches(key.as_str(), &object.settings.tags))
+            .ok_or(Omission::Filter)?;
+        match encryption_mode(object) {
+            Some(EncryptionMode::Kms(_)) if rule.kms_objects != Some(true) => Err(Omission::SseKms),
+            _ => Ok(rule),
+        }
+    }
+
+    /// Returns the reason why the new version or the deletion of an entry is not even looked at.
+    pub(crate) fn omission(&self, entry: &Entry, destination: &str) -> Option<Omission> {
+        let (Payload::Change(change), None) = (&entry.payload, self.relevant(entry, destination))
+        else {
+            return None;
+        };
+        match change.kind {
+            kind if kind != ChangeKind::Delete && !creates_version(kind) => None,
+            _ if self.of_key(change.key.as_str()).is_empty() => Some(Omission::Filter),
+            _ if change.is_replicated => Some(Omission::Replica),
+            ChangeKind::DeleteMarker => Some(Omission::DeleteMarker),
+            _ => Some(Omission::Deletion),
+        }
     }
 
     /// Returns the change of an entry with the rules that may send it, unless none does.
@@ -124,6 +168,7 @@ impl RuleSet {
             | ChangeKind::Post
             | ChangeKind::Copy
             | ChangeKind::CompleteUpload
+            | ChangeKind::PutAcl
             | ChangeKind::PutTags
             | ChangeKind::DeleteTags
             | ChangeKind::PutRetention
@@ -137,7 +182,6 @@ impl RuleSet {
             ChangeKind::Expire
             | ChangeKind::ExpireMarker
             | ChangeKind::Transition(_)
-            | ChangeKind::PutAcl
             | ChangeKind::RestoreRequested
             | ChangeKind::RestoreCompleted { .. }
             | ChangeKind::RestoreExpired
@@ -147,4 +191,15 @@ impl RuleSet {
         }
         (!rules.is_empty()).then_some((change, rules))
     }
+}
+
+pub(crate) const fn creates_version(kind: ChangeKind) -> bool {
+    matches!(
+        kind,
+        ChangeKind::Put
+            | ChangeKind::Post
+            | ChangeKind::Copy
+            | ChangeKind::CompleteUpload
+            | ChangeKind::DeleteMarker
+    )
 }

@@ -13,12 +13,13 @@ use cairn_policy::ownership::Ownership;
 use cairn_remote::ByteStream;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_types::acl::{Acl, Grantee, Permission};
+use cairn_types::encryption::encrypted_len;
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListVersions, ListedVersion};
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::object::ObjectVersion;
+use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::replication::ReplicationState;
 use cairn_types::settings::{DocumentKind, ObjectSettings};
 use cairn_types::time::Timestamp;
@@ -26,8 +27,8 @@ use cairn_types::version::NamedVersion;
 use futures::StreamExt;
 use md5::{Digest, Md5};
 
-use crate::Dependencies;
 use crate::error::CopyError;
+use crate::{Actor, Dependencies, headers};
 
 /// Number of versions per page when one key is listed. Most keys have few.
 const KEY_PAGE_LEN: u32 = 32;
@@ -38,6 +39,7 @@ pub(crate) struct Source {
     pub(crate) bucket: Arc<BucketEntry>,
     /// Whether the bucket's owner needs a grant to read the objects of others.
     needs_grants: bool,
+    pub(crate) has_acls: bool,
 }
 
 /// Version or delete marker of the source.
@@ -50,7 +52,7 @@ pub(crate) struct Version {
     pub(crate) object: Option<Box<ObjectVersion>>,
 }
 
-/// Decrypted bytes of a version.
+/// Bytes of a version as they travel: decrypted, except with SSE-C.
 pub(crate) struct ObjectReader<'a> {
     source: &'a Source,
     pub(crate) object: &'a ObjectVersion,
@@ -58,18 +60,25 @@ pub(crate) struct ObjectReader<'a> {
 }
 
 impl Source {
-    pub(crate) fn new(services: Arc<Dependencies>, current: BucketWithSettings) -> Self {
+    pub(crate) fn new(
+        services: Arc<Dependencies>,
+        current: BucketWithSettings,
+        actor: Option<&Actor>,
+    ) -> Self {
         let controls = current
             .settings
             .documents
             .get(&DocumentKind::OwnershipControls);
         let ownership =
             controls.and_then(|document| parse_ownership_controls(document.text()).ok());
-        let needs_grants = current.bucket.owner != services.root_owner
-            && ownership.is_none_or(Ownership::has_acls);
+        let has_acls = ownership.is_none_or(Ownership::has_acls);
+        let needs_grants = has_acls
+            && (current.bucket.owner != services.root_owner
+                || actor.is_some_and(|actor| actor.is_role));
         Self {
             services,
             needs_grants,
+            has_acls,
             bucket: current.bucket,
         }
     }
@@ -174,8 +183,10 @@ impl Source {
             ));
         }
         let key = match &object.headers.encryption {
-            Some(encryption) => Some(self.services.keys.open(encryption, None).await?),
-            None => None,
+            Some(encryption) if headers::sealed(object).is_none() => {
+                Some(self.services.keys.open(encryption, None).await?)
+            }
+            _ => None,
         };
         Ok(ObjectReader {
             source: self,
@@ -186,6 +197,27 @@ impl Source {
 }
 
 impl ObjectReader<'_> {
+    fn is_sealed(&self) -> bool {
+        self.key.is_none() && self.object.headers.encryption.is_some()
+    }
+
+    /// Returns the number of bytes that travel for a part with this length.
+    pub(crate) fn part_len(&self, len: u64) -> u64 {
+        if self.is_sealed() {
+            encrypted_len(len)
+        } else {
+            len
+        }
+    }
+
+    /// Returns the number of bytes that travel for the whole version.
+    pub(crate) fn total_len(&self) -> u64 {
+        match &self.object.content {
+            Content::Parts { parts, .. } => parts.iter().map(|part| self.part_len(part.len)).sum(),
+            _ => self.part_len(self.object.len),
+        }
+    }
+
     /// Starts to read a range. Its memory comes from the engine's budget.
     pub(crate) async fn stream(&self, range: Range<u64>) -> Result<ByteStream, CopyError> {
         let pieces =
@@ -209,6 +241,12 @@ impl ObjectReader<'_> {
         let Source {
             services, bucket, ..
         } = self.source;
+        if self.is_sealed() {
+            return Ok(services
+                .engine
+                .get_encrypted(bucket, self.object, range)
+                .await?);
+        }
         Ok(Box::pin(
             services
                 .engine

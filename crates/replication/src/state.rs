@@ -6,6 +6,8 @@ use bytes::Bytes;
 use cairn_types::namespace::feed::Consumer;
 use serde::{Deserialize, Serialize};
 
+use crate::Omission;
+
 /// Maximum length of the saved form in bytes, which the metadata enforces.
 const LEN_MAX: usize = 64 * 1024;
 
@@ -22,6 +24,10 @@ pub(crate) struct SavedState {
     /// Number of refusals since the last resync began.
     pub(crate) failed: u64,
     pub(crate) last_failure: Option<String>,
+    /// Key and tags of the last object that was copied.
+    pub(crate) last_copy: Option<(String, Vec<(String, String)>)>,
+    /// Numbers of omissions since the last resync began.
+    pub(crate) skipped: BTreeMap<Omission, u64>,
     /// Unfinished multipart uploads at the destination, by the id of their source version.
     pub(crate) uploads: BTreeMap<String, OpenUpload>,
     /// Time in milliseconds since which a version has had only doubtful errors, by its id.
@@ -66,6 +72,12 @@ impl SavedState {
             if encoded.len() <= LEN_MAX || self.uploads.pop_last().is_none() {
                 return encoded.into();
             }
+        }
+    }
+
+    pub(crate) fn count(&mut self, omissions: impl IntoIterator<Item = Omission>) {
+        for omission in omissions {
+            *self.skipped.entry(omission).or_default() += 1;
         }
     }
 

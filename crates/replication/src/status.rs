@@ -1,5 +1,7 @@
 //! Backlog of each destination and rule, and the start of a resync.
 
+use std::collections::BTreeMap;
+
 use cairn_client::Buckets;
 use cairn_types::id::GroupId;
 use cairn_types::name::BucketName;
@@ -12,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::CopyError;
 use crate::rules::RuleSet;
 use crate::state::SavedState;
-use crate::{Destination, ReplicationError};
+use crate::{Destination, Omission, ReplicationError};
 
 /// Number of entries per page, and number of pages that are attributed to rules.
 const PAGE_LEN: u32 = 1000;
@@ -36,6 +38,11 @@ pub struct DestinationStatus {
     pub failed_versions: u64,
     /// Reason and key of the last refusal.
     pub last_failure: Option<String>,
+    /// Numbers of changes that were left out since the last resync began.
+    #[serde(default)]
+    pub skipped: BTreeMap<Omission, u64>,
+    /// ARN of the rules' role or author; `None` if they are from an earlier release, and act as the bucket's owner.
+    pub acts_as: Option<String>,
     /// Error that is being retried.
     pub error: Option<String>,
     /// Running walk over all versions.
@@ -166,6 +173,7 @@ async fn start_resync(
     for _ in 0..SAVE_ATTEMPTS {
         let mut state = SavedState::of(&consumer);
         (state.failed, state.last_failure) = (0, None);
+        state.skipped.clear();
         let walk = state.restart_walk();
         (walk.is_resync, walk.includes_replicas) = (true, includes_replicas);
         let progress = Progress {
@@ -211,6 +219,8 @@ async fn status_of(
         seconds_behind: consumer.oldest_pending.map_or(0, |time| age(time, now)),
         failed_versions: state.failed,
         last_failure: state.last_failure,
+        skipped: state.skipped,
+        acts_as: RuleSet::of(&batch.periods)?.actor().map(|actor| actor.arn),
         error: progress
             .failure
             .as_ref()

@@ -66,7 +66,7 @@ impl Rules {
                     } else {
                         CopyStatus::Completed
                     }
-                } else if let Some(rule) = destination.rules.of_version(&version.key, Some(version))
+                } else if let Ok(rule) = destination.rules.of_version(&version.key, Some(version))
                     && (rule.existing_objects == Some(true)
                         || (change > 0 && change > destination.passed_start(buckets, bucket).await))
                 {

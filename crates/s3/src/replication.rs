@@ -3,11 +3,13 @@
 //! `xml::replication` parses and writes the rules.
 
 mod replica;
+mod sealed;
 
 use cairn_types::storage_class::StorageClass;
 use cairn_types::tag::Tags;
 
 pub use replica::{ReplicaHeaders, accepts_replicas, announce_replicas, is_replica_request};
+pub use sealed::{SealedHeaders, is_sealed_request};
 
 /// Response header with the replication status of a version.
 pub const STATUS_HEADER: &str = "x-amz-replication-status";
@@ -16,7 +18,7 @@ pub const STATUS_HEADER: &str = "x-amz-replication-status";
 /// compares them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Configuration {
-    /// ARN of a role. It is stored, but has no effect.
+    /// ARN of the role that replication acts as; may be empty, or name no role.
     pub role: String,
     /// 1 to 1,000 rules with distinct ids.
     pub rules: Vec<Rule>,
@@ -79,7 +81,7 @@ pub struct RuleDestination {
     pub account: Option<String>,
     /// Class of the replicas; `None` for that of the source.
     pub storage_class: Option<StorageClass>,
-    /// `AccessControlTranslation`: whether replicas belong to the owner of the destination.
+    /// `AccessControlTranslation`: whether replicas get the ACL `bucket-owner-full-control`.
     pub overrides_owner: bool,
     /// `ReplicaKmsKeyID`: key for the replicas of versions with SSE-KMS.
     pub kms_key: Option<String>,

@@ -214,54 +214,81 @@ fn permission_for_notifications_does_not_shrink_the_feed_of_a_replicated_bucket(
 }
 
 #[test]
-fn rule_cannot_do_what_its_author_is_denied() {
-    let (_scratch, server) = one_disk_server("replicas-author", &[]);
+fn only_a_sender_that_a_policy_names_stores_replicas() {
+    let (_scratch, server) = one_disk_server("replicas-sender", &[]);
     let root = server.root();
-    create_versioned(&root, "source");
-    create_locked(&root, "copy");
-    let author = root.create_user("author");
-    for (action, bucket) in [
-        ("s3:GetObject", "source"),
-        ("s3:PutObject", "copy"),
-        ("s3:ReplicateObject", "copy"),
-        ("s3:ReplicateDelete", "copy"),
-        ("s3:PutObjectTagging", "copy"),
-        ("s3:PutObjectVersionTagging", "copy"),
-        ("s3:PutObjectLegalHold", "copy"),
-        ("s3:PutObjectRetention", "copy"),
-        ("s3:BypassGovernanceRetention", "copy"),
-    ] {
-        let denial = statement("Deny", action, &format!("arn:aws:s3:::{bucket}/secret/*"));
-        root.put_policy(
-            "User",
-            "author",
-            &document(&[statement("Allow", "s3:*", "*"), denial]),
-        );
-        author
-            .send(put_rule("source", "", "copy"))
-            .assert_error(403, "AccessDenied");
-        author.send(put_rule("source", "public/", "copy")).ok();
+    create_versioned(&root, "copy");
+    root.send(replica(object("PUT"), 1)).ok();
+    let upload = root
+        .send(replica(object("POST").query("uploads", ""), 2))
+        .field("UploadId");
+    let requests = || {
+        let named = |method| object(method).query("versionId", version_id(1));
+        [
+            replica(object("PUT"), 3),
+            replica(object("POST").query("uploads", ""), 4),
+            object("PUT")
+                .query("uploadId", &upload)
+                .query("partNumber", "1"),
+            replica(object("DELETE"), 5),
+            replica(
+                named("PUT")
+                    .query("tagging", "")
+                    .body("<Tagging><TagSet/></Tagging>"),
+                1,
+            ),
+            replica(named("DELETE"), 1),
+        ]
+    };
+    let [wide, named] =
+        ["s3:*", "s3:Replicate*"].map(|action| statement("Allow", action, "arn:aws:s3:::copy/*"));
+    let user = root.create_user("user");
+    root.put_policy("User", "user", &document(&[&wide]));
+    // Another account cannot name its own users.
+    let other = server.add_account("other", "444455556666");
+    let guest = other.create_user("guest");
+    other.put_policy("User", "guest", &document(&[&wide, &named]));
+    root.put_bucket_policy(
+        "copy",
+        &document(&[format!("{wide},'Principal':{{'AWS':'444455556666'}}")]),
+    );
+    for caller in [&user, &guest] {
+        for request in requests() {
+            let response = caller.send(request);
+            response.assert_error(409, "InvalidBucketState");
+            assert!(response.text().contains("by name"));
+        }
     }
-    let denial = statement(
-        "Deny",
-        "s3:GetObject",
-        "arn:aws:s3:::source/reviews/${aws:username}/*",
-    );
-    root.put_policy(
-        "User",
-        "author",
-        &document(&[statement("Allow", "s3:*", "*"), denial]),
-    );
-    author
-        .send(put_rule("source", "reviews/", "copy"))
-        .assert_error(403, "AccessDenied");
-    author
-        .send(put_rule("source", "reviews/other/", "copy"))
-        .ok();
+    root.put_policy("User", "user", &document(&[wide, named]));
+    for request in requests() {
+        user.send(request).ok();
+    }
 
     let stranger = server.add_standalone_user("stranger");
     create_versioned(&stranger, "foreign");
     stranger
         .send(put_rule("foreign", "", "copy"))
         .assert_error(403, "AccessDenied");
+}
+
+#[test]
+fn sealed_replica_needs_the_envelope_of_a_customer_key_and_whole_packages() {
+    let (_scratch, server) = one_disk_server("replicas-sealed", &[]);
+    let root = server.root();
+    create_versioned(&root, "copy");
+    let sealed = |request: Request, key: &str| {
+        request
+            .header("x-amz-cairn-replica-sealed-key", key)
+            .header("x-amz-server-side-encryption-customer-algorithm", "AES256")
+    };
+    let put = |key, len| sealed(replica(object("PUT"), 1), key).body(vec![0; len]);
+    root.send(put("AwAAAAAA", 33)).ok();
+    for (request, code) in [
+        (put("AQAAAAAA", 33), "InvalidArgument"),
+        (put("AwAAAAAA", 32), "InvalidRequest"),
+        (sealed(object("PUT"), "AwAAAAAA"), "InvalidRequest"),
+        (sealed(object("GET"), "AwAAAAAB"), "InvalidRequest"),
+    ] {
+        root.send(request).assert_error(400, code);
+    }
 }

@@ -5,7 +5,9 @@ mod expiration;
 mod foreign;
 mod outages;
 mod repair;
+mod rights;
 mod rules;
+mod secrets;
 mod versions;
 
 use std::fs;
@@ -54,6 +56,13 @@ impl Site {
         let (east, west) = (Self::new(label), Self::new(&format!("{label}-west")));
         let (to_east, to_west) = (east.options.s3, west.options.s3);
         (east.start(to_west), west.start(to_east))
+    }
+
+    /// Starts a site that is its own peer.
+    fn alone(label: &str) -> Self {
+        let site = Self::new(label);
+        let own_address = site.options.s3;
+        site.start(own_address)
     }
 
     fn start(mut self, peer: SocketAddr) -> Self {

@@ -1,5 +1,6 @@
 //! `cairn admin replication`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::process::ExitCode;
 
@@ -7,7 +8,7 @@ use anyhow::{Context, Result};
 use cairn_admin::feeds::Selection;
 use cairn_admin::replication::{BucketDestination, COMPARE_PATH, RESYNC_PATH, Resync, STATUS_PATH};
 use cairn_admin::units::{Seconds, Size, counted, printable};
-use cairn_replication::{ComparePage, CompareRequest, Difference};
+use cairn_replication::{ComparePage, CompareRequest, Difference, Omission};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -157,6 +158,7 @@ const DIFFERENCES_MAX: usize = 100_000;
 pub(crate) struct Comparison {
     destination: String,
     compared: u64,
+    skipped: BTreeMap<Omission, u64>,
     /// Number of all differences, including those for which the list has no room.
     pub(crate) difference_count: u64,
     differences: Vec<Difference>,
@@ -167,6 +169,9 @@ impl Comparison {
     pub(crate) fn add(&mut self, page: ComparePage) {
         self.destination = page.destination;
         self.compared += page.compared;
+        for (omission, count) in page.skipped {
+            *self.skipped.entry(omission).or_default() += count;
+        }
         self.difference_count += page.differences.len() as u64;
         self.differences.extend(page.differences);
         self.differences.truncate(DIFFERENCES_MAX);
@@ -181,7 +186,8 @@ impl fmt::Display for Comparison {
             f,
             "compared {versions} with {}: {differences}",
             printable(&self.destination)
-        )
+        )?;
+        skipped_text(&self.skipped).map_or(Ok(()), |text| write!(f, "; {text}"))
     }
 }
 
@@ -218,6 +224,18 @@ pub(crate) fn difference_line(difference: &Difference) -> String {
     printable(line.trim_end()) + "\n"
 }
 
+fn skipped_text(skipped: &BTreeMap<Omission, u64>) -> Option<String> {
+    let items = skipped.iter().map(|(omission, &count)| match omission {
+        Omission::Filter => format!("{count} outside the filters"),
+        Omission::SseKms => format!("{} with SSE-KMS", counted(count, "version")),
+        Omission::DeleteMarker => counted(count, "delete marker"),
+        Omission::Deletion => counted(count, "deletion"),
+        Omission::Replica => counted(count, "replica"),
+        Omission::Acl => format!("grants of {}", counted(count, "ACL")),
+    });
+    (!skipped.is_empty()).then(|| format!("skipped {}", items.collect::<Vec<_>>().join(", ")))
+}
+
 /// Returns a line for each state that the backlog does not show.
 fn remarks(one: &BucketDestination) -> Vec<String> {
     let status = &one.status;
@@ -237,6 +255,11 @@ fn remarks(one: &BucketDestination) -> Vec<String> {
                 counted(status.failed_versions, "version")
             )
         }),
+        skipped_text(&status.skipped),
+        status
+            .acts_as
+            .is_none()
+            .then(|| "acts as the bucket's owner until its rules are stored again".to_owned()),
         (!status.is_exact).then(|| {
             format!(
                 "{} changes are pending; the figures of the rules are upper bounds",

@@ -1,6 +1,10 @@
 //! `GetBucketLifecycleConfiguration`, `PutBucketLifecycleConfiguration` and `DeleteBucketLifecycle`.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
+use cairn_policy::Action;
+
 use cairn_lifecycle::Configuration;
 use cairn_s3::code::Code;
 use cairn_s3::output::{bucket_configured, setting};
@@ -37,6 +41,8 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let parse =
         move |document: &[u8]| parse_lifecycle(document, minimum_size.as_deref(), dialect, random);
     let configuration = context.read_document(body, parse).await?;
+    let access = context.bucket_access()?;
+    access.refuse_denied(&effects(&configuration)).await?;
     let document = configuration.to_document();
     let change = SettingChange::Document {
         kind: KIND,
@@ -51,6 +57,24 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
 
 pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
     bucket_settings::delete_document(context, KIND).await
+}
+
+/// Returns the actions by which a client would remove what the rules remove, each with its prefix.
+fn effects(configuration: &Configuration) -> BTreeSet<(Action, &str)> {
+    let mut effects = BTreeSet::new();
+    for rule in configuration.rules.iter().filter(|rule| rule.is_enabled) {
+        for (action, is_used) in [
+            ("s3:DeleteObject", rule.expiration.is_some()),
+            (
+                "s3:DeleteObjectVersion",
+                rule.noncurrent_expiration.is_some(),
+            ),
+            ("s3:AbortMultipartUpload", rule.abort_upload_days.is_some()),
+        ] {
+            effects.extend(is_used.then(|| (Action::new(action), rule.filter.prefix())));
+        }
+    }
+    effects
 }
 
 /// Adds the minimum size of objects for transitions. Terraform polls until it reads back the value that it

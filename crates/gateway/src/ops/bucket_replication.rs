@@ -1,44 +1,37 @@
 //! `GetBucketReplication`, `PutBucketReplication` and `DeleteBucketReplication`.
 //!
-//! Replication later acts for the bucket's owner. The caller must therefore be allowed to do all that the rules
-//! will do: read the selected versions, and write them to each destination in this cluster.
+//! The rules are stored with their role or their author, whose rights at that moment decide about each copy. The
+//! checks of permissions here only report early that a rule could copy nothing.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use cairn_policy::{Action, Subject};
-use cairn_replication::Destination;
+use cairn_identity::Role;
+use cairn_policy::Action;
+use cairn_policy::authorization::{Decision, decide_action};
+use cairn_replication::{Actor, Destination};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::output::{bucket_configured, setting_removed};
 use cairn_s3::replication::{Configuration, Rule};
 use cairn_s3::xml::replication::{parse_replication, write_replication};
-use cairn_types::name::BucketName;
+use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::settings::{DocumentKind, SettingChange};
 use cairn_types::version::Versioning;
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::api_error::ApiError;
-use crate::authorize::action::{
-    BYPASS_GOVERNANCE, REPLICATE_DELETE, REPLICATE_OBJECT, REPLICATE_TAGS,
-};
-use crate::encryption::authorize_key_replication;
+use crate::authorize::PermissionCheck;
+use crate::authorize::action::REPLICATE_OBJECT;
+use crate::in_process::S3_PRINCIPAL;
 use crate::request_body::RequestBody;
 use crate::rules::BucketRules;
 
 const KIND: DocumentKind = DocumentKind::Replication;
-const READ_ACTIONS: [Action; 2] = [
-    Action::new("s3:GetObject"),
-    Action::new("s3:GetObjectVersion"),
-];
-const TAG_ACTIONS: [Action; 2] = [
-    Action::new("s3:PutObjectTagging"),
-    Action::new("s3:PutObjectVersionTagging"),
-];
-const LOCK_ACTIONS: [Action; 3] = [
-    Action::new("s3:PutObjectLegalHold"),
-    Action::new("s3:PutObjectRetention"),
-    BYPASS_GOVERNANCE,
-];
+const UNVERSIONED: &str = "Destination bucket must have versioning enabled.";
+const PASS_ROLE: Action = Action::new("iam:PassRole");
+/// Name of the session in which replication uses a role, as on AWS.
+const SESSION_NAME: &str = "s3-replication";
 
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let missing = || Err(Code::ReplicationConfigurationNotFoundError);
@@ -53,13 +46,17 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let source = access.fresh_rules().await?;
     context.require_feeds().await?;
     check_source(&source)?;
-    check_rules(context, &configuration).await?;
+    let actor = match passed_role(context, &configuration.role).await? {
+        Some(role) => role,
+        None => author(context).await?,
+    };
+    check_rules(context, &configuration, &actor).await?;
     let (bucket, has_lock) = (access.entry(), source.settings.lock.is_some());
     let is_root_owned = source.owner == *gateway.identities.root_id();
     let subscriptions =
         gateway
             .remotes
-            .subscriptions(&bucket, is_root_owned, has_lock, &configuration);
+            .subscriptions(&bucket, is_root_owned, has_lock, &configuration, &actor);
     let change = SettingChange::Subscribed {
         kind: KIND,
         document: Some(document),
@@ -90,121 +87,153 @@ fn check_source(source: &BucketRules) -> Result<(), ApiError> {
     ))
 }
 
-/// Checks the caller's permissions for the enabled rules, and their destinations in this cluster.
+/// Returns the role with this ARN; `None` if the caller's account has no such role.
+async fn passed_role(context: OperationContext<'_>, arn: &str) -> Result<Option<Actor>, ApiError> {
+    let (gateway, access, author) = (context.gateway, context.bucket_access()?, context.signer()?);
+    let (service, bucket) = (&gateway.identities.service, access.entry());
+    let directory = service.current().await?;
+    let is_visible =
+        |role: &&Role| author.is_root || role.entity.account == author.account().as_str();
+    let Some(role) = directory.by_arn(arn.trim()).filter(is_visible) else {
+        return Ok(None);
+    };
+    let (arn, mut conditions) = (
+        directory.arn(role),
+        access.caller().all_conditions().clone(),
+    );
+    conditions.add_text("iam:PassedToService", S3_PRINCIPAL);
+    conditions.add_text(
+        "iam:AssociatedResourceArn",
+        &format!("arn:aws:s3:::{}", bucket.name),
+    );
+    conditions.add_resource_tags(&cairn_identity::Tag::pairs(&role.entity.tags));
+    if !author.is_root
+        && let Decision::Deny(reason) = decide_action(author, PASS_ROLE, &arn, &conditions)
+    {
+        let message = reason.message(author, PASS_ROLE, &arn);
+        return Err(S3Error::with_message(Code::AccessDenied, message).into());
+    }
+    if !gateway.is_trusted_by(&directory, role, &bucket) {
+        return Err(invalid(
+            "The trust policy of the Role must allow s3.amazonaws.com to assume it.",
+        ));
+    }
+    Ok(Some(Actor {
+        is_role: true,
+        delegation: service.role_delegation(role, SESSION_NAME),
+        arn,
+    }))
+}
+
+async fn author(context: OperationContext<'_>) -> Result<Actor, ApiError> {
+    let gateway = context.gateway;
+    let claim = gateway
+        .authenticator
+        .parse_claim(context.parts, &context.route.query)?;
+    let key = claim.access_key().ok_or(Code::AccessDenied)?;
+    let signer = gateway.signer(key, claim.session_token()).await?;
+    Ok(Actor {
+        is_role: false,
+        delegation: signer.ok_or(Code::AccessDenied)?.delegation(),
+        arn: context.signer()?.arn().to_owned(),
+    })
+}
+
+/// Checks the destinations in this cluster, and an author's permissions. A role often gets its policies later.
 async fn check_rules(
     context: OperationContext<'_>,
     configuration: &Configuration,
+    actor: &Actor,
 ) -> Result<(), ApiError> {
-    let access = context.bucket_access()?;
-    let mut by_destination = BTreeMap::<&str, Vec<&Rule>>::new();
-    for rule in configuration.enabled_rules() {
-        by_destination
-            .entry(&rule.destination.bucket)
-            .or_default()
-            .push(rule);
-    }
-    if configuration
-        .enabled_rules()
-        .any(|rule| rule.kms_objects == Some(true))
-    {
-        authorize_key_replication(access.caller())?;
-    }
-    for (arn, rules) in by_destination {
-        access
-            .authorize_prefix(&READ_ACTIONS, common_prefix(&rules))
-            .await?;
-        if let Some(Destination {
-            remote: None,
-            bucket,
-        }) = Destination::parse(arn)
-        {
-            check_destination(context, &bucket, &rules).await?;
+    let mut by_destination = BTreeMap::<_, Vec<&Rule>>::new();
+    for rule in &configuration.rules {
+        if let Some(destination) = Destination::parse(&rule.destination.bucket) {
+            by_destination
+                .entry(destination)
+                .or_default()
+                .extend(rule.is_enabled.then_some(rule));
         }
+    }
+    for (destination, rules) in by_destination {
+        let checks = async {
+            if let (false, Some(rule)) = (actor.is_role, rules.first()) {
+                check_author(context, &destination, rule).await?;
+            }
+            if destination.remote.is_none() {
+                check_destination(context, &destination, &rules).await?;
+            }
+            Ok::<_, ApiError>(())
+        };
+        checks.await.map_err(|error| match error.code() {
+            Code::NoSuchBucket if rules.is_empty() => invalid(UNVERSIONED),
+            Code::NoSuchBucket => invalid("Destination bucket must exist."),
+            _ => error,
+        })?;
     }
     Ok(())
 }
 
+/// Checks that the caller could copy the key `PREFIX*`. The headers of this request satisfy no condition.
+async fn check_author(
+    context: OperationContext<'_>,
+    destination: &Destination,
+    rule: &Rule,
+) -> Result<(), ApiError> {
+    let Ok(key) = ObjectKey::parse(&format!("{}*", rule.filter.prefix())) else {
+        return Ok(());
+    };
+    let (gateway, bucket) = (context.gateway, context.bucket_access()?.entry());
+    let author = Arc::new(context.signer()?.clone());
+    let source = gateway
+        .replication_access(Arc::clone(&author), &bucket.name, &key)
+        .await?;
+    if rule.filter.tags.is_empty() {
+        source.authorize_source(&key, None, false)?;
+    }
+    if destination.remote.is_some() {
+        return source.authorize_remote(REPLICATE_OBJECT, destination, &key);
+    }
+    let access = gateway
+        .replication_access(author, &local_name(destination)?, &key)
+        .await?;
+    access
+        .authorize(PermissionCheck::on_object(REPLICATE_OBJECT, &key))
+        .await
+        .map(drop)
+}
+
+/// Checks a destination in this cluster for its enabled `rules`. Disabled ones need only its versioning.
 async fn check_destination(
     context: OperationContext<'_>,
-    name: &str,
+    destination: &Destination,
     rules: &[&Rule],
 ) -> Result<(), ApiError> {
-    let source = context.bucket_access()?;
-    let missing = || invalid("Destination bucket must exist.");
-    let name = BucketName::parse(name).map_err(|_| missing())?;
-    let look_up = async {
-        let authorizer = &context.gateway.authorizer;
-        let access = authorizer
-            .bucket_access(source.caller(), &name, context.request_engine)
-            .await?;
-        access
-            .fresh_rules()
-            .await
-            .map(|settings| (access, settings))
-    };
-    let (access, destination) = match look_up.await {
-        Err(error) if error.code() == Code::NoSuchBucket => return Err(missing()),
-        found => found?,
-    };
-    let mut actions = vec![
-        Action::new("s3:PutObject"),
-        REPLICATE_OBJECT,
-        REPLICATE_TAGS,
-    ];
-    // The owner's permissions are checked at each copy, so its rules may go to a bucket that denies it these.
-    let is_by_owner = context.verified.caller().identity().is_some_and(|author| {
-        author.id == source.rules().owner
-            && author.session().is_none()
-            && !matches!(author.subject(), Subject::User(_) | Subject::Role(_))
-    });
-    if !is_by_owner {
-        actions.extend(TAG_ACTIONS);
-        if destination.settings.lock.is_some() {
-            actions.extend(LOCK_ACTIONS);
-        }
-    }
-    if rules.iter().any(|rule| rule.replicates_markers()) {
-        actions.extend([Action::new("s3:DeleteObject"), REPLICATE_DELETE]);
-    }
-    if rules
-        .iter()
-        .any(|rule| rule.version_deletions == Some(true))
-    {
-        actions.extend([Action::new("s3:DeleteObjectVersion"), REPLICATE_DELETE]);
-    }
-    access
-        .authorize_prefix(&actions, common_prefix(rules))
+    let (source, authorizer) = (context.bucket_access()?, &context.gateway.authorizer);
+    let (entry, destination) = authorizer
+        .fetch_rules(&local_name(destination)?, context.request_engine)
         .await?;
-    let entry = access.entry();
     let mut accounts = rules
         .iter()
         .filter_map(|rule| rule.destination.account.as_deref());
-    Err(invalid(if entry.bucket == source.entry().bucket {
-        "Destination bucket cannot be the same as the source bucket."
-    } else if destination.settings.versioning != Some(Versioning::Enabled) {
-        "Destination bucket must have versioning enabled."
-    } else if source.rules().settings.lock.is_some() && destination.settings.lock.is_none() {
-        "Destination bucket must have Object Lock enabled, because the source bucket has."
-    } else if accounts.any(|account| !access.owner_ids(&entry).contains(&account)) {
-        "The Account of the destination does not own the destination bucket."
-    } else {
-        return Ok(());
-    }))
+    Err(invalid(
+        if destination.settings.versioning != Some(Versioning::Enabled) {
+            UNVERSIONED
+        } else if rules.is_empty() {
+            return Ok(());
+        } else if entry.bucket == source.entry().bucket {
+            "Destination bucket cannot be the same as the source bucket."
+        } else if source.rules().settings.lock.is_some() && destination.settings.lock.is_none() {
+            "Destination bucket must have Object Lock enabled, because the source bucket has."
+        } else if accounts.any(|account| !source.owner_ids(&entry).contains(&account)) {
+            "The Account of the destination does not own the destination bucket."
+        } else {
+            return Ok(());
+        },
+    ))
 }
 
-/// Returns the longest prefix of all keys that the rules select.
-fn common_prefix<'a>(rules: &[&'a Rule]) -> &'a str {
-    let prefixes = rules.iter().map(|rule| rule.filter.prefix());
-    let common = prefixes.reduce(|common, prefix| {
-        let equal = common
-            .chars()
-            .zip(prefix.chars())
-            .take_while(|(left, right)| left == right);
-        common
-            .split_at(equal.map(|(letter, _)| letter.len_utf8()).sum())
-            .0
-    });
-    common.unwrap_or_default()
+fn local_name(destination: &Destination) -> Result<BucketName, Code> {
+    BucketName::parse(&destination.bucket).map_err(|_| Code::NoSuchBucket)
 }
 
 fn invalid(message: &'static str) -> ApiError {

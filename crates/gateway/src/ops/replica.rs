@@ -1,7 +1,9 @@
 //! Receiving side of replication: requests with the headers of `cairn_s3::replication`.
 //!
 //! Such a request needs all permissions of the ordinary request, so that every denial still holds, and one of
-//! `s3:ReplicateObject`, `s3:ReplicateDelete` and `s3:ReplicateTags`.
+//! `s3:ReplicateObject`, `s3:ReplicateDelete` and `s3:ReplicateTags`, granted by name.
+
+pub(super) mod sealed;
 
 use std::sync::Arc;
 
@@ -23,7 +25,9 @@ use cairn_types::tag::Tags;
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
 use crate::authorize::PermissionCheck;
-use crate::authorize::action::{BYPASS_GOVERNANCE, REPLICATE_TAGS};
+use crate::authorize::action::{
+    BYPASS_GOVERNANCE, REPLICATE_DELETE, REPLICATE_OBJECT, REPLICATE_TAGS,
+};
 use crate::authorize::context::{legal_hold_conditions, retention_conditions, tag_conditions};
 
 /// Returns the replica headers of the request; `None` for an ordinary one.
@@ -47,7 +51,27 @@ pub(super) async fn headers(
     }
     // Boxed, so that the query does not enlarge the future of every write.
     Box::pin(context.require_feeds()).await?;
+    // The permission for tags depends on the document: see `put_settings`.
+    if context.route.operation != Operation::PutObjectTagging {
+        check_sender(context).await?;
+    }
     Ok(Some(sent))
+}
+
+/// Checks that the bucket accepts replicas from the caller.
+pub(super) async fn check_sender(context: OperationContext<'_>) -> Result<(), ApiError> {
+    let action = match context.route.operation {
+        Operation::DeleteObject => REPLICATE_DELETE,
+        _ => REPLICATE_OBJECT,
+    };
+    let key = context.route.target.key().ok_or(Code::InvalidRequest)?;
+    let access = context.bucket_access()?;
+    Box::pin(async move {
+        access
+            .authorize_sender(&PermissionCheck::on_object(action, key))
+            .await
+    })
+    .await
 }
 
 /// Removes the version that `target` names, or otherwise inserts a delete marker.
@@ -110,6 +134,9 @@ pub(super) async fn put_settings(
         let check = PermissionCheck::on_object(action, key);
         access.authorize(check.with_conditions(&conditions)).await?;
     }
+    let check =
+        PermissionCheck::on_object(REPLICATE_TAGS, key).with_conditions(&tag_conditions(tags));
+    access.authorize_sender(&check).await?;
     let change = ReplicatedChange::Settings {
         changed: sent.settings_changed,
         tags: tags.clone(),

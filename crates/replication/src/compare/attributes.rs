@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use cairn_s3::dialect::HeaderEncoding;
+use cairn_s3::encoded_word;
+use cairn_s3::replication::Rule;
 use cairn_s3::xml::tagging::parse_tagging;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::etag::ETag;
@@ -12,7 +14,7 @@ use http::{HeaderMap, HeaderName, Request};
 
 use super::{Comparison, DifferenceKind, Verdict};
 use crate::error::CopyError;
-use crate::headers;
+use crate::{Omission, headers};
 
 /// Number of bytes that one request reads from the destination.
 const RANGE_LEN: u64 = 4 << 20;
@@ -22,6 +24,7 @@ impl Comparison<'_> {
     pub(super) async fn check_attributes(
         &self,
         object: &ObjectVersion,
+        rule: &Rule,
         id: &str,
         found: &HeaderMap,
     ) -> Result<Verdict, CopyError> {
@@ -64,7 +67,12 @@ impl Comparison<'_> {
         if tags.as_ref() != Some(&object.settings.tags) {
             return differs(DifferenceKind::Tags, "the tags differ".to_owned());
         }
-        Ok(Verdict::Equal)
+        let acl = self.link.compare_acl(object, rule, id).await?;
+        match acl.update {
+            Some(_) => differs(DifferenceKind::Acl, "the grants differ".to_owned()),
+            None if acl.is_complete => Ok(Verdict::Equal),
+            None => Ok(Verdict::Omitted(Omission::Acl)),
+        }
     }
 
     /// Whether equal bytes have equal ETags. Encryption changes them, on some servers even SSE-S3.
@@ -100,17 +108,27 @@ impl Comparison<'_> {
         target: &str,
     ) -> Result<Option<u64>, CopyError> {
         let reader = self.link.source.open(object).await?;
-        let mut download = reader.download(0..object.len).await?;
+        let total_len = reader.total_len();
+        let mut download = reader.download(0..total_len).await?;
         let (mut offset, mut theirs) = (0, Bytes::new());
         while let Some(mut ours) = download.next().await? {
             while !ours.is_empty() {
                 if theirs.is_empty() {
-                    let range = offset..object.len.min(offset + RANGE_LEN);
+                    let end = total_len.min(offset + RANGE_LEN);
+                    let request =
+                        Request::get(target).header("range", format!("bytes={offset}-{}", end - 1));
+                    let request = headers::with_sealed_key(request, Some(object));
                     theirs = self
                         .link
                         .client
-                        .read_range(target.to_owned(), range)
-                        .await?;
+                        .call(request, Bytes::new())
+                        .await?
+                        .into_body();
+                    if theirs.len() as u64 != end - offset {
+                        return Err(CopyError::Doubtful(
+                            "the destination has returned another range".to_owned(),
+                        ));
+                    }
                 }
                 let len = ours.len().min(theirs.len());
                 let (left, right) = (ours.split_to(len), theirs.split_to(len));
@@ -137,7 +155,12 @@ fn other_header(object: &ObjectVersion, found: &HeaderMap) -> Option<String> {
             .map(http::HeaderValue::as_bytes)
             .unwrap_or_default();
         let encodings = [HeaderEncoding::EncodedWord, HeaderEncoding::Latin1];
+        let decoded = std::str::from_utf8(found)
+            .ok()
+            .and_then(encoded_word::decode);
+        let text = encoded_word::decode(value).unwrap_or_else(|| (*value).to_owned());
         found != value.as_bytes()
+            && decoded != Some(text)
             && encodings
                 .iter()
                 .all(|encoding| encoding.encode(value) != found)

@@ -7,15 +7,16 @@ use cairn_types::namespace::feed::{Change, ChangeKind, Entry, Position};
 use futures::{FutureExt, StreamExt};
 
 use super::Pass;
-use crate::PARALLEL_KEYS;
 use crate::error::CopyError;
+use crate::rules::creates_version;
+use crate::{Omission, PARALLEL_KEYS};
 
 /// Changes of one key, each with its index in the batch.
 type KeyChanges<'a> = Vec<(usize, &'a Change)>;
 
 impl Pass {
-    /// Handles entries, and returns the position up to which all are finished.
-    pub(super) async fn follow(&self, entries: &[Entry]) -> Option<Position> {
+    /// Handles entries, and returns the position up to which all are finished, with their omissions.
+    pub(super) async fn follow(&self, entries: &[Entry]) -> (Option<Position>, Vec<Omission>) {
         let mut by_key: HashMap<&ObjectKey, KeyChanges<'_>> = HashMap::new();
         for (index, entry) in entries.iter().enumerate() {
             if let Some((change, _)) = self.link.rules.relevant(entry, &self.link.name) {
@@ -28,28 +29,49 @@ impl Pass {
             .into_iter()
             .map(|changes| self.follow_key(changes))
             .collect();
-        let stops: Vec<_> = futures::stream::iter(keys)
+        let (stops, found): (Vec<_>, Vec<_>) = futures::stream::iter(keys)
             .buffer_unordered(PARALLEL_KEYS)
-            .collect()
+            .unzip()
             .await;
         let finished = stops.into_iter().flatten().min().unwrap_or(entries.len());
-        Some(entries.get(finished.checked_sub(1)?)?.position)
+        let (link, entries) = (&self.link, entries.split_at(finished).0);
+        let unread = entries
+            .iter()
+            .filter_map(|entry| link.rules.omission(entry, &link.name));
+        let found = found
+            .into_iter()
+            .flatten()
+            .filter_map(|(index, omission)| (index < finished).then_some(omission));
+        (
+            entries.last().map(|entry| entry.position),
+            unread.chain(found).collect(),
+        )
     }
 
-    /// Returns the index of the first change that is not finished.
-    async fn follow_key(&self, changes: KeyChanges<'_>) -> Option<usize> {
-        let mut is_first = true;
+    /// Returns the index of the first change that is not finished, and the omissions with their indexes.
+    async fn follow_key(&self, changes: KeyChanges<'_>) -> (Option<usize>, Vec<(usize, Omission)>) {
+        let (mut is_first, mut omissions) = (true, Vec::new());
         for (index, change) in changes {
-            if let Err(error) = self.apply(change, is_first).boxed().await {
-                self.postpone(&change.key, &error);
-                return Some(index);
+            match self.apply(change, is_first).boxed().await {
+                Ok(Some(omission)) if creates_version(change.kind) => {
+                    omissions.push((index, omission));
+                }
+                Ok(_) => {}
+                Err(error) => {
+                    self.postpone(&change.key, &error);
+                    return (Some(index), omissions);
+                }
             }
             is_first = false;
         }
-        None
+        (None, omissions)
     }
 
-    async fn apply(&self, change: &Change, is_first_of_key: bool) -> Result<(), CopyError> {
+    async fn apply(
+        &self,
+        change: &Change,
+        is_first_of_key: bool,
+    ) -> Result<Option<Omission>, CopyError> {
         self.check_may_start()?;
         let (link, key) = (&self.link, &change.key);
         // A foreign destination cannot insert the older versions later.
@@ -69,9 +91,11 @@ impl Pass {
             .copies
             .iter()
             .find(|copy| copy.destination == link.name);
-        match link.remote_id(change.version, copy) {
-            Some(id) => self.delete(key, change.version, &id).await,
-            None => Ok(()),
+        if let Some(id) = link.remote_id(change.version, copy)
+            && let Some(rule) = link.rules.of_key(key.as_str()).pop()
+        {
+            self.delete(rule, key, change.version, &id).await?;
         }
+        Ok(None)
     }
 }

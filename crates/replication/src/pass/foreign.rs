@@ -22,6 +22,15 @@ impl Pass {
         version: &Version,
         rule: &Rule,
     ) -> Result<Option<String>, CopyError> {
+        if version
+            .object
+            .as_deref()
+            .and_then(headers::sealed)
+            .is_some()
+        {
+            let reason = "only another Cairn can take a version with SSE-C without its key";
+            return Err(CopyError::Refused(reason.to_owned()));
+        }
         if let Some(newest) = self.newest(&version.key).await? {
             match self.original_id(version, &newest).await? {
                 Some(id) if id == version.id => return usable(version, Some(&newest.id)),
@@ -61,7 +70,7 @@ impl Pass {
         if newest.len.is_some() {
             let found = self
                 .link
-                .head(&sending.key, &newest.id)
+                .head(&sending.key, &newest.id, None)
                 .await?
                 .unwrap_or_default();
             return Ok(headers::text(&found, headers::SOURCE_VERSION)

@@ -27,7 +27,8 @@ impl Pass {
         let (link, capabilities) = (&self.link, self.link.capabilities);
         let mut present = ObjectLock::default();
         if capabilities.has_lock {
-            present = headers::lock(&link.head(&version.key, id).await?.unwrap_or_default());
+            let found = link.head(&version.key, id, version.object.as_deref());
+            present = headers::lock(&found.await?.unwrap_or_default());
         }
         let mut lock = self.lock_in_force(settings.lock);
         let present = self.lock_in_force(present);

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use cairn_s3::checksum;
 use cairn_s3::replication::Rule;
-use cairn_types::checksum::ObjectChecksum;
+use cairn_types::checksum::{Checksum, ObjectChecksum};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::etag::ETag;
 use cairn_types::object::{Content, ObjectVersion};
@@ -25,6 +25,8 @@ struct Body {
     range: Range<u64>,
     etag: ETag,
     checksum: Option<ObjectChecksum>,
+    /// See `SealedHeaders::default_checksum`.
+    default_checksum: Option<Checksum>,
 }
 
 impl Pass {
@@ -56,7 +58,8 @@ impl Pass {
                 .await;
         }
         let body = Body {
-            range: 0..object.len,
+            range: 0..reader.total_len(),
+            default_checksum: None,
             etag: object.etag.clone(),
             checksum: object.checksum.clone(),
         };
@@ -66,7 +69,11 @@ impl Pass {
 
     /// Starts a request with the headers of a new version.
     fn described(&self, version: &Version, object: &ObjectVersion, rule: &Rule) -> Builder {
-        let mut request = headers::with_encryption(Request::builder(), object, rule);
+        let mut request =
+            headers::with_encryption(Request::builder(), object, rule, self.link.sse_s3);
+        if rule.destination.overrides_owner && self.link.sender.actor.is_some() {
+            request = request.header("x-amz-acl", "bucket-owner-full-control");
+        }
         for (name, value) in headers::stored(&object.headers) {
             request = request.header(name, value);
         }
@@ -96,21 +103,25 @@ impl Pass {
         body: &Body,
     ) -> Result<HeaderMap, CopyError> {
         let (link, object) = (&self.link, reader.object);
-        // The ETag is not the MD5 under SSE-KMS.
-        let is_kms = matches!(
+        // The ETag is not the MD5 under SSE-KMS and SSE-C.
+        let is_masked = matches!(
             headers::encryption_mode(object),
-            Some(EncryptionMode::Kms(_))
+            Some(EncryptionMode::Kms(_) | EncryptionMode::Customer)
         );
-        let md5 = if is_kms {
+        let md5 = if is_masked {
             reader.md5(body.range.clone()).await?
         } else {
             body.etag.md5()
         };
         let mut request = headers::with_md5(request, md5);
-        // Other servers support few algorithms, or none.
-        if let Some(ObjectChecksum { checksum, .. }) = &body.checksum
+        if let Some(mut sealed) = headers::sealed(object) {
+            sealed.checksum = body.checksum.as_ref().map(|sum| sum.checksum.clone());
+            sealed.default_checksum.clone_from(&body.default_checksum);
+            request = headers::edited(request, |headers| sealed.write(headers));
+        } else if let Some(ObjectChecksum { checksum, .. }) = &body.checksum
             && link.capabilities.is_native
         {
+            // Other servers support few algorithms, or none.
             request = request.header(
                 checksum::header_name(checksum.algorithm()),
                 checksum::encode(checksum),

@@ -11,9 +11,9 @@ use http::Request;
 
 use super::Pass;
 use crate::error::{CopyError, if_present};
-use crate::native;
 use crate::source::Version;
 use crate::state::Walk;
+use crate::{Omission, native};
 
 /// Work that a version needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,38 +22,59 @@ enum Need {
     Creation,
     /// The destination may have it.
     Check,
-    /// Only its tags and lock may be sent.
+    /// Only its tags, lock and ACL may be sent.
     Settings,
 }
 
 impl Pass {
-    /// Brings the copy of a version up to date, for an entry of the feed or for a walk.
+    /// Brings the copy of a version up to date, for an entry of the feed or for a walk. Returns the reason if
+    /// the rules leave the version out.
     pub(super) async fn replicate(
         &self,
         key: &ObjectKey,
         id: VersionId,
         is_null: bool,
         walk: Option<&Walk>,
+    ) -> Result<Option<Omission>, CopyError> {
+        let Some(version) = self.link.source.version(key, id, is_null).await? else {
+            return Ok(None);
+        };
+        let rule = self.link.rules.of_version(key, version.object.as_deref());
+        if let Ok(rule) = rule
+            && let Some(need) = self.need(&version, rule, walk)
+        {
+            self.update(&version, is_null, rule, need).await?;
+        }
+        Ok(rule.err())
+    }
+
+    /// Sends a version, and records the result.
+    async fn update(
+        &self,
+        version: &Version,
+        is_null: bool,
+        rule: &Rule,
+        need: Need,
     ) -> Result<(), CopyError> {
-        let link = &self.link;
-        let Some(version) = link.source.version(key, id, is_null).await? else {
-            return Ok(());
-        };
-        let Some(rule) = link.rules.of_version(key, version.object.as_deref()) else {
-            return Ok(());
-        };
-        let Some(need) = self.need(&version, rule, walk) else {
-            return Ok(());
-        };
+        let (link, key, id) = (&self.link, &version.key, version.id);
         let mut remote_id = link.remote_id(id, version.state.copy(&link.name));
-        let sent = self
-            .send(&version, rule, need, &mut remote_id)
-            .boxed()
-            .await;
+        let mut sent = self.send(version, rule, need, &mut remote_id).boxed().await;
+        let check = self.needs_last_attempt(rule, id, version.object.as_deref(), &sent);
+        if check.boxed().await? {
+            sent = self.send(version, rule, need, &mut remote_id).boxed().await;
+        }
+        if let (Ok(()), Some(object)) = (&sent, &version.object) {
+            let tags = object
+                .settings
+                .tags
+                .iter()
+                .map(|(name, value)| (name.to_owned(), value.to_owned()));
+            self.results().state.last_copy = Some((key.as_str().to_owned(), tags.collect()));
+        }
         let state = CopyState {
             destination: link.name.clone(),
             change: version.state.change,
-            failure: self.settle(key, id, sent).await?,
+            failure: self.settle(key, id, sent)?,
             foreign_version: remote_id.clone().filter(|_| !link.capabilities.is_native),
         };
         if version.state.copy(&link.name) == Some(&state) {
@@ -72,7 +93,7 @@ impl Pass {
         let exists = self.store(vec![copy]).await?;
         match remote_id {
             Some(remote_id) if !exists && deletes && !is_null => {
-                self.delete(key, id, &remote_id).await
+                self.delete(rule, key, id, &remote_id).await
             }
             _ => Ok(()),
         }
@@ -81,18 +102,29 @@ impl Pass {
     /// Removes the copy of a version.
     pub(super) async fn delete(
         &self,
+        rule: &Rule,
         key: &ObjectKey,
         version: VersionId,
         remote_id: &str,
     ) -> Result<(), CopyError> {
-        let mut request = Request::delete(self.link.target(key, remote_id));
-        if self.link.capabilities.is_native {
-            request = native::deletion(request, version);
+        let attempt = || async {
+            self.link.authorize(key, None).await?;
+            let mut request = Request::delete(self.link.target(key, remote_id));
+            if self.link.capabilities.is_native {
+                request = native::identified(request, version);
+            }
+            if_present(self.link.client.call(request, Bytes::new()).await)?;
+            Ok(())
+        };
+        let mut sent = attempt().await;
+        if self
+            .needs_last_attempt(rule, version, None, &sent)
+            .boxed()
+            .await?
+        {
+            sent = attempt().await;
         }
-        let sent = if_present(self.link.client.call(request, Bytes::new()).await);
-        self.settle(key, version, sent.map(drop).map_err(CopyError::from))
-            .await
-            .map(drop)
+        self.settle(key, version, sent).map(drop)
     }
 
     fn need(&self, version: &Version, rule: &Rule, walk: Option<&Walk>) -> Option<Need> {
@@ -128,9 +160,11 @@ impl Pass {
         need: Need,
         remote_id: &mut Option<String>,
     ) -> Result<(), CopyError> {
+        let object = version.object.as_deref();
+        self.link.authorize(&version.key, object).await?;
         let is_absent = match (need, &*remote_id) {
             (Need::Settings, _) => false,
-            (Need::Check, Some(id)) => self.link.head(&version.key, id).await?.is_none(),
+            (Need::Check, Some(id)) => self.link.head(&version.key, id, object).await?.is_none(),
             (Need::Check | Need::Creation, _) => true,
         };
         if is_absent && self.link.capabilities.is_native {
@@ -138,15 +172,19 @@ impl Pass {
         } else if is_absent {
             *remote_id = self.create_foreign(version, rule).await?;
         }
+        let (Some(object), Some(id)) = (object, remote_id) else {
+            return Ok(());
+        };
         // Also after a creation: an earlier attempt may have made the copy, with the settings of that time.
-        match (&version.object, remote_id) {
-            (Some(object), Some(id))
-                if need == Need::Settings
-                    || version.state.settings_changed > Timestamp::default() =>
-            {
-                self.send_settings(version, &object.settings, id).await
-            }
-            _ => Ok(()),
+        if need == Need::Settings || version.state.settings_changed > Timestamp::default() {
+            self.send_settings(version, &object.settings, id).await?;
         }
+        // ACLs have no time of change, so that of a replica could overwrite a newer one.
+        if (is_absent || version.state.replica.is_none())
+            && !self.link.send_acl(object, rule, id).await?
+        {
+            self.results().state.count([Omission::Acl]);
+        }
+        Ok(())
     }
 }

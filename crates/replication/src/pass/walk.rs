@@ -93,7 +93,9 @@ impl Pass {
             }
         }
         while let Some((version, is_null)) = wanted.pop() {
-            self.replicate(key, version, is_null, Some(walk)).await?;
+            if let Some(omission) = self.replicate(key, version, is_null, Some(walk)).await? {
+                self.results().omissions.push((key.clone(), omission));
+            }
         }
         Ok(())
     }

@@ -6,6 +6,8 @@ use std::fmt::Write;
 use std::io;
 use std::sync::{Arc, MutexGuard};
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use cairn_remote::HttpClient;
 use cairn_runtime::Mutex;
@@ -45,6 +47,10 @@ pub(crate) enum Fault {
     WrongClock,
     /// Every PUT gets `InternalError`.
     FailingPuts,
+    /// Every PUT gets `AccessDenied`, as from Backblaze B2 at its storage cap.
+    Full,
+    /// Like `Full`, but ends with the next PUT.
+    FullOnce,
 }
 
 pub(crate) struct Contents {
@@ -101,6 +107,17 @@ impl Peer {
                 (Some(Fault::Down), _) => return Err(io::Error::other("the server is down")),
                 (Some(Fault::WrongClock), _) => error(403, "RequestTimeTooSkewed"),
                 (Some(Fault::FailingPuts), &Method::PUT) => error(500, "InternalError"),
+                (Some(fault @ (Fault::Full | Fault::FullOnce)), &Method::PUT) => {
+                    contents.fault = matches!(fault, Fault::Full).then_some(fault);
+                    error(403, "AccessDenied")
+                }
+                _ if head
+                    .headers
+                    .get("content-md5")
+                    .is_some_and(|md5| *md5 != BASE64_STANDARD.encode(Md5::digest(&body))) =>
+                {
+                    error(400, "BadDigest")
+                }
                 _ => contents.respond(&head, body),
             };
             Ok(response.map(Full::new))

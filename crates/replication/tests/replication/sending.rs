@@ -118,6 +118,29 @@ async fn changes_that_the_feed_has_dropped_are_found_by_a_walk() {
     assert_eq!(west.listed(|one| one.key), ["z-dropped"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn destination_that_refuses_every_write_fails_no_version_even_as_it_recovers() {
+    for make in [Make::Foreign, Make::Native] {
+        let (east, west) = Site::with_peer(make).await;
+        let rules = east.replicate(&[rule(1, "<Prefix>k</Prefix>", "")]).await;
+        west.contents().fault = Some(Fault::Full);
+        for (key, body) in [("key", "1"), ("other", ""), ("key", "2")] {
+            east.put(key, body).await;
+        }
+        let status = east.await_status(|status| status.error.is_some()).await;
+        assert!(status.error.unwrap().contains("refuses every write"));
+        assert_eq!(east.status_of(&rules, "key").await, Some("PENDING"));
+        west.contents().fault = None;
+        east.catch_up().await;
+
+        west.contents().fault = Some(Fault::FullOnce);
+        east.put("key", "3").await;
+        east.assert_in_sync().await;
+        assert_eq!(west.listed(|one| one.body.unwrap()), ["3", "2", "1"]);
+        assert_eq!(json!(east.catch_up().await.skipped), json!({"filter": 1}));
+    }
+}
+
 /// Returns a rule for the peer, which replicates delete markers unless its filter has a tag.
 fn rule(priority: u32, filter: &str, options: &str) -> String {
     let markers = if filter.contains("<Tag>") {

@@ -9,9 +9,10 @@ use cairn_engine::Engine;
 use cairn_feed::{Handler, Runner};
 use cairn_keys::{Keys, KeysConfig};
 use cairn_policy::SecretKey;
+use cairn_remote::Credentials;
 use cairn_replication::{
-    CompareRequest, Dependencies, DestinationStatus, LocalGateway, Remote, Remotes, Replication,
-    Rules,
+    Actor, CompareRequest, CopyError, Dependencies, DestinationStatus, LocalGateway, Remote,
+    Remotes, Replication, Rules, Sender, Transfer,
 };
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, Tasks};
@@ -46,17 +47,25 @@ pub(crate) struct Site {
     replication: Replication,
 }
 
-/// Gateway that closes every connection: no test has a destination in the same cluster.
+/// Gateway that allows every copy, and closes every connection: no test has a destination in the same cluster.
 struct NoGateway;
 
 impl LocalGateway for NoGateway {
     fn serve_as(
         self: Arc<Self>,
-        _: String,
+        _: Sender,
         _: SecretKey,
         _: DuplexStream,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async {})
+    }
+
+    fn authorize<'a>(
+        &'a self,
+        _: &'a Sender,
+        _: Option<Transfer<'a>>,
+    ) -> BoxFuture<'a, Result<(), CopyError>> {
+        Box::pin(async { Ok(()) })
     }
 }
 
@@ -70,9 +79,9 @@ impl Site {
         let remote = Remote {
             http: peer.client(),
             region: "us-east-1".to_owned(),
-            access_key: "key".to_owned(),
-            secret_key: SecretKey::new("secret"),
+            credentials: Credentials::fixed("key", SecretKey::new("secret")),
             owners: Vec::new(),
+            sse_s3: None,
         };
         let remotes = Remotes::new([("peer".to_owned(), remote)].into());
         let replication = Replication::new(Dependencies {
@@ -111,9 +120,14 @@ impl Site {
         let rules = rules.concat();
         let xml = format!("<ReplicationConfiguration><Role/>{rules}</ReplicationConfiguration>");
         let parsed = parse_replication(xml.as_bytes()).unwrap();
+        let actor = Actor {
+            is_role: false,
+            delegation: String::new(),
+            arn: OWNER.to_owned(),
+        };
         let subscriptions = self
             .remotes
-            .subscriptions(&self.bucket, true, true, &parsed);
+            .subscriptions(&self.bucket, true, true, &parsed, &actor);
         let change = SettingChange::Subscribed {
             kind: DocumentKind::Replication,
             document: Some(Document::new(xml.into()).unwrap()),

@@ -103,7 +103,7 @@ pub fn accepts_replicas(headers: &HeaderMap) -> bool {
         .is_some_and(|value| value == ACCEPTED)
 }
 
-fn field<T>(
+pub(super) fn field<T>(
     headers: &HeaderMap,
     name: &'static str,
     parse: impl FnOnce(&str) -> Option<T>,
@@ -113,7 +113,7 @@ fn field<T>(
         .transpose()
 }
 
-fn invalid(name: &'static str, text: &str) -> S3Error {
+pub(super) fn invalid(name: &'static str, text: &str) -> S3Error {
     S3Error::invalid_argument(
         name,
         text,

@@ -28,7 +28,7 @@ PutBucketLifecycleConfiguration LifecycleConfiguration/Rule <ID>rule</ID><Filter
 PutBucketLogging BucketLoggingStatus
 PutBucketNotificationConfiguration NotificationConfiguration/QueueConfiguration <Id>{flag}</Id><Queue>arn:minio:sqs::unused:webhook</Queue><Event>s3:LifecycleTransition</Event>
 PutBucketOwnershipControls OwnershipControls/Rule/ObjectOwnership ObjectWriter
-PutBucketReplication ReplicationConfiguration/Rule <Prefix>{flag}</Prefix><Status>Disabled</Status><Destination><Bucket>arn:aws:s3:::copy</Bucket></Destination>
+PutBucketReplication ReplicationConfiguration/Rule <Prefix>{flag}</Prefix><Status>Disabled</Status><Destination><Bucket>arn:aws:s3:::far/copy</Bucket></Destination>
 PutBucketRequestPayment RequestPaymentConfiguration/Payer Requester
 PutBucketTagging Tagging/TagSet/Tag <Key>state</Key><Value>{flag}</Value>
 PutBucketVersioning VersioningConfiguration/Status Enabled

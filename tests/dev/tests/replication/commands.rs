@@ -45,7 +45,7 @@ fn outages_and_refusals_are_warnings_and_differences_are_exit_codes() {
     );
 
     west.set_faults(&[
-        json!({"action": "error", "code": "InvalidRequest", "operation": "PutObject"}),
+        json!({"action": "error", "code": "InvalidRequest", "operation": "PutObject", "key": "a\nb"}),
     ]);
     assert_prints(
         &east,

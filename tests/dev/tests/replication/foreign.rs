@@ -34,6 +34,14 @@ fn lost_responses_double_no_version_and_deletions_hit_the_right_one() {
     check_changes_of_settings(&east, &west, "key");
     assert_eq!(west.listed(BUCKET, "Key").len(), 1);
     assert_eq!(west.ok(object("GET", "key")).text(), "22");
+
+    east.ok(super::secrets::with_customer_key(object("PUT", "secret")));
+    assert!(
+        east.catch_up()["last_failure"]
+            .to_string()
+            .contains("SSE-C")
+    );
+    assert_eq!(east.differences(""), ["missing secret"]);
 }
 
 fn disguised_pair(label: &str) -> (Site, Site, Runtime) {

@@ -135,9 +135,7 @@ fn destination_must_be_usable_and_stay_permitted() {
 
 #[test]
 fn nothing_leaks_to_a_namesake_or_past_the_acl_of_a_version() {
-    let site = Site::new("leaks");
-    let own_address = site.options.s3;
-    let site = site.start(own_address);
+    let site = Site::alone("leaks");
     let owner = site.server().add_account("owner", "111122223333");
     let other = site.server().add_account("other", "444455556666");
     let create_shared = |creator: &Caller, bucket: &str, guest: &Caller| {
@@ -157,7 +155,11 @@ fn nothing_leaks_to_a_namesake_or_past_the_acl_of_a_version() {
     owner.send(configuration("source", &[pinned])).ok();
 
     other.send(Request::key("PUT", "source", "private")).ok();
-    assert!(site.catch_up()["last_failure"].to_string().contains("ACL"));
+    assert!(
+        site.catch_up()["last_failure"]
+            .to_string()
+            .contains("AccessDenied at the source")
+    );
 
     owner.send(Request::new("DELETE", "/copy")).ok();
     create_shared(&other, "copy", &owner);
@@ -168,9 +170,7 @@ fn nothing_leaks_to_a_namesake_or_past_the_acl_of_a_version() {
 
 #[test]
 fn bucket_of_the_root_needs_the_grant_of_another_account() {
-    let site = Site::new("root-grant");
-    let own_address = site.options.s3;
-    let site = site.start(own_address);
+    let site = Site::alone("root-grant");
     let other = site.server().add_account("other", "444455556666");
     create_locked(&other, "copy");
     share(&other, "copy", &site.server().root());
@@ -185,7 +185,7 @@ fn bucket_of_the_root_needs_the_grant_of_another_account() {
 }
 
 /// Grants all actions on a bucket and its objects.
-fn share(owner: &Caller, bucket: &str, guest: &Caller) {
+pub(super) fn share(owner: &Caller, bucket: &str, guest: &Caller) {
     let resources = ["", "/*"].map(|keys| format!("arn:aws:s3:::{bucket}{keys}"));
     let grant = json!({"Effect": "Allow", "Principal": {"AWS": guest.arn()}, "Action": "s3:*", "Resource": resources});
     owner.put_bucket_policy(bucket, &json!({"Statement": [grant]}).to_string());

@@ -2,6 +2,7 @@
 
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::checksum::Algorithm;
+use serde_json::json;
 
 use super::{
     PEER, Site, configuration, legal_hold, object, retention, rule, tagging, version, with_body,
@@ -14,12 +15,7 @@ const ENCRYPTION: &str = "x-amz-server-side-encryption";
 fn replicas_have_the_ids_times_headers_and_bytes_of_their_sources() {
     let (east, west) = Site::pair("kinds");
     west.admin("key create far");
-    let kms = "<SourceSelectionCriteria><SseKmsEncryptedObjects><Status>Enabled</Status></SseKmsEncryptedObjects></SourceSelectionCriteria>";
-    let key = "</Bucket><EncryptionConfiguration><ReplicaKmsKeyID>far</ReplicaKmsKeyID></EncryptionConfiguration>";
-    east.ok(configuration(
-        BUCKET,
-        &[rule(1, "", PEER, kms).replace("</Bucket>", key)],
-    ));
+    east.ok(configuration(BUCKET, &[kms_rule(PEER, "far")]));
 
     east.put("empty", "");
     east.put("odd/../ +%&?é//", "odd");
@@ -89,6 +85,23 @@ fn later_tags_locks_and_markers_follow_but_deletions_by_id_do_not() {
     assert_eq!(west.send(object("GET", "key")).status, 404);
     assert_eq!(west.ok(version("GET", "key", &old)).text(), "old");
     assert_eq!(west.listed(BUCKET, "Key"), ["key"; 3]);
+    assert_eq!(
+        east.catch_up()["skipped"],
+        json!({"sse_kms": 1, "deletion": 1})
+    );
+    assert_eq!(
+        east.admin("replication compare bucket")["skipped"],
+        json!({"sse_kms": 1})
+    );
+}
+
+/// Returns a rule that also selects versions with SSE-KMS.
+pub(super) fn kms_rule(destination: &str, key: &str) -> String {
+    let kms = "<SourceSelectionCriteria><SseKmsEncryptedObjects><Status>Enabled</Status></SseKmsEncryptedObjects></SourceSelectionCriteria>";
+    let key = format!(
+        "</Bucket><EncryptionConfiguration><ReplicaKmsKeyID>{key}</ReplicaKmsKeyID></EncryptionConfiguration>"
+    );
+    rule(1, "", destination, kms).replace("</Bucket>", &key)
 }
 
 /// Sets tags and a lock on a version that has a copy, and then weakens the lock.

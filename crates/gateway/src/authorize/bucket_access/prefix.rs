@@ -1,84 +1,126 @@
-//! Permissions on all objects below a prefix, including future ones.
+//! Denials that a bucket's settings must not get around: lifecycle rules delete, and notifications and logs reveal
+//! and write, long after the request that has stored them.
 
 use std::collections::BTreeSet;
 
 use cairn_policy::Action;
-use cairn_policy::authorization::Decision;
-use cairn_types::name::ObjectKey;
+use cairn_policy::authorization::{Decision, DenyReason};
+use cairn_types::name::{BucketName, ObjectKey};
 
 use super::BucketAccess;
 use crate::api_error::ApiError;
 use crate::authorize::PermissionCheck;
 
 impl BucketAccess {
-    /// Authorizes actions on the key `PREFIX*`, and on each key pattern below it that a policy withholds, taken
-    /// literally. Conditions see an object without tags.
+    /// Rejects a caller who is explicitly denied an action on objects below its prefix. Tries the key `PREFIX*`, and
+    /// each pattern that a policy withholds, taken literally. Conditions see an object without tags.
     ///
     /// # Errors
     /// `AccessDenied`, or the metadata is unavailable.
-    pub(crate) async fn authorize_prefix(
+    pub(crate) async fn refuse_denied(
         &self,
-        actions: &[Action],
-        prefix: &str,
+        effects: &BTreeSet<(Action, &str)>,
     ) -> Result<(), ApiError> {
         self.fresh_rules().await?;
         // The values of policy variables do not depend on the action.
         let any_check = PermissionCheck::on_bucket(Action::new("s3:ListBucket"));
-        let withheld = self.with_request(&any_check, |request, _| {
+        let mut withheld = BTreeSet::from_iter(self.with_request(&any_check, |request, _| {
             let identity = self.caller.identity.iter();
             request.withheld_keys(identity.flat_map(|identity| identity.all_policies()))
-        });
-        let keys: BTreeSet<ObjectKey> = withheld
-            .iter()
-            .map(String::as_str)
-            .chain(["*"])
-            .filter_map(|pattern| key_below(prefix, pattern))
-            .collect();
-        for key in &keys {
-            for action in actions {
-                let check = PermissionCheck::on_object(*action, key);
-                if let Decision::Deny(reason) = self.decide(&check).0 {
-                    return Err(self.denied(&check, &reason));
+        }));
+        withheld.insert("*".to_owned());
+        self.caller.budget.add_items(effects.len());
+        let bucket = self.entry();
+        for (action, prefix) in effects {
+            for pattern in &withheld {
+                if let Some(key) = key_below(bucket.name.as_str(), prefix, pattern) {
+                    self.refuse_if_denied(&PermissionCheck::on_object(*action, &key))?;
+                    self.caller.yield_after_work().await;
                 }
             }
             tokio::task::yield_now().await;
         }
         Ok(())
     }
+
+    /// Rejects a caller who is explicitly denied the names of the keys with a prefix.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(crate) fn refuse_denied_listing(&self, prefix: &str) -> Result<(), ApiError> {
+        let mut check = PermissionCheck::on_bucket(Action::new("s3:ListBucket"));
+        check.conditions.add_text("s3:prefix", prefix);
+        self.refuse_if_denied(&check)
+    }
+
+    /// Rejects a caller who is explicitly denied the names of this bucket's keys, or the writes of its log.
+    ///
+    /// # Errors
+    /// `AccessDenied`, `NoSuchBucket`, or the metadata is unavailable.
+    pub(crate) async fn refuse_denied_logging(
+        &self,
+        target: &BucketName,
+        prefix: &str,
+    ) -> Result<(), ApiError> {
+        self.refuse_denied_listing("")?;
+        let target = self
+            .authorizer
+            .bucket_access(&self.caller, target, &self.engine)
+            .await?;
+        target
+            .refuse_denied(&[(Action::new("s3:PutObject"), prefix)].into())
+            .await
+    }
+
+    fn refuse_if_denied(&self, check: &PermissionCheck) -> Result<(), ApiError> {
+        let change = PermissionCheck::on_bucket(Action::new("s3:PutBucketPolicy"));
+        match self.decide(check).0 {
+            // Archives deny deletions to everybody, and still expire. Whoever could lift the denial gains nothing.
+            Decision::Deny(DenyReason::ByBucketPolicy(_))
+                if self.decide(&change).0.is_allowed() =>
+            {
+                Ok(())
+            }
+            Decision::Deny(reason) if reason.is_final() => Err(self.denied(check, &reason)),
+            _ => Ok(()),
+        }
+    }
 }
 
-/// Returns a key that has the prefix and matches the pattern, if there can be one.
-fn key_below(prefix: &str, pattern: &str) -> Option<ObjectKey> {
+/// Returns a key that has the prefix and matches a pattern of `BUCKET/KEY`, if there can be one.
+fn key_below(bucket: &str, prefix: &str, pattern: &str) -> Option<ObjectKey> {
     let (mut key, mut rest) = (prefix.to_owned(), pattern);
-    for letter in prefix.chars() {
+    for letter in bucket.chars().chain(['/']).chain(prefix.chars()) {
         if !rest.starts_with('*') {
             rest = rest.strip_prefix([letter, '?'])?;
         }
     }
     key.push_str(rest);
-    while key.len() > ObjectKey::MAX_LEN {
-        key.pop();
-    }
+    key.truncate(key.floor_char_boundary(ObjectKey::MAX_LEN));
     ObjectKey::parse(&key).ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::key_below;
 
     #[test]
-    fn key_combines_prefix_and_pattern() {
-        let longest = "p".repeat(ObjectKey::MAX_LEN);
+    fn key_has_the_prefix_and_matches_the_pattern() {
+        let longest = "p".repeat(super::ObjectKey::MAX_LEN);
         for (prefix, pattern, expected) in [
-            ("", "*", Some("*")),
-            ("a/", "a/secret/*", Some("a/secret/*")),
-            ("a/b", "?/*.pem", Some("a/b*.pem")),
-            ("a/", "b/*", None),
+            ("", "data/secret/*", Some("secret/*")),
+            ("a/", "*", Some("a/*")),
+            ("ab", "data/a?c", Some("abc")),
+            ("home/", "da*/private/*", Some("home/*/private/*")),
+            ("public/", "data/secret/*", None),
+            ("", "other/*", None),
             (&longest, "*", Some(longest.as_str())),
         ] {
+            let key = key_below("data", prefix, pattern);
             assert_eq!(
-                key_below(prefix, pattern).as_ref().map(ObjectKey::as_str),
-                expected
+                key.as_ref().map(super::ObjectKey::as_str),
+                expected,
+                "{pattern}"
             );
         }
     }

@@ -7,7 +7,7 @@ use cairn_s3::checksum;
 use cairn_s3::uri::encode;
 use cairn_s3::xml::Reply;
 use cairn_s3::xml::writer::XmlWriter;
-use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
+use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::id::{UploadId, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::object::ObjectVersion;
@@ -41,7 +41,7 @@ impl Pass {
         reader: &ObjectReader<'_>,
         source_upload: UploadId,
     ) -> Result<HeaderMap, CopyError> {
-        let parts = self.source_parts(reader.object, source_upload).await?;
+        let parts = self.source_parts(reader, source_upload).await?;
         let (target, mut stored) = match self.resume(version).await? {
             Some(resumed) => resumed,
             None => (
@@ -84,7 +84,7 @@ impl Pass {
             &stored,
             self.declared_checksum(reader.object).is_some(),
         );
-        let request = Request::post(&target);
+        let request = headers::with_sealed_key(Request::post(&target), Some(reader.object));
         let response = self
             .link
             .client
@@ -124,17 +124,17 @@ impl Pass {
         Ok(version.is_some_and(|version| {
             link.rules
                 .of_version(&key, version.object.as_deref())
-                .is_some()
+                .is_ok()
                 && (is_ahead || version.state.current_copy(&link.name).is_none())
         }))
     }
 
     async fn source_parts(
         &self,
-        object: &ObjectVersion,
+        reader: &ObjectReader<'_>,
         upload: UploadId,
     ) -> Result<BTreeMap<u16, Body>, CopyError> {
-        let source = &self.link.source;
+        let (source, object) = (&self.link.source, reader.object);
         let uploads = source.services.engine.uploads();
         let (mut parts, mut from, mut offset) = (BTreeMap::new(), 1, 0);
         while parts.len() < usize::from(object.etag.part_count()) {
@@ -144,7 +144,7 @@ impl Pass {
             // Without parts, the version was just deleted, which the next step finds.
             from = page.last().ok_or(CopyError::Unfinished)?.number + 1;
             for part in page {
-                let range = offset..offset + part.len;
+                let range = offset..offset + reader.part_len(part.len);
                 offset = range.end;
                 parts.insert(
                     part.number,
@@ -152,9 +152,16 @@ impl Pass {
                         range,
                         etag: part.etag,
                         checksum: part.checksum,
+                        default_checksum: None,
                     },
                 );
             }
+        }
+        if let Some(whole) = &object.checksum
+            && whole.checksum.algorithm() == ChecksumAlgorithm::DEFAULT
+            && headers::sealed(object).is_some()
+        {
+            divide_checksum(&whole.checksum, &mut parts);
         }
         Ok(parts)
     }
@@ -245,6 +252,25 @@ impl Pass {
             self.link.client.path(&upload.key),
             encode(&upload.id)
         )
+    }
+}
+
+/// Gives encrypted parts hidden checksums that combine to `whole`, unless all parts show their own. Queries do not
+/// return the real ones, but leading CRCs of zero do not affect a combination.
+fn divide_checksum(whole: &Checksum, parts: &mut BTreeMap<u16, Body>) {
+    let algorithm = whole.algorithm();
+    let is_same = |sum: &ObjectChecksum| sum.checksum.algorithm() == algorithm;
+    if parts
+        .values()
+        .all(|part| part.checksum.as_ref().is_some_and(is_same))
+    {
+        return;
+    }
+    let mut share = Some(whole.clone());
+    for part in parts.values_mut().rev() {
+        part.checksum.take_if(|sum| is_same(sum));
+        part.default_checksum = share;
+        share = Checksum::new(algorithm, &vec![0; algorithm.value_len()]);
     }
 }
 

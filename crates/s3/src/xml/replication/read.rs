@@ -75,10 +75,9 @@ fn filter(rule: &Element) -> Result<Filter, S3Error> {
             FilterForm::And,
         )
     });
-    match (
-        count(&outer),
-        inner.transpose()?.filter(|inner| count(inner) > 0),
-    ) {
+    let is_bare = outer.prefix.is_none() && outer.tags.is_empty();
+    let is_used = |inner: &Filter| count(inner) > 0 || (is_bare && inner.prefix.is_some());
+    match (count(&outer), inner.transpose()?.filter(is_used)) {
         (0, Some(inner)) => Ok(inner),
         (0 | 1, None) => Ok(outer),
         _ => Err(malformed("several conditions must be inside And")),
