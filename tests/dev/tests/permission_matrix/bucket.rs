@@ -90,7 +90,7 @@ impl<'a> TestBucket<'a> {
     pub(super) fn body(&self, operation: &str, is_change: bool) -> String {
         if operation == "PutBucketPolicy" {
             let resource = format!("arn:aws:s3:::{}/{is_change}", self.name);
-            return document(&[statement("Deny", "s3:GetObject", &resource) + ",'Principal':'*'"]);
+            return document(&[statement("Deny", "s3:PutObject", &resource) + ",'Principal':'*'"]);
         }
         if operation == "PutBucketChangeFeed" && is_change {
             return r#"{"retention_seconds": 3600}"#.to_owned();
