@@ -391,6 +391,18 @@ impl Shards {
         self.core.reserve_bytes()
     }
 
+    /// Returns the number of bytes that a piece of the metadata's backup must leave free.
+    ///
+    /// A piece may use an eighth of the reserve, so that the backup records the deletions on a full disk. But
+    /// beside the metadata, large pieces would take all the space that deleting inline objects frees.
+    pub(crate) fn backup_reserve_bytes(&self, piece_len: usize) -> u64 {
+        const SMALL_PIECE_LEN: usize = 256 * 1024;
+        match self.core.min_reserve_bytes.get() {
+            Some(_) if piece_len > SMALL_PIECE_LEN => 2 * self.reserve_bytes(),
+            _ => self.reserve_bytes() / 8 * 7,
+        }
+    }
+
     /// Raises the reserve to at least `bytes`. Only the first call has an effect.
     pub(crate) fn leave_free(&self, bytes: u64) {
         self.core.min_reserve_bytes.get_or_init(|| bytes);

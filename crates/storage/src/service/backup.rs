@@ -31,8 +31,11 @@ impl Pieces for PiecesService {
             if let Some(reason) = shards.out_of_service() {
                 return Err(io::Error::other(reason));
             }
-            // The backup may use an eighth of the reserve, so that it also records the deletions on a full disk.
-            backup::access(&slot.path, disk, shards.reserve_bytes() / 8 * 7, &request)
+            let reserve_bytes = shards.backup_reserve_bytes(match &request.action {
+                Some(super::Action::Write(content)) => content.len(),
+                _ => 0,
+            });
+            backup::access(&slot.path, disk, reserve_bytes, &request)
         };
         let result = tokio::task::spawn_blocking(work).await;
         let result = result.unwrap_or_else(|error| Err(error.into()));
