@@ -36,6 +36,18 @@ pub struct BackupSection {
     pub secret_key_file: PathBuf,
     /// File with the CA certificates of the S3 server; empty for those of the system.
     pub ca_file: PathBuf,
+    /// Credentials file of the AWS CLI, in place of `access_key`.
+    pub credentials_file: PathBuf,
+    /// File with a token that is exchanged for sessions, in place of `access_key`.
+    pub web_identity_token_file: PathBuf,
+    /// Role of the web identity.
+    pub role_arn: String,
+    /// URL of the token service; empty for `endpoint`.
+    pub sts_address: String,
+    /// URL of an HTTP proxy; empty for direct connections.
+    pub proxy: String,
+    /// File with `user:password` for the proxy.
+    pub proxy_login_file: PathBuf,
 }
 
 /// Parsed form of `backup.url`.
@@ -44,7 +56,7 @@ pub enum BackupLocation {
     /// Directory on this machine.
     Directory(PathBuf),
     /// Prefix in a bucket of another server.
-    Bucket(RemoteBucket),
+    Bucket(Box<RemoteBucket>),
 }
 
 impl Default for BackupSection {
@@ -62,6 +74,12 @@ impl Default for BackupSection {
             access_key: String::new(),
             secret_key_file: PathBuf::new(),
             ca_file: PathBuf::new(),
+            credentials_file: PathBuf::new(),
+            web_identity_token_file: PathBuf::new(),
+            role_arn: String::new(),
+            sts_address: String::new(),
+            proxy: String::new(),
+            proxy_login_file: PathBuf::new(),
         }
     }
 }
@@ -90,9 +108,15 @@ impl BackupSection {
             access_key: self.access_key.clone(),
             secret_key_file: self.secret_key_file.clone(),
             ca_file: self.ca_file.clone(),
+            credentials_file: self.credentials_file.clone(),
+            web_identity_token_file: self.web_identity_token_file.clone(),
+            role_arn: self.role_arn.clone(),
+            sts_address: self.sts_address.clone(),
+            proxy: self.proxy.clone(),
+            proxy_login_file: self.proxy_login_file.clone(),
         };
         bucket.address()?;
-        Ok(Some(BackupLocation::Bucket(bucket)))
+        Ok(Some(BackupLocation::Bucket(Box::new(bucket))))
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {

@@ -1,6 +1,6 @@
 //! Settings of a bucket of another S3 server, which the backup, the cold tiers and replication have in common.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use http::Uri;
 
@@ -27,6 +27,18 @@ pub struct RemoteBucket {
     pub secret_key_file: PathBuf,
     /// File with the CA certificates of the server; empty for those of the system.
     pub ca_file: PathBuf,
+    /// Credentials file of the AWS CLI, in place of `access_key`.
+    pub credentials_file: PathBuf,
+    /// File with a token that is exchanged for sessions, in place of `access_key`.
+    pub web_identity_token_file: PathBuf,
+    /// Role of the web identity.
+    pub role_arn: String,
+    /// URL of the token service; empty for `endpoint`.
+    pub sts_address: String,
+    /// URL of an HTTP proxy; empty for direct connections.
+    pub proxy: String,
+    /// File with `user:password` for the proxy.
+    pub proxy_login_file: PathBuf,
 }
 
 /// Parsed form of a bucket's `url` and `endpoint`.
@@ -59,6 +71,12 @@ impl RemoteBucket {
             "access_key" => self.access_key = plain(typed),
             "secret_key_file" => self.secret_key_file = values::path(typed).into(),
             "ca_file" => self.ca_file = values::path(typed).into(),
+            "credentials_file" => self.credentials_file = values::path(typed).into(),
+            "web_identity_token_file" => self.web_identity_token_file = values::path(typed).into(),
+            "role_arn" => self.role_arn = plain(typed),
+            "sts_address" => self.sts_address = plain(typed),
+            "proxy" => self.proxy = plain(typed),
+            "proxy_login_file" => self.proxy_login_file = values::path(typed).into(),
             _ => unreachable!("the key is one of the family's"),
         }
     }
@@ -91,24 +109,65 @@ impl RemoteBucket {
             let expected = "the URL of the S3 server, such as https://s3.example.com";
             return Err(self.invalid("endpoint", expected, &self.endpoint));
         };
-        if self.access_key.is_empty()
-            || !self.access_key.bytes().all(|byte| byte.is_ascii_graphic())
-        {
-            let expected = "an access key for the S3 server";
-            return Err(self.invalid("access_key", expected, &self.access_key));
-        }
         if !values::is_plain_name(&self.region) {
             return Err(self.invalid("region", "a name such as us-east-1", &self.region));
         }
-        if self.secret_key_file.as_os_str().is_empty() {
-            return Err(self.invalid("secret_key_file", "the file with the secret key", ""));
+        let is_proxy =
+            self.proxy.starts_with("http://") && values::server_url(&self.proxy).is_some();
+        if !is_proxy && (!self.proxy.is_empty() || is_set(&self.proxy_login_file)) {
+            let expected = "a URL such as http://proxy.example.com:3128";
+            return Err(self.invalid("proxy", expected, &self.proxy));
         }
+        self.check_credentials()?;
         Ok(endpoint)
+    }
+
+    /// Checks that the settings name exactly one source of keys.
+    fn check_credentials(&self) -> Result<(), ConfigError> {
+        let has_token = is_set(&self.web_identity_token_file);
+        for (key, value) in [
+            ("role_arn", &self.role_arn),
+            ("sts_address", &self.sts_address),
+        ] {
+            if !has_token && !value.is_empty() {
+                return Err(self.invalid(
+                    key,
+                    "empty unless web_identity_token_file is set",
+                    value,
+                ));
+            }
+        }
+        if !self.sts_address.is_empty() && values::server_url(&self.sts_address).is_none() {
+            let expected = "a URL such as https://sts.example.com";
+            return Err(self.invalid("sts_address", expected, &self.sts_address));
+        }
+        let has_key = !self.access_key.is_empty() || is_set(&self.secret_key_file);
+        let is_id = !self.access_key.is_empty()
+            && self.access_key.bytes().all(|byte| byte.is_ascii_graphic());
+        match (has_key, is_set(&self.credentials_file), has_token) {
+            (_, false, false) if !is_id => Err(self.invalid(
+                "access_key",
+                "an access key for the S3 server",
+                &self.access_key,
+            )),
+            (_, false, false) if !is_set(&self.secret_key_file) => {
+                Err(self.invalid("secret_key_file", "the file with the secret key", ""))
+            }
+            (true, false, false) | (false, true, false) | (false, false, true) => Ok(()),
+            _ => {
+                let reason = "must have only one of access_key with secret_key_file, credentials_file and web_identity_token_file";
+                Err(ConfigError::value(&self.section, reason.to_owned()))
+            }
+        }
     }
 
     fn invalid(&self, key: &str, expected: &str, value: &str) -> ConfigError {
         invalid(&format!("{}.{key}", self.section), expected, value)
     }
+}
+
+fn is_set(file: &Path) -> bool {
+    !file.as_os_str().is_empty()
 }
 
 /// Creates the error for a setting whose value may be a URL.

@@ -2,7 +2,7 @@
 
 use cairn_policy::CanonicalId;
 
-use crate::named::Family;
+use crate::named::{Family, plain};
 use crate::{Config, ConfigError, RemoteBucket, values};
 
 pub(super) const REMOTES: Family = Family {
@@ -14,7 +14,14 @@ pub(super) const REMOTES: Family = Family {
         "access_key",
         "secret_key_file",
         "ca_file",
+        "credentials_file",
+        "web_identity_token_file",
+        "role_arn",
+        "sts_address",
+        "proxy",
+        "proxy_login_file",
         "owners",
+        "sse_s3",
     ],
     lists: &["owners"],
     set: |config, name, key, typed| {
@@ -22,9 +29,12 @@ pub(super) const REMOTES: Family = Family {
         let remote = entry.or_insert_with(|| RemoteSection {
             server: RemoteBucket::new(format!("replication.remotes.{name}")),
             owners: Vec::new(),
+            sse_s3: String::new(),
         });
         if key == "owners" {
             remote.owners = values::list(typed).into_iter().map(str::to_owned).collect();
+        } else if key == "sse_s3" {
+            remote.sse_s3 = plain(typed);
         } else {
             remote.server.set(key, typed);
         }
@@ -37,11 +47,25 @@ pub struct RemoteSection {
     pub server: RemoteBucket,
     /// Canonical ids of those besides the root user whose buckets may use the remote, or `*` for everybody.
     pub owners: Vec<String>,
+    /// `always` or `never`; empty or `as-source` to request SSE-S3 for a copy if its source had requested it.
+    pub sse_s3: String,
 }
 
 impl Config {
     pub(super) fn check_remotes(&self) -> Result<(), ConfigError> {
-        for RemoteSection { server, owners } in self.remotes.values() {
+        for RemoteSection {
+            server,
+            owners,
+            sse_s3,
+        } in self.remotes.values()
+        {
+            if !matches!(sse_s3.as_str(), "" | "as-source" | "always" | "never") {
+                let reason = format!("must be as-source, always or never, not {sse_s3:?}");
+                return Err(ConfigError::value(
+                    &format!("{}.sse_s3", server.section),
+                    reason,
+                ));
+            }
             server.server()?;
             let is_invalid = |owner: &&String| *owner != "*" && CanonicalId::parse(owner).is_err();
             if let Some(owner) = owners.iter().find(is_invalid) {
@@ -76,6 +100,7 @@ mod tests {
             ("ENDPOINT", "https://key:hush@b.invalid"),
             ("SECRET_KEY", "hush"),
             ("OWNERS", "ann bob"),
+            ("SSE_S3", "sometimes"),
         ] {
             let error = with(key, value).unwrap_err().to_string();
             assert!(error.contains(key) && !error.contains("hush"), "{error}");

@@ -16,6 +16,12 @@ pub(super) const TIERS: Family = Family {
         "access_key",
         "secret_key_file",
         "ca_file",
+        "credentials_file",
+        "web_identity_token_file",
+        "role_arn",
+        "sts_address",
+        "proxy",
+        "proxy_login_file",
     ],
     lists: &[],
     set: |config, name, key, typed| {
@@ -67,6 +73,18 @@ mod tests {
             ("[tiers.cold]\nsecret_key = 'hush'", None, "secret_key_file"),
             ("", Some("CAIRN_TIERS_COLD_SECRET_KEY"), "SECRET_KEY_FILE"),
             (FILE, Some("CAIRN_TIERS_FAR_AWAY_ENDPOINT"), "AWAY_ENDPOINT"),
+            (FILE, Some("CAIRN_TIERS_FAR_AWAY_PROXY"), "without keys"),
+            (
+                FILE,
+                Some("CAIRN_TIERS_FAR_AWAY_PROXY_LOGIN_FILE"),
+                "proxy must",
+            ),
+            (FILE, Some("CAIRN_TIERS_FAR_AWAY_STS_ADDRESS"), "unless web"),
+            (
+                FILE,
+                Some("CAIRN_TIERS_FAR_AWAY_CREDENTIALS_FILE"),
+                "only one",
+            ),
         ] {
             let variable = variable.map(|name| (name, "http://key:hush@s3.invalid"));
             let error = load(file, variable.as_slice()).unwrap_err().to_string();

@@ -10,19 +10,22 @@ mod versions;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use cairn_policy::SecretKey;
 use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Purpose, sign_request};
 use cairn_s3::uri::{encode, encode_path};
 use cairn_s3::xml::Reply;
 use http::request::Builder;
 use http::{Method, Request, Response, StatusCode, header};
+use md5::Md5;
 use sha2::{Digest, Sha256};
 
-use crate::HttpClient;
+use crate::{Credentials, HttpClient};
 pub(crate) use multipart::Upload;
 pub use versions::{RemoteVersion, RemoteVersionPage};
 
@@ -46,10 +49,8 @@ pub struct BucketConfig {
     pub prefix: String,
     /// Region in signatures. Must be printable ASCII.
     pub region: String,
-    /// Id of the access key. Must be printable ASCII.
-    pub access_key: String,
-    /// Secret of the access key.
-    pub secret_key: SecretKey,
+    /// Source of the keys.
+    pub credentials: Credentials,
 }
 
 /// Client of the objects under one prefix of a bucket. The *name* of an object is its key without the prefix.
@@ -59,12 +60,13 @@ pub struct BucketConfig {
 pub struct Bucket {
     http: HttpClient,
     config: Arc<BucketConfig>,
+    has_checked_expiration: Arc<AtomicBool>,
     clock: SharedClock,
 }
 
 /// Error response of a server, as the inner error of an [`io::Error`].
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("the server returned {status} {code:.64}")]
+#[error("the server returned {status} {code:.64}{}{message:.300}", if .message.is_empty() { "" } else { ": " })]
 pub struct Rejection {
     /// Status of the response.
     pub status: StatusCode,
@@ -89,6 +91,7 @@ impl Bucket {
         Self {
             http,
             config: Arc::new(config),
+            has_checked_expiration: Arc::default(),
             clock,
         }
     }
@@ -104,8 +107,15 @@ impl Bucket {
     /// # Errors
     /// When the server does not reply, or rejects the request.
     pub async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
-        let stored = self.call(Request::put(self.path(name)), content).await;
-        stored.map(drop)
+        self.put_at(self.path(name), content).await.map(drop)
+    }
+
+    /// Stores an object or a part with `Content-MD5`, which AWS requires in a bucket with a default retention.
+    async fn put_at(&self, target: String, content: Bytes) -> io::Result<Response<Bytes>> {
+        let hashed = content.clone();
+        let md5 = tokio::task::spawn_blocking(move || Md5::digest(hashed)).await?;
+        let request = Request::put(target).header("content-md5", BASE64_STANDARD.encode(md5));
+        self.call(request, content).await
     }
 
     /// Reads an object of up to 64 MiB. Returns `None` if the object does not exist.
@@ -147,27 +157,44 @@ impl Bucket {
         Err(io::Error::other("the listing does not end"))
     }
 
-    /// Deletes an object, if it exists.
+    /// Deletes an object, if it exists. Old versions stay, because operators keep them as a protection.
     ///
     /// # Errors
     /// When the server does not reply, or rejects the request.
     pub async fn delete(&self, name: &str) -> io::Result<()> {
         let request = Request::delete(self.path(name));
-        if_found(self.call(request, Bytes::new()).await).map(drop)
+        let response = if_found(self.call(request, Bytes::new()).await)?;
+        if response.as_ref().is_some_and(is_delete_marker)
+            && !self.has_checked_expiration.swap(true, Ordering::Relaxed)
+            && !self.expires_versions().await
+        {
+            tracing::warn!(
+                bucket = self.location(),
+                "a deletion freed no space in a versioned bucket: it needs a lifecycle rule that expires noncurrent versions"
+            );
+        }
+        Ok(())
     }
 
-    /// Reads exactly the bytes of `range`, which must not be empty.
+    /// Returns whether a readable lifecycle rule expires the noncurrent versions under the prefix.
+    async fn expires_versions(&self) -> bool {
+        let request = Request::get(format!("{}?lifecycle", self.root()));
+        let Ok(response) = self.call(request, Bytes::new()).await else {
+            return false;
+        };
+        let rules = Reply::parse(response.body()).document;
+        rules.find_all(&["Rule"]).into_iter().any(|rule| {
+            let prefix = rule.find("Prefix").unwrap_or_default();
+            rule.find("Status") == Some("Enabled")
+                && self.config.prefix.starts_with(prefix)
+                && !rule.find_all(&["NoncurrentVersionExpiration"]).is_empty()
+        })
+    }
+
+    /// Reads exactly the bytes of `range`, which has 1 byte to 64 MiB.
     pub(crate) async fn get_range(&self, name: &str, range: Range<u64>) -> io::Result<Bytes> {
-        self.read_range(self.path(name), range).await
-    }
-
-    /// Reads exactly the bytes of `range` from a path with an optional query. The range has 1 byte to 64 MiB.
-    ///
-    /// # Errors
-    /// When the server does not reply, rejects the request, or returns another number of bytes.
-    pub async fn read_range(&self, target: String, range: Range<u64>) -> io::Result<Bytes> {
         let bytes = format!("bytes={}-{}", range.start, range.end - 1);
-        let request = Request::get(target).header(header::RANGE, bytes);
+        let request = Request::get(self.path(name)).header(header::RANGE, bytes);
         let body = self.call(request, Bytes::new()).await?.into_body();
         let (got, expected) = (body.len() as u64, range.end - range.start);
         if got != expected {
@@ -231,32 +258,39 @@ impl Bucket {
         let request = request.body(body).map_err(io::Error::other)?;
         let mut pauses = RETRY_INTERVALS.into_iter();
         loop {
-            let sending = Box::pin(self.http.send(self.signed(request.clone()), RESPONSE_LIMIT));
+            let signed = self.signed(request.clone()).await?;
+            let sending = self.http.send(signed, RESPONSE_LIMIT);
             let sent = tokio::time::timeout(timeout, sending).await;
             let sent = sent.unwrap_or_else(|_| Err(io::Error::other("no response in time")));
             let is_final = sent.as_ref().is_ok_and(|sent| !is_transient(sent.status()));
             match pauses.next() {
                 Some(pause) if !is_final => tokio::time::sleep(pause).await,
-                _ => return successful(request.method(), sent?),
+                _ => return self.outcome(request.method(), sent?),
             }
         }
     }
 
-    fn signed<B>(&self, request: Request<B>) -> Request<B> {
+    fn outcome(&self, method: &Method, response: Response<Bytes>) -> io::Result<Response<Bytes>> {
+        // Servers have different codes for an ended session, and the response to HEAD has none.
+        if matches!(response.status().as_u16(), 400 | 401 | 403) {
+            self.config.credentials.note_rejection();
+        }
+        successful(method, response)
+    }
+
+    async fn signed<B>(&self, request: Request<B>) -> io::Result<Request<B>> {
+        let keys = self.config.credentials.keys().await?;
         let (mut parts, body) = request.into_parts();
+        if let Some(token) = &keys.session_token {
+            parts.headers.insert("x-amz-security-token", token.clone());
+        }
         let (config, now) = (&self.config, self.clock.now());
         let purpose = Purpose {
             service: "s3",
             region: &config.region,
         };
-        sign_request(
-            &mut parts,
-            &config.access_key,
-            &config.secret_key,
-            purpose,
-            now,
-        );
-        Request::from_parts(parts, body)
+        sign_request(&mut parts, &keys.access_key, &keys.secret_key, purpose, now);
+        Ok(Request::from_parts(parts, body))
     }
 }
 
@@ -270,7 +304,15 @@ fn is_transient(status: StatusCode) -> bool {
     status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
 }
 
-fn successful(method: &Method, response: Response<Bytes>) -> io::Result<Response<Bytes>> {
+fn is_delete_marker(response: &Response<Bytes>) -> bool {
+    let marker = response.headers().get("x-amz-delete-marker");
+    marker.is_some_and(|marker| marker == "true")
+}
+
+pub(crate) fn successful(
+    method: &Method,
+    response: Response<Bytes>,
+) -> io::Result<Response<Bytes>> {
     if response.status().is_success() {
         return Ok(response);
     }
@@ -286,12 +328,12 @@ fn rejection(method: &Method, response: &Response<Bytes>) -> io::Error {
         _ if method == Method::HEAD && status == StatusCode::NOT_FOUND => io::ErrorKind::NotFound,
         _ => io::ErrorKind::Other,
     };
-    let marker = response.headers().get("x-amz-delete-marker");
+    let message = body.find("Message").unwrap_or_default();
     let rejection = Rejection {
         status,
         code: code.to_owned(),
-        message: body.find("Message").unwrap_or_default().to_owned(),
-        is_delete_marker: marker.is_some_and(|marker| marker == "true"),
+        message: message.replace(char::is_control, " "),
+        is_delete_marker: is_delete_marker(response),
     };
     io::Error::new(kind, rejection)
 }

@@ -17,13 +17,12 @@ use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::AddressGuard;
+use crate::{AddressGuard, Proxy, tcp, tls_config};
 
 /// Timeout for a new connection, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,17 +44,25 @@ pub type InProcessServer = Arc<dyn Fn(DuplexStream) -> BoxFuture<'static, ()> + 
 
 type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Client of one HTTP or HTTPS server. Follows no redirect and uses no proxy. Clones share their idle connections.
+/// Client of one HTTP or HTTPS server. Follows no redirect. Clones share their idle connections.
 #[derive(Clone)]
 pub struct HttpClient {
     endpoint: Uri,
     host: HeaderValue,
     /// `None` for plain HTTP.
     tls: Option<TlsConnector>,
-    guard: Option<AddressGuard>,
+    route: Route,
     /// Server that takes the place of the network.
     in_process: Option<InProcessServer>,
     idle: Arc<Mutex<Vec<IdleConnection>>>,
+}
+
+/// Way to the server. A proxy resolves names itself, so a guarded client cannot have one.
+#[derive(Clone)]
+enum Route {
+    Direct,
+    Guarded(AddressGuard),
+    Proxied(Arc<Proxy>),
 }
 
 /// Connection without a task of its own: the request that uses the connection also polls it.
@@ -99,7 +106,7 @@ impl HttpClient {
                 .transpose()?
                 .map(TlsConnector::from),
             endpoint,
-            guard: None,
+            route: Route::Direct,
             in_process: None,
             idle: Arc::default(),
         })
@@ -111,7 +118,7 @@ impl HttpClient {
             endpoint: Uri::from_static("http://localhost"),
             host: HeaderValue::from_static("localhost"),
             tls: None,
-            guard: None,
+            route: Route::Direct,
             in_process: Some(server),
             idle: Arc::default(),
         }
@@ -122,10 +129,19 @@ impl HttpClient {
     #[must_use]
     pub fn guarded(self, guard: AddressGuard) -> Self {
         Self {
-            guard: Some(guard),
+            route: Route::Guarded(guard),
             idle: Arc::default(),
             ..self
         }
+    }
+
+    /// Returns a client that connects through `proxy`. A guarded client stays unchanged.
+    #[must_use]
+    pub fn proxied(mut self, proxy: Proxy) -> Self {
+        if !matches!(self.route, Route::Guarded(_)) {
+            (self.route, self.idle) = (Route::Proxied(Arc::new(proxy)), Arc::default());
+        }
+        self
     }
 
     /// Sends a request whose URI is a path with an optional query, and adds the `Host` header.
@@ -217,19 +233,22 @@ impl HttpClient {
             return Ok(Connection { sender, driver });
         }
         let host = self.endpoint.host().unwrap_or_default();
-        let host = host.trim_matches(['[', ']']);
+        let name = host.trim_matches(['[', ']']);
         let default_port = if self.tls.is_some() { 443 } else { 80 };
         let port = self.endpoint.port_u16().unwrap_or(default_port);
-        let mut addresses: Vec<_> = lookup_host((host, port)).await?.collect();
-        if let Some(guard) = &self.guard {
-            guard.filter(&mut addresses, self.tls.is_some())?;
-        }
-        let stream = TcpStream::connect(addresses.as_slice()).await?;
-        stream.set_nodelay(true)?;
+        let stream = match &self.route {
+            Route::Direct => tcp::connect(host, port).await?,
+            Route::Guarded(guard) => {
+                let mut addresses = lookup_host((name, port)).await?.collect();
+                guard.filter(&mut addresses, self.tls.is_some())?;
+                tcp::connect_to_any(addresses).await?
+            }
+            Route::Proxied(proxy) => proxy.tunnel(host, port).await?,
+        };
         let Some(tls) = &self.tls else {
             return Connection::open(stream).await;
         };
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
         Connection::open(tls.connect(name, stream).await?).await
     }
 
@@ -322,32 +341,4 @@ async fn drive<T>(
             Err(own) => own,
         }),
     }
-}
-
-/// Returns TLS settings that trust the certificates in `ca_file`, or those of the system if the path is empty.
-/// Blocks while it reads them.
-///
-/// # Errors
-/// When no CA certificate can be read.
-pub fn tls_config(ca_file: &Path) -> io::Result<Arc<ClientConfig>> {
-    let certificates = if ca_file.as_os_str().is_empty() {
-        rustls_native_certs::load_native_certs().certs
-    } else {
-        let failed =
-            |error| io::Error::other(format!("cannot read {}: {error}", ca_file.display()));
-        CertificateDer::pem_file_iter(ca_file)
-            .and_then(Iterator::collect)
-            .map_err(failed)?
-    };
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates);
-    if roots.is_empty() {
-        return Err(io::Error::other("found no CA certificate"));
-    }
-    let config = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .map_err(io::Error::other)?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(Arc::new(config))
 }

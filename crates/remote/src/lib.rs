@@ -4,13 +4,19 @@
 //! of any length in a bucket. A client for a URL that a user gives needs an [`AddressGuard`].
 
 mod bucket;
+mod credentials;
 mod guard;
 mod http_client;
+mod tcp;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod volumes;
 
 pub use bucket::{Bucket, BucketConfig, Rejection, RemoteVersion, RemoteVersionPage};
+pub use credentials::{Credentials, WebIdentity};
 pub use guard::AddressGuard;
-pub use http_client::{ByteStream, HttpClient, InProcessServer, tls_config};
+pub use http_client::{ByteStream, HttpClient, InProcessServer};
+pub use tcp::{Proxy, connect};
+pub use tls::tls_config;
 pub use volumes::{VolumeReader, VolumeWriter, Volumes};

@@ -4,13 +4,16 @@ mod server;
 
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_runtime::ManualClock;
+use cairn_types::time::Timestamp;
 use http::Request;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use crate::{AddressGuard, HttpClient, Volumes};
+use crate::{AddressGuard, Credentials, HttpClient, Proxy, Volumes, WebIdentity};
 use server::Server;
 
 /// Returns a stream with parts of 4 bytes and volumes of 12.
@@ -68,6 +71,7 @@ async fn status_200_alone_does_not_complete_a_stream() {
     let server = Server::start().await;
     for (body, reason) in [
         ("<Error><Code>InternalError</Code></Error>", "InternalError"),
+        ("<Code>A</Code><Message>b\nc</Message>", "200 OK A: b c"),
         ("", "does not have the 9 bytes"),
     ] {
         server.contents().false_completion = Some(body);
@@ -101,7 +105,9 @@ async fn guarded_client_connects_to_loopback_only_if_that_network_is_allowed() {
             format!("http://{authority}").parse().unwrap(),
             Path::new(""),
         );
+        let url = format!("http://{authority}").parse().unwrap();
         let client = client.unwrap().guarded(AddressGuard::default());
+        let client = client.proxied(Proxy { url, login: None });
         let error = client.send(request(), 1024).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied, "{host}");
     }
@@ -130,5 +136,74 @@ async fn only_a_complete_response_outlasts_the_failure_of_its_connection() {
         };
         let (response, _) = tokio::join!(client.send(Request::new(Bytes::new()), 9), serving);
         assert_eq!(response.is_ok(), is_complete, "{rest}");
+    }
+}
+
+#[tokio::test]
+async fn session_is_renewed_halfway_or_after_a_rejection_and_outlasts_an_outage() {
+    let (server, token) = (
+        Server::start().await,
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    let identity = WebIdentity {
+        sts: server.http.clone(),
+        role_arn: String::new(),
+        token_file: token.path().to_owned(),
+    };
+    let clock = ManualClock::new(Timestamp::from_millis(0));
+    let credentials = Credentials::web_identity(identity, clock.clone());
+    // All sessions end after 60 minutes. An empty id stands for a failure.
+    for (minutes, is_rejected, offered, expected) in [
+        (0, false, "a", Some("a")),
+        (29, false, "b", Some("a")),
+        (1, false, "b", Some("b")),
+        (1, true, "c", Some("c")),
+        (0, true, "d", Some("c")),
+        (28, false, "", Some("c")),
+        (1, false, "", None),
+    ] {
+        let reply = format!(
+            "<AccessKeyId>{offered}</AccessKeyId><SecretAccessKey>s</SecretAccessKey>\
+             <Expiration>1970-01-01T01:00:00Z</Expiration>"
+        );
+        server.contents().false_completion = Some(reply.leak());
+        clock.advance(Duration::from_mins(minutes));
+        if is_rejected {
+            credentials.note_rejection();
+        }
+        let keys = credentials.keys().await.ok();
+        assert_eq!(keys.as_ref().map(|keys| &*keys.access_key), expected);
+    }
+}
+
+#[tokio::test]
+async fn credentials_follow_the_default_profile_of_their_file() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let clock = ManualClock::new(Timestamp::from_millis(0));
+    let credentials = Credentials::file(file.path().to_owned(), clock.clone());
+    for (profile, rest, expected) in [
+        (
+            "default",
+            "a\r\naws_session_token = hush==",
+            Some(("a", true)),
+        ),
+        (
+            "default",
+            "b\n[other]\naws_session_token=hush",
+            Some(("b", false)),
+        ),
+        ("other", "c", None),
+        ("default", "é", None),
+    ] {
+        let content =
+            format!("[{profile}]\naws_secret_access_key=hush\naws_access_key_id = {rest}");
+        std::fs::write(&file, content).unwrap();
+        clock.advance(Duration::from_secs(10));
+        let keys = credentials.keys().await.ok();
+        let found = keys
+            .as_ref()
+            .map(|keys| (&*keys.access_key, keys.session_token.is_some()));
+        assert_eq!(found, expected);
+        assert!(!format!("{keys:?}").contains("hush"));
     }
 }

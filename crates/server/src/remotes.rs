@@ -5,14 +5,15 @@
 //! so a process also starts while that is away.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use anyhow::{Context, Result};
 use cairn_config::{Config, RemoteBucket, Role};
 use cairn_keys::VaultConfig;
 use cairn_policy::SecretKey;
-use cairn_remote::{Bucket, BucketConfig, HttpClient};
+use cairn_remote::{Bucket, BucketConfig, Credentials, HttpClient, Proxy, WebIdentity};
 use cairn_replication::Remote;
-use cairn_runtime::{SystemClock, text};
+use cairn_runtime::{Secret, SystemClock, text};
 use cairn_targets::Targets;
 use http::Uri;
 
@@ -67,13 +68,12 @@ impl Remotes {
 /// Creates the client of a bucket.
 pub(crate) fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
     let address = settings.address()?;
-    let (client, secret_key) = s3_client(settings, address.endpoint)?;
+    let (client, credentials) = s3_client(settings, address.endpoint)?;
     let config = BucketConfig {
         bucket: address.bucket,
         prefix: address.prefix,
         region: settings.region.clone(),
-        access_key: settings.access_key.clone(),
-        secret_key,
+        credentials,
     };
     Ok(Bucket::new(client, config, SystemClock::shared()))
 }
@@ -89,25 +89,61 @@ fn replication(config: &Config) -> Result<cairn_replication::Remotes> {
     let mut remotes = BTreeMap::new();
     for (name, section) in &config.remotes {
         let settings = &section.server;
-        let (http, secret_key) = s3_client(settings, settings.server()?)?;
+        let (http, credentials) = s3_client(settings, settings.server()?)?;
         let remote = Remote {
             http,
             region: settings.region.clone(),
-            access_key: settings.access_key.clone(),
-            secret_key,
+            credentials,
             owners: section.owners.clone(),
+            sse_s3: match section.sse_s3.as_str() {
+                "always" => Some(true),
+                "never" => Some(false),
+                _ => None,
+            },
         };
         remotes.insert(name.clone(), remote);
     }
     Ok(cairn_replication::Remotes::new(remotes))
 }
 
-fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<(HttpClient, SecretKey)> {
-    let (section, file) = (&settings.section, &settings.secret_key_file);
-    let secret_key = text::read_file(file, SECRET_FILE_LEN_MAX)
-        .with_context(|| format!("cannot read {} ({section}.secret_key_file)", file.display()))?;
-    let client = HttpClient::new(endpoint, &settings.ca_file).with_context(|| needs_ca(section))?;
-    Ok((client, SecretKey::new(text::trim(&secret_key))))
+fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<(HttpClient, Credentials)> {
+    let section = &settings.section;
+    let given = |file: &Path| (!file.as_os_str().is_empty()).then(|| file.to_owned());
+    let read = |file: &Path, key: &str| {
+        text::read_file(file, SECRET_FILE_LEN_MAX)
+            .map(|content| text::trim(&content).to_owned())
+            .with_context(|| format!("cannot read {} ({section}.{key})", file.display()))
+    };
+    let client_of = |url: Uri| -> Result<HttpClient> {
+        let client = HttpClient::new(url, &settings.ca_file).with_context(|| needs_ca(section))?;
+        if settings.proxy.is_empty() {
+            return Ok(client);
+        }
+        let login = given(&settings.proxy_login_file).map(|file| read(&file, "proxy_login_file"));
+        Ok(client.proxied(Proxy {
+            url: settings.proxy.parse()?,
+            login: login.transpose()?.map(Secret::new),
+        }))
+    };
+    // Another program renews the first two files, and may not have written them yet.
+    let credentials = if let Some(file) = given(&settings.credentials_file) {
+        Credentials::file(file, SystemClock::shared())
+    } else if let Some(token_file) = given(&settings.web_identity_token_file) {
+        let sts = match settings.sts_address.as_str() {
+            "" => endpoint.clone(),
+            address => address.parse()?,
+        };
+        let identity = WebIdentity {
+            sts: client_of(sts)?,
+            role_arn: settings.role_arn.clone(),
+            token_file,
+        };
+        Credentials::web_identity(identity, SystemClock::shared())
+    } else {
+        let secret_key = read(&settings.secret_key_file, "secret_key_file")?;
+        Credentials::fixed(&settings.access_key, SecretKey::new(secret_key.as_str()))
+    };
+    Ok((client_of(endpoint)?, credentials))
 }
 
 fn vault(config: &Config) -> Result<Option<VaultConfig>> {

@@ -4,6 +4,7 @@ mod chains;
 mod issuer;
 mod own_sessions;
 mod provider_keys;
+mod remotes;
 mod roles;
 mod web_identity;
 

@@ -39,8 +39,8 @@ impl Bucket {
     /// Stores the next part of an upload.
     pub(crate) async fn put_part(&self, upload: &mut Upload, content: Bytes) -> io::Result<()> {
         let number = upload.parts.len() + 1;
-        let request = Request::put(format!("{}&partNumber={number}", upload.target));
-        let response = self.call(request, content).await?;
+        let target = format!("{}&partNumber={number}", upload.target);
+        let response = self.put_at(target, content).await?;
         let etag = response.headers().get(header::ETAG);
         let etag = etag.and_then(|etag| etag.to_str().ok());
         let etag = etag.ok_or_else(|| io::Error::other("the response has no ETag"))?;

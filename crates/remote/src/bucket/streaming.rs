@@ -9,7 +9,7 @@ use http::request::Builder;
 use http::{Response, header};
 use tokio::sync::Notify;
 
-use super::{Bucket, REQUEST_TIMEOUT, successful};
+use super::{Bucket, REQUEST_TIMEOUT};
 use crate::ByteStream;
 
 /// Maximum length in bytes of the response to a write.
@@ -36,11 +36,12 @@ impl Bucket {
             .body(body.inspect(move |_| reported.notify_one()).boxed())
             .map_err(io::Error::other)?;
         let method = request.method().clone();
-        let mut sending = Box::pin(self.http.send_once(self.signed(request), RESPONSE_LIMIT));
+        let request = self.signed(request).await?;
+        let mut sending = Box::pin(self.http.send_once(request, RESPONSE_LIMIT));
         loop {
             tokio::select! {
                 biased;
-                sent = &mut sending => return successful(&method, sent?),
+                sent = &mut sending => return self.outcome(&method, sent?),
                 () = progress.notified() => {}
                 () = tokio::time::sleep(REQUEST_TIMEOUT) => return Err(io::Error::other("no response in time")),
             }

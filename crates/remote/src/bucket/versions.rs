@@ -89,7 +89,11 @@ fn parse(page: &Element, is_truncated: bool) -> Option<RemoteVersionPage> {
     versions.sort_by(|left, right| left.key.cmp(&right.key));
     let next = if is_truncated {
         let id = page.find("NextVersionIdMarker").unwrap_or_default();
-        Some((decode(page.find("NextKeyMarker")?), id.to_owned()))
+        let marker = page.find("NextKeyMarker")?;
+        // Older releases of Ceph encode the keys, but not this marker.
+        let unencoded = versions.last().filter(|last| last.key == marker);
+        let key = unencoded.map_or_else(|| decode(marker), |last| last.key.clone());
+        Some((key, id.to_owned()))
     } else {
         None
     };
@@ -126,5 +130,16 @@ mod tests {
     fn broken_page_is_no_listing() {
         let page = Reply::parse(b"<R><IsTruncated>false</IsTruncated><Version>");
         assert!(is_truncated(&page).is_err());
+    }
+
+    #[test]
+    fn marker_may_be_encoded_or_not() {
+        for (marker, key) in [("b+%2B", "b +"), ("b +", "b +"), ("c%2B", "c+")] {
+            let page = format!(
+                "{ROWS}<EncodingType>url</EncodingType><NextKeyMarker>{marker}</NextKeyMarker>"
+            );
+            let page = parse(&Reply::parse(page.as_bytes()).document, true).unwrap();
+            assert_eq!(page.next.unwrap().0, key);
+        }
     }
 }

@@ -16,7 +16,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{Bucket, BucketConfig, HttpClient};
+use crate::{Bucket, BucketConfig, Credentials, HttpClient};
 
 pub(super) struct Server {
     pub(super) http: HttpClient,
@@ -32,7 +32,7 @@ pub(super) struct Contents {
     pub(super) connections: usize,
     /// Whether the next request closes its connection without a response.
     pub(super) hangs_up: bool,
-    /// Body of a response with the status 200 that replaces the completion of uploads.
+    /// Body of a response with the status 200 that replaces the completion of uploads, or comes from STS.
     pub(super) false_completion: Option<&'static str>,
 }
 
@@ -53,8 +53,7 @@ impl Server {
             bucket: "bucket".to_owned(),
             prefix: String::new(),
             region: "region".to_owned(),
-            access_key: "key".to_owned(),
-            secret_key: SecretKey::new("secret"),
+            credentials: Credentials::fixed("key", SecretKey::new("secret")),
         };
         Self {
             bucket: Bucket::new(http.clone(), config, SystemClock::shared()),
@@ -77,6 +76,10 @@ async fn serve(stream: TcpStream, contents: Arc<Mutex<Contents>>) {
             return Err(std::io::Error::other("hang up"));
         }
         let (status, body) = match contents.apply(&head, &body) {
+            // As in a bucket of AWS with a default retention.
+            _ if head.method == "PUT" && !head.headers.contains_key("content-md5") => {
+                (400, Vec::new())
+            }
             Some(body) => (200, body),
             None => (404, "<Code>NoSuchKey</Code>".into()),
         };

@@ -1,0 +1,145 @@
+//! Verification of the certificates of servers.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
+use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::ParsedCertificate;
+use tokio_rustls::rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    crypto,
+};
+
+/// Returns TLS settings that trust the certificates in `ca_file`, or those of the system if the path is empty.
+/// Blocks while it reads them.
+///
+/// # Errors
+/// When no CA certificate can be read.
+pub fn tls_config(ca_file: &Path) -> io::Result<Arc<ClientConfig>> {
+    let certificates = if ca_file.as_os_str().is_empty() {
+        rustls_native_certs::load_native_certs().certs
+    } else {
+        let failed =
+            |error| io::Error::other(format!("cannot read {}: {error}", ca_file.display()));
+        CertificateDer::pem_file_iter(ca_file)
+            .and_then(Iterator::collect)
+            .map_err(failed)?
+    };
+
+    let config = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(io::Error::other)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Verifier::new(certificates)?))
+        .with_no_client_auth();
+    Ok(Arc::new(config))
+}
+
+/// Standard verifier that also lets a server present a trusted CA certificate as its own. `openssl req -x509` marks
+/// every self-signed certificate as a CA.
+#[derive(Debug)]
+struct Verifier {
+    standard: Arc<WebPkiServerVerifier>,
+    trusted: Vec<CertificateDer<'static>>,
+}
+
+impl Verifier {
+    fn new(trusted: Vec<CertificateDer<'static>>) -> io::Result<Self> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(trusted.iter().cloned());
+        let provider = Arc::new(crypto::ring::default_provider());
+        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
+        let standard = standard.map_err(|_| io::Error::other("found no CA certificate"))?;
+        Ok(Self { standard, trusted })
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        match self
+            .standard
+            .verify_server_cert(own, chain, name, ocsp, now)
+        {
+            // The library has checked the dates before it returns this error, but not the name.
+            Err(Error::InvalidCertificate(CertificateError::Other(cause)))
+                if cause.to_string() == "CaUsedAsEndEntity" =>
+            {
+                if !self.trusted.iter().any(|trusted| trusted == own) {
+                    return Err(CertificateError::UnknownIssuer.into());
+                }
+                verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
+                Ok(ServerCertVerified::assertion())
+            }
+            result => result,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.standard
+            .verify_tls12_signature(message, own, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.standard
+            .verify_tls13_signature(message, own, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.standard.supported_verify_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+
+    use super::*;
+
+    #[test]
+    fn self_signed_ca_must_be_trusted_current_and_for_the_host() {
+        let mut params = CertificateParams::new(["a.test".to_owned()]).unwrap();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_before = date_time_ymd(2020, 1, 1);
+        params.not_after = date_time_ymd(2030, 1, 1);
+        let issue = || params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        let (trusted, other) = (issue(), issue());
+        let verifier = Verifier::new(vec![trusted.der().clone()]).unwrap();
+        for (own, name, year, expected) in [
+            (&trusted, "a.test", 2025, "Ok"),
+            (&other, "a.test", 2025, "UnknownIssuer"),
+            (&trusted, "b.test", 2025, "NotValidForName"),
+            (&trusted, "a.test", 2019, "NotValidYet"),
+            (&trusted, "a.test", 2031, "Expired"),
+        ] {
+            let now = UnixTime::since_unix_epoch(Duration::from_hours((year - 1970) * 8766));
+            let name = name.try_into().unwrap();
+            let result = verifier.verify_server_cert(own.der(), &[], &name, &[], now);
+            assert!(format!("{result:?}").contains(expected), "{result:?}");
+        }
+    }
+}
