@@ -1,23 +1,28 @@
 //! Connections of one target: reuse, timeouts, reconnection and failover.
 //!
 //! A connection serves one batch at a time. After a failure, a timeout or a cancellation it is closed, so a late
-//! reply is never taken for the acknowledgement of another batch.
+//! reply is never taken for the acknowledgement of another batch. While a server demands a pause, nothing is sent
+//! and no connection is opened.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use cairn_runtime::{Mutex, Secret, error_chain, timer_now};
+use futures::FutureExt;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::address::Address;
 use crate::credentials::Credentials;
-use crate::protocol::{Connection, Failure, Limits, Receiver, STEP_TIMEOUT, in_time};
+use crate::protocol::{Connection, Failure, Limits, Pause, Receiver, STEP_TIMEOUT, in_time};
 use crate::{Delivery, Message};
 
 /// Age at which a connection is replaced. Firewalls drop idle connections without notice from four minutes on, and
 /// a new connection picks up new secrets and partitions.
 const RECONNECT_INTERVAL: Duration = Duration::from_mins(3);
+
+/// Time for which a batch waits for the end of a pause before it fails with the reason.
+const PAUSE_GRACE: Duration = Duration::from_secs(5);
 
 /// Timeout for a free connection.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,6 +39,8 @@ pub(crate) struct Pool {
     pub(crate) limits: Limits,
     permits: Semaphore,
     idle: Mutex<Vec<PooledConnection>>,
+    /// At most one for each permit.
+    pauses: Mutex<Vec<Pause>>,
     /// Index of the address that is tried first.
     preferred: AtomicUsize,
     is_failing: AtomicBool,
@@ -57,6 +64,7 @@ impl Pool {
             receiver,
             limits,
             idle: Mutex::default(),
+            pauses: Mutex::default(),
             preferred: AtomicUsize::new(0),
             is_failing: AtomicBool::new(false),
         }
@@ -80,11 +88,20 @@ impl Pool {
         let Ok(_permit) = timeout(QUEUE_TIMEOUT, self.permits.acquire()).await else {
             return failed("all connections wait for replies of the server".to_owned());
         };
+        let deadline = timer_now() + PAUSE_GRACE;
+        while let Some(pause) = self.pause() {
+            if timeout_at(deadline, pause.end).await.is_err() {
+                return failed(pause.reason);
+            }
+        }
         if let Some(reused) = self.take_idle() {
             let deadline = timer_now() + STEP_TIMEOUT;
             let delivery = self.exchange(reused, batch).await;
             // The server may have closed the idle connection. The HTTP client handles that case itself.
-            if delivery.acknowledged > 0 || self.receiver.kind.is_http() || timer_now() >= deadline
+            if delivery.acknowledged > 0
+                || self.receiver.kind.is_http()
+                || timer_now() >= deadline
+                || self.pause().is_some()
             {
                 return delivery;
             }
@@ -98,6 +115,7 @@ impl Pool {
     async fn exchange(&self, mut pooled: PooledConnection, batch: &[&Message]) -> Delivery {
         let mut acknowledged = 0;
         let sent = in_time(pooled.connection.send(batch, &mut acknowledged)).await;
+        self.pauses.lock().extend(pooled.connection.take_pause());
         let error = sent
             .err()
             .map(|failure| describe(&failure, pooled.secret.as_ref()));
@@ -148,6 +166,13 @@ impl Pool {
         })
     }
 
+    /// Returns a pause that has not ended.
+    fn pause(&self) -> Option<Pause> {
+        let mut pauses = self.pauses.lock();
+        pauses.retain(|pause| pause.end.clone().now_or_never().is_none());
+        pauses.last().cloned()
+    }
+
     fn take_idle(&self) -> Option<PooledConnection> {
         let (mut idle, now) = (self.idle.lock(), timer_now());
         idle.retain(|pooled| now < pooled.expiry && pooled.connection.is_open());
@@ -175,5 +200,45 @@ mod tests {
         let text = describe(&failure, Some(&Secret::new("hush".to_owned())));
         assert!(text.starts_with("unknown command AUTH *** x"), "{text}");
         assert_eq!(text.len(), ERROR_LEN_MAX);
+    }
+
+    /// Connection that acknowledges each batch, and then demands a pause.
+    struct Throttled;
+
+    impl Connection for Throttled {
+        fn send<'a>(
+            &'a mut self,
+            _: &'a [&'a Message],
+            _: &'a mut usize,
+        ) -> futures::future::BoxFuture<'a, Result<(), Failure>> {
+            Box::pin(async { Ok(()) })
+        }
+
+        fn take_pause(&mut self) -> Option<Pause> {
+            Some(Pause::new(
+                "quota".to_owned(),
+                tokio::time::sleep(PAUSE_GRACE * 3 / 2),
+            ))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batch_before_a_pause_counts_and_the_next_one_waits() {
+        let settings = crate::tests::settings("type=kafka url=kafka://broker.invalid topic=a");
+        let pool =
+            Pool::new(Receiver::new(settings, cairn_runtime::SystemClock::shared()).unwrap());
+        pool.idle.lock().push(PooledConnection {
+            connection: Box::new(Throttled),
+            expiry: timer_now() + RECONNECT_INTERVAL,
+            secret: None,
+        });
+        let message = Message {
+            key: String::new(),
+            body: "{}".into(),
+        };
+        for expected in [(1, None), (0, Some("quota")), (1, None)] {
+            let delivery = pool.send(&[&message]).await;
+            assert_eq!((delivery.acknowledged, delivery.error.as_deref()), expected);
+        }
     }
 }

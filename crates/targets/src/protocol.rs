@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use cairn_remote::AddressGuard;
 use cairn_runtime::SharedClock;
-use futures::future::BoxFuture;
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
 
 use crate::address::Address;
 use crate::credentials::Credentials;
@@ -23,6 +24,9 @@ use crate::{Kind, Message, SettingError, TargetSettings};
 
 /// Timeout for a new connection including the login, and for the acknowledgement of a batch.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Longest pause. It must not outlast a server that has vanished.
+const PAUSE_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Name under which servers list the connections.
 const CLIENT_NAME: &str = "cairn";
@@ -45,6 +49,28 @@ pub(crate) trait Connection: Send {
     /// Returns `false` for a lost connection on which `send` would wait instead of failing.
     fn is_open(&self) -> bool {
         true
+    }
+
+    /// Returns the pause that the server has demanded during the last `send`, whether that has failed or not.
+    fn take_pause(&mut self) -> Option<Pause> {
+        None
+    }
+}
+
+/// Demand of a server to send nothing for a while, on any connection.
+#[derive(Clone)]
+pub(crate) struct Pause {
+    pub(crate) reason: String,
+    pub(crate) end: Shared<BoxFuture<'static, ()>>,
+}
+
+impl Pause {
+    pub(crate) fn new(reason: String, end: impl Future<Output = ()> + Send + 'static) -> Self {
+        let end = tokio::time::timeout(PAUSE_TIMEOUT, end)
+            .map(drop)
+            .boxed()
+            .shared();
+        Self { reason, end }
     }
 }
 

@@ -115,6 +115,11 @@ class Kafka(Receiver):
         self.run(*java, "kafka.tools.StorageTool", "format", "-t", "Y2Fpcm4tdGFyZ2V0cy0wMQ", "-c", path, *users)
         return [*java, "kafka.Kafka", path]
 
+    def set_quota(self, bytes_per_second: int) -> None:
+        command = ["java", "-cp", kafka_class_path(), "kafka.admin.ConfigCommand", "--alter", "--client=cairn"]
+        quota = f"--add-config=producer_byte_rate={bytes_per_second}"
+        self.run(*command, f"--bootstrap-server={HOST}:{self.port}", quota)
+
     def prepare(self) -> None:
         socket.create_connection((HOST, self.port)).close()
         # The first request for the topic creates it.

@@ -131,6 +131,13 @@ class Sqs(Scenarios, unittest.TestCase):
 class Kafka(Scenarios, unittest.TestCase):
     receiver_type = receivers.Kafka
 
+    def test_quota_delays_events_without_repeating_them(self) -> None:
+        bucket = self.subscribe("main")
+        self.receiver.set_quota(10_000)
+        self.addCleanup(self.receiver.set_quota, 10**9)
+        self.write(bucket, range(40))
+        self.assert_arrived(bucket, 40)
+
 
 class Nats(Scenarios, unittest.TestCase):
     receiver_type = receivers.Nats
@@ -138,6 +145,24 @@ class Nats(Scenarios, unittest.TestCase):
 
 class Amqp(Scenarios, unittest.TestCase):
     receiver_type = receivers.Amqp
+
+    def test_alarm_is_reported_and_retries_open_no_connections(self) -> None:
+        def counts() -> tuple[int, int]:
+            threads = self.receiver.run("ps", "-Lo", "comm", str(self.cairn.process.pid))
+            connections = self.receiver.run("rabbitmqctl", "list_connections", "state")
+            return threads.count("lapin"), connections.count("blocked")
+
+        bucket = self.subscribe("main")
+        self.receiver.run("rabbitmqctl", "set_vm_memory_high_watermark", "absolute", "1")
+        try:
+            self.write(bucket, range(10))
+            for _ in range(5):
+                self.assert_refused("main", ".")
+            self.assertLessEqual(max(counts()), 4)
+            self.assert_refused("main", "low on memory")
+        finally:
+            self.receiver.run("rabbitmqctl", "set_vm_memory_high_watermark", "0.6")
+        self.assert_arrived(bucket, 10, may_repeat=True)
 
 
 class Mqtt(Scenarios, unittest.TestCase):

@@ -21,7 +21,7 @@ pub(super) async fn connect(server: Server<'_>) -> Result<Box<dyn Connection>, F
         .name(CLIENT_NAME)
         .max_reconnects(1)
         .ignore_discovered_servers()
-        .connection_timeout(STEP_TIMEOUT);
+        .connection_timeout(server.timeout_per_address().await?);
     if let Some(tls) = server.credentials.tls.clone() {
         options = options
             .require_tls(true)

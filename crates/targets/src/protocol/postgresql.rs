@@ -26,6 +26,7 @@ pub(super) async fn connect(server: Server<'_>) -> Result<Box<dyn Connection>, F
         .dbname(&server.address.resource)
         .user(server.setting("username"))
         .application_name(CLIENT_NAME)
+        .connect_timeout(server.timeout_per_address().await?)
         .target_session_attrs(TargetSessionAttrs::ReadWrite);
     if let Some(password) = server.secret() {
         config.password(password);

@@ -51,7 +51,9 @@ impl Connection for Sqs {
             }
             if *acknowledged < batch.len() {
                 let code = xml.find("Code").unwrap_or("no acknowledgement");
-                return Err(format!("the queue returned {status}: {code}").into());
+                let message = xml.find("Message").unwrap_or_default();
+                let text = format!("the queue returned {status}: {code}: {message}");
+                return Err(text.trim_end_matches([':', ' ']).into());
             }
             Ok(())
         })

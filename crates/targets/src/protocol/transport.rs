@@ -2,16 +2,18 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_remote::HttpClient;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::lookup_host;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::{Failure, Server};
+use super::{Failure, STEP_TIMEOUT, Server};
 
 /// Maximum length of the body of an HTTP response in bytes.
 pub(super) const RESPONSE_LIMIT: usize = 1024 * 1024;
@@ -26,15 +28,18 @@ pub(super) struct Driver(Fuse<BoxFuture<'static, Result<(), Failure>>>);
 
 impl Server<'_> {
     pub(super) async fn socket(self) -> Result<Box<dyn Socket>, Failure> {
-        let host = self.address.host.as_str();
-        let stream = TcpStream::connect((host, self.address.port)).await?;
-        stream.set_nodelay(true)?;
-        let Some(tls) = &self.credentials.tls else {
-            return Ok(Box::new(stream));
-        };
-        let name = ServerName::try_from(host.to_owned())?;
-        let connector = TlsConnector::from(Arc::clone(tls));
-        Ok(Box::new(connector.connect(name, stream).await?))
+        open_socket(
+            &self.address.host,
+            self.address.port,
+            self.credentials.tls.as_ref(),
+        )
+        .await
+    }
+
+    /// Returns the timeout for a library that tries the addresses of the host one after the other.
+    pub(super) async fn timeout_per_address(self) -> Result<Duration, Failure> {
+        let addresses = lookup_host((self.address.host.as_str(), self.address.port)).await?;
+        Ok(STEP_TIMEOUT / u32::try_from(addresses.count().clamp(1, 8))?)
     }
 
     pub(super) fn http_client(self) -> io::Result<HttpClient> {
@@ -44,6 +49,20 @@ impl Server<'_> {
             None => client,
         })
     }
+}
+
+pub(super) async fn open_socket(
+    host: &str,
+    port: u16,
+    tls: Option<&Arc<ClientConfig>>,
+) -> Result<Box<dyn Socket>, Failure> {
+    let stream = cairn_remote::connect(host, port).await?;
+    let Some(tls) = tls else {
+        return Ok(Box::new(stream));
+    };
+    let name = ServerName::try_from(host.to_owned())?;
+    let connector = TlsConnector::from(Arc::clone(tls));
+    Ok(Box::new(connector.connect(name, stream).await?))
 }
 
 impl Driver {
