@@ -46,7 +46,7 @@ pub struct Provider<'a> {
 pub struct Oidc {
     /// Providers of the whole cluster, by [`provider_name`].
     configured: BTreeMap<String, (OidcConfig, Arc<KeyCache>)>,
-    /// Keys of the providers of accounts, by issuer.
+    /// Keys of the providers of accounts, by issuer, and those of single applications.
     registered: Cache<String, Arc<KeyCache>>,
     code_flows: Vec<CodeFlow>,
     guard: AddressGuard,
@@ -110,10 +110,24 @@ impl Oidc {
                 }
                 _ => self.registered_keys(provider.issuer),
             };
-            let keys = cache.keys_for(token.header()).await?;
+            // Entra publishes an application's own key only on request. The application's owner may hold that key,
+            // so it is valid for no other audience.
+            let header = Some(token.header());
+            let (keys, audiences) = if let Some((audience, id)) =
+                token.entra_application(provider.audiences)
+                && cache.keys_for(None).await?.find(token.header()).is_none()
+                && let Ok(keys) = self
+                    .application_keys(&cache, provider.issuer, id)
+                    .keys_for(header)
+                    .await
+            {
+                (keys, Some(std::slice::from_ref(audience)))
+            } else {
+                (cache.keys_for(header).await?, provider.audiences)
+            };
             let key = keys.find(token.header()).ok_or(TokenError::UnknownKey)?;
             let claims = token.verify(key, self.clock.now().as_secs())?;
-            WebIdentity::new(claims, provider.audiences)
+            WebIdentity::new(claims, audiences)
         })
     }
 
@@ -150,6 +164,15 @@ impl Oidc {
             let source = KeySource::registered(issuer, &self.ca_file, &self.guard);
             Ok::<_, Infallible>(self.new_cache(source))
         });
+        cache
+    }
+
+    fn application_keys(&self, general: &KeyCache, issuer: &str, id: &str) -> Arc<KeyCache> {
+        let create = || Ok::<_, Infallible>(general.of_application(id));
+        // No issuer has a query.
+        let Ok(cache) = self
+            .registered
+            .get_or_insert_with(&format!("{issuer}?{id}"), create);
         cache
     }
 

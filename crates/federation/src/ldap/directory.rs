@@ -1,11 +1,13 @@
 //! Searches and binds in an LDAP directory, on one connection per login. Referrals are not followed.
 
+mod active_directory;
+
 use std::io;
 use std::time::Duration;
 
 use ldap3::{
-    LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, SearchOptions, ldap_escape,
-    parse_filter,
+    LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, SearchOptions, StdStream,
+    ldap_escape, parse_filter,
 };
 use ring::digest::{Context, SHA256};
 
@@ -50,15 +52,13 @@ impl Directory {
         password: Option<&str>,
     ) -> Result<Option<LdapUser>, LoginError> {
         let exchange = async {
-            let connecting =
-                LdapConnAsync::with_settings(self.connection.clone(), &self.config.url);
-            let (connection, mut ldap) = connecting.await.map_err(failed("connect"))?;
+            let (connection, mut ldap) = self.connect().await.map_err(failed("connect"))?;
             let queries = async move {
                 match (self.user(&mut ldap, name).await?, password) {
-                    (Some(user), Some(password)) => {
-                        self.authenticate(&mut ldap, user, password).await
+                    (Some((user, entry)), Some(password)) => {
+                        self.authenticate(&mut ldap, user, &entry, password).await
                     }
-                    (user, _) => Ok(user),
+                    (found, _) => Ok(found.map(|(user, _)| user)),
                 }
             };
             // The connection ends when `queries` drops its handle, and `queries` fails if the connection does.
@@ -67,14 +67,32 @@ impl Directory {
         let result = tokio::time::timeout(EXCHANGE_TIMEOUT, exchange).await;
         let result = result.unwrap_or_else(|elapsed| Err(io::Error::from(elapsed)));
         result.map_err(|error| {
+            // The server may quote the name, which may be a password in the wrong field.
+            let error = error.to_string().replace(name, "***");
             tracing::warn!(%error, "failed to query the LDAP directory");
             LoginError::Unavailable
         })
     }
 
-    async fn user(&self, ldap: &mut ldap3::Ldap, name: &str) -> io::Result<Option<LdapUser>> {
+    async fn connect(&self) -> Result<(LdapConnAsync, ldap3::Ldap), LdapError> {
+        let url: http::Uri = self.config.url.parse().map_err(io::Error::other)?;
+        let has_tls = url.scheme_str() == Some("ldaps");
+        let port = url.port_u16().unwrap_or(if has_tls { 636 } else { 389 });
+        let stream = cairn_remote::connect(url.host().unwrap_or_default(), port).await?;
+        let settings = self
+            .connection
+            .clone()
+            .set_std_stream(StdStream::Tcp(stream.into_std()?));
+        LdapConnAsync::with_settings(settings, &self.config.url).await
+    }
+
+    async fn user(
+        &self,
+        ldap: &mut ldap3::Ldap,
+        name: &str,
+    ) -> io::Result<Option<(LdapUser, SearchEntry)>> {
         let config = &self.config;
-        let mut attributes = vec![config.username_attribute.as_str(), "memberOf"];
+        let mut attributes = vec![config.username_attribute.as_str(), "memberOf", "objectSid"];
         attributes.extend(ID_ATTRIBUTES);
         let entries = self
             .search(
@@ -90,18 +108,20 @@ impl Directory {
         // Directories also ignore spaces and Unicode variants. Each such spelling would have its own limit.
         let mut names = values(entry, &config.username_attribute);
         let name = names.find(|stored| stored.to_lowercase() == name.to_lowercase());
-        Ok(name.map(|name| LdapUser {
+        let user = name.map(|name| LdapUser {
             name: name.clone(),
             dn: entry.dn.clone(),
             id: id_of(entry, name),
-            groups: values(entry, "memberOf").cloned().collect(),
-        }))
+            groups: Vec::new(),
+        });
+        Ok(user.map(|user| (user, entry.clone())))
     }
 
     async fn authenticate(
         &self,
         ldap: &mut ldap3::Ldap,
         mut user: LdapUser,
+        entry: &SearchEntry,
         password: &str,
     ) -> io::Result<Option<LdapUser>> {
         let bound = ldap.simple_bind(&user.dn, password).await;
@@ -111,14 +131,19 @@ impl Directory {
             }
             bound => bound.map_err(failed("bind as the user"))?,
         };
-        if !self.config.group_base.is_empty() {
+        user.groups = self.security_groups(ldap, entry).await?;
+        if self.config.group_base.is_empty() {
+            user.groups.extend(member_of(entry)?);
+        } else {
             let filter = group_filter(&self.config, &user.name, &user.dn);
             // "1.1" requests no attributes.
             let groups = self
                 .search(ldap, &self.config.group_base, &filter, &["1.1"])
                 .await?;
-            user.groups = groups.into_iter().map(|group| group.dn).collect();
+            user.groups.extend(groups.into_iter().map(|group| group.dn));
         }
+        user.groups.sort_unstable();
+        user.groups.dedup();
         Ok(Some(user))
     }
 
@@ -228,14 +253,28 @@ fn values<'a>(entry: &'a SearchEntry, attribute: &'a str) -> impl Iterator<Item 
     matching.flat_map(|(_, values)| values)
 }
 
+/// Returns the values of a binary attribute. The library takes them for text if they happen to be UTF-8.
+fn binary_values<'a>(entry: &'a SearchEntry, attribute: &'a str) -> Vec<&'a [u8]> {
+    let binary = entry.bin_attrs.get(attribute).into_iter().flatten();
+    let texts = values(entry, attribute).map(String::as_bytes);
+    texts.chain(binary.map(Vec::as_slice)).collect()
+}
+
+/// Returns the direct groups. Fails if the server has sent only a range of them.
+pub(super) fn member_of(entry: &SearchEntry) -> io::Result<Vec<String>> {
+    let is_range = |name: &String| name.to_ascii_lowercase().starts_with("memberof;range=");
+    if entry.attrs.keys().any(is_range) {
+        return Err(io::Error::other(
+            "memberOf is incomplete; set ldap.group_base",
+        ));
+    }
+    Ok(values(entry, "memberOf").cloned().collect())
+}
+
 fn id_of(entry: &SearchEntry, name: &str) -> String {
-    let id = ID_ATTRIBUTES.iter().find_map(|attribute| {
-        let binary = || Some(entry.bin_attrs.get(*attribute)?.first()?.as_slice());
-        values(entry, attribute)
-            .next()
-            .map(String::as_bytes)
-            .or_else(binary)
-    });
+    let id = ID_ATTRIBUTES
+        .iter()
+        .find_map(|attribute| binary_values(entry, attribute).first().copied());
     let mut digest = Context::new(&SHA256);
     for part in [name.as_bytes(), entry.dn.as_bytes(), id.unwrap_or_default()] {
         digest.update(part);
@@ -244,11 +283,12 @@ fn id_of(entry: &SearchEntry, name: &str) -> String {
     hex::encode(digest.finish())
 }
 
-/// Returns a function that describes the failure of a step. Omits the server's own text, which may name the user.
+/// Returns a function that describes the failure of a step.
 fn failed(step: &str) -> impl Fn(LdapError) -> io::Error {
     move |error| match error {
         LdapError::LdapResult { result } => {
-            io::Error::other(format!("{step}: LDAP result code {}", result.rc))
+            let (code, text) = (result.rc, result.text.replace(char::is_control, " "));
+            io::Error::other(format!("{step}: LDAP result code {code} {text:.300}"))
         }
         error => io::Error::other(format!("{step}: {error}")),
     }

@@ -7,7 +7,7 @@ use cairn_runtime::{ManualClock, Secret, SystemClock, Tasks};
 use cairn_types::time::Timestamp;
 use tokio::net::TcpListener;
 
-use super::directory::{group_filter, user_filter};
+use super::directory::{group_filter, member_of, user_filter};
 use super::{Ldap, LoginError, OUTAGE_GRACE, network};
 use crate::LdapConfig;
 
@@ -112,4 +112,16 @@ async fn only_confirmed_users_outlast_an_outage_and_only_for_the_grace() {
     assert_eq!(ldap.confirm("eve", "3").await, Err(LoginError::Unavailable));
     clock.advance(config().recheck_interval);
     assert_eq!(ldap.confirm("ann", "1").await, Err(LoginError::Unavailable));
+}
+
+#[test]
+fn range_of_groups_is_not_taken_for_all_of_them() {
+    for (attribute, count) in [("memberof", Some(1)), ("memberOf;range=0-1499", None)] {
+        let entry = ldap3::SearchEntry {
+            dn: String::new(),
+            attrs: [(attribute.to_owned(), vec!["cn=a".to_owned()])].into(),
+            bin_attrs: [].into(),
+        };
+        assert_eq!(member_of(&entry).ok().map(|groups| groups.len()), count);
+    }
 }

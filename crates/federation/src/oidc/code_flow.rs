@@ -259,12 +259,11 @@ impl CodeFlow {
         match (response.status(), field("id_token")) {
             (StatusCode::OK, Some(token)) => Ok(token.to_owned()),
             (status, _) => {
-                let error = field("error")
-                    .unwrap_or("no ID token")
-                    .escape_debug()
-                    .to_string();
+                let code = field("error").unwrap_or("no ID token");
+                let description = field("error_description").unwrap_or_default();
+                let error = format!("{code} {description}").replace(char::is_control, " ");
                 Err(io::Error::other(format!(
-                    "the server returned {status}: {error:.100}"
+                    "the server returned {status}: {error:.300}"
                 )))
             }
         }

@@ -61,10 +61,17 @@ impl KeyCache {
         })
     }
 
-    /// Returns a key set that has the key for a token. Cancel safe.
+    /// Creates a cache for the keys of one application at the same provider.
+    pub(super) fn of_application(&self, id: &str) -> Arc<Self> {
+        let mut source = self.source.clone();
+        source.discovery_query = format!("?appid={id}");
+        Self::new(source, Arc::clone(&self.clock), self.tasks.clone())
+    }
+
+    /// Returns a key set that has the key for a token, or without `header` any current one. Cancel safe.
     pub(super) async fn keys_for(
         self: &Arc<Self>,
-        header: &Header,
+        header: Option<&Header>,
     ) -> Result<Arc<KeySet>, TokenError> {
         let mut changes = self.state.subscribe();
         let at_arrival = changes.borrow().clone();
@@ -72,7 +79,8 @@ impl KeyCache {
             let (state, now) = (changes.borrow_and_update().clone(), self.clock.monotonic());
             let younger_than = |age| {
                 let (keys, fetched) = state.keys.as_ref()?;
-                (now < *fetched + age && keys.find(header).is_some()).then(|| Arc::clone(keys))
+                let has_key = header.is_none_or(|header| keys.find(header).is_some());
+                (now < *fetched + age && has_key).then(|| Arc::clone(keys))
             };
             if let Some(keys) = younger_than(REFRESH_INTERVAL) {
                 return Ok(keys);

@@ -23,6 +23,8 @@ pub(super) const DOCUMENT_LEN_MAX: usize = 256 * 1024;
 #[derive(Clone)]
 pub(super) struct KeySource {
     pub(super) config: Arc<OidcConfig>,
+    /// End of the URL of the discovery document: empty, or beginning with `?`.
+    pub(super) discovery_query: String,
     /// Server that the operator has named. Only this one is exempt from the guard, and gets the bearer token.
     trusted: Option<Uri>,
     guard: AddressGuard,
@@ -61,6 +63,7 @@ impl KeySource {
         }
         Ok(Self {
             config: Arc::new(config.clone()),
+            discovery_query: String::new(),
             trusted,
             guard: guard.clone(),
         })
@@ -75,6 +78,7 @@ impl KeySource {
         };
         Self {
             config: Arc::new(config),
+            discovery_query: String::new(),
             trusted: None,
             guard: guard.clone(),
         }
@@ -123,8 +127,9 @@ impl KeySource {
 
     fn discovery_url(&self) -> io::Result<Uri> {
         self.locate(&format!(
-            "{}/.well-known/openid-configuration",
-            self.issuer()
+            "{}/.well-known/openid-configuration{}",
+            self.issuer(),
+            self.discovery_query
         ))
     }
 
@@ -146,7 +151,12 @@ impl KeySource {
         let response = client.send(request, DOCUMENT_LEN_MAX).await?;
         match response.status() {
             StatusCode::OK => Ok(serde_json::from_slice(response.body())?),
-            status => Err(io::Error::other(format!("the server returned {status}"))),
+            status => {
+                let text = String::from_utf8_lossy(response.body()).replace(char::is_control, " ");
+                Err(io::Error::other(format!(
+                    "the server returned {status} {text:.300}"
+                )))
+            }
         }
     }
 

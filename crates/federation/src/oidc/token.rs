@@ -53,6 +53,8 @@ pub struct WebToken<'a> {
     header: Header,
     issuer: String,
     provider_name: String,
+    /// Claim `aud`, if it is a single text.
+    audience: Option<String>,
 }
 
 impl<'a> WebToken<'a> {
@@ -77,6 +79,11 @@ impl<'a> WebToken<'a> {
             header: decoded.header,
             issuer: issuer.to_owned(),
             provider_name: name.to_owned(),
+            audience: decoded
+                .claims
+                .get("aud")
+                .and_then(Value::as_str)
+                .map(str::to_owned),
         })
     }
 
@@ -87,6 +94,19 @@ impl<'a> WebToken<'a> {
 
     pub(super) fn issuer(&self) -> &str {
         &self.issuer
+    }
+
+    /// Returns the audience and its application id, if that audience is accepted and the token has the form of
+    /// Entra's: GUIDs name both the tenant and the application.
+    pub(super) fn entra_application(&self, accepted: Option<&[String]>) -> Option<(&String, &str)> {
+        let is_guid = |text: &str| {
+            text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+                && text.chars().all(|c| c == '-' || c.is_ascii_hexdigit())
+        };
+        let audience = self.audience.as_ref()?;
+        let id = audience.strip_prefix("api://").unwrap_or(audience);
+        (accepted?.contains(audience) && is_guid(id) && self.issuer.split('/').any(is_guid))
+            .then_some((audience, id))
     }
 
     pub(super) fn header(&self) -> &Header {

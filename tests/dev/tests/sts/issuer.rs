@@ -26,6 +26,8 @@ pub(super) struct Site {
     pub(super) status: String,
     pub(super) discovery: Value,
     pub(super) key: KeyPair,
+    /// Id of an application and its own key, which is published as by Entra.
+    pub(super) application: Option<(&'static str, KeyPair)>,
     pub(super) connections: usize,
     /// Request line and headers of each request.
     pub(super) requests: Vec<String>,
@@ -51,6 +53,7 @@ impl Issuer {
             status: "200 OK".to_owned(),
             discovery: json!({"issuer": url, "jwks_uri": format!("{url}/keys")}),
             key: new_key(),
+            application: None,
             connections: 0,
             requests: Vec::new(),
         }));
@@ -131,7 +134,18 @@ fn serve(stream: TcpStream, tls: &Arc<ServerConfig>, site: &Mutex<Site>) -> io::
     let mut head = String::new();
     while stream.read_line(&mut head)? > 2 {}
     let mut site = site.lock().unwrap();
-    let body = if head.contains("/.well-known/openid-configuration ") {
+    let application = site
+        .application
+        .as_ref()
+        .filter(|(id, _)| head.contains(&format!("?appid={id} ")));
+    let body = if let Some((id, key)) = application {
+        // One document serves for both requests.
+        let url = format!(
+            "{}?appid={id}",
+            site.discovery["jwks_uri"].as_str().unwrap()
+        );
+        json!({"issuer": site.discovery["issuer"], "jwks_uri": url, "keys": [jwk(key)]}).to_string()
+    } else if head.contains("/.well-known/openid-configuration ") {
         site.discovery.to_string()
     } else {
         json!({"keys": [jwk(&site.key)]}).to_string()

@@ -173,3 +173,20 @@ fn bearer_token_is_not_sent_to_another_host() {
             .eq([true, false])
     );
 }
+
+#[test]
+fn own_key_of_an_entra_application_signs_only_for_that_application() {
+    const OWN: &str = "aaaaaaaa-0000-0000-0000-000000000000";
+    const OTHER: &str = "bbbbbbbb-0000-0000-0000-000000000000";
+    let issuer = Issuer::start();
+    let url = format!("{}/cccccccc-0000-0000-0000-000000000000/v2.0", issuer.url);
+    issuer.site().discovery["issuer"] = json!(url);
+    let token = |audience| issuer.token(&json!({"iss": url, "aud": audience}));
+    let [own, forged] = [OWN, OTHER].map(token);
+    let key = std::mem::replace(&mut issuer.site().key, new_key());
+    issuer.site().application = Some((OWN, key));
+    let audiences = format!("{OWN},{OTHER}");
+    let (fixture, role) = configured(&issuer, &url, &[("CAIRN_OIDC_CORP_AUDIENCES", &audiences)]);
+    let statuses = [own, token(OTHER), forged].map(|token| fixture.login(&role, &token).status);
+    assert_eq!(statuses, [200, 200, 400]);
+}
