@@ -20,6 +20,8 @@ pub struct KeysConfig {
     pub encrypts_by_default: bool,
     /// Id of the key for SSE-KMS requests that name none; `None` means [`DEFAULT_KEY`].
     pub default_kms_key: Option<String>,
+    /// Pairs of a key's name and an owner for whom the key is reserved.
+    pub key_owners: Vec<(String, String)>,
     /// Whether a cluster key gets a new version if the master keys open none of its versions.
     pub replaces_lost_master_key: bool,
     /// Provider of the keys that the cluster does not have.
@@ -34,6 +36,7 @@ pub struct Keys {
     vault: Option<Arc<Vault>>,
     encrypts_by_default: bool,
     default_kms_key: Arc<str>,
+    key_owners: Arc<[(String, String)]>,
 }
 
 impl Keys {
@@ -56,6 +59,7 @@ impl Keys {
                 config.replaces_lost_master_key,
             )),
             vault: vault.map(Arc::new),
+            key_owners: config.key_owners.as_slice().into(),
             default_kms_key: config
                 .default_kms_key
                 .as_deref()
@@ -67,6 +71,16 @@ impl Keys {
     /// Returns the id of the key for SSE-KMS requests that name none.
     pub fn default_kms_key(&self) -> &str {
         &self.default_kms_key
+    }
+
+    /// Whether an account or standalone user, or for `None` an anonymous caller, may use a key for SSE-KMS.
+    /// A key without owners is open to all who sign their requests, and the built-in one to everybody.
+    pub fn admits(&self, name: &str, owner: Option<&str>) -> bool {
+        let mut pairs = self.key_owners.iter().filter(|(key, _)| key == name);
+        if pairs.clone().next().is_none() {
+            return owner.is_some() || name == DEFAULT_KEY;
+        }
+        pairs.any(|(_, named)| named == "*" || Some(named.as_str()) == owner)
     }
 
     /// Returns the cluster's own keys.

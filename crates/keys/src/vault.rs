@@ -187,7 +187,8 @@ fn parse(name: &str, status: StatusCode, body: &[u8]) -> Result<Value, KeyError>
         KeyError::NotFound(name.to_owned())
     } else if has("too old") || has("soft-deleted") {
         KeyError::Disabled(name.to_owned())
-    } else if has("authentication failed") || has("invalid ciphertext") {
+    } else if has("authentication failed") || (has("invalid ciphertext") && !has("too new")) {
+        // A version is too new for a node that has not yet seen the rotation.
         KeyError::Damaged
     } else {
         unavailable(format_args!("{status}: {message:.200}"))
@@ -233,6 +234,10 @@ mod tests {
             error(400, "cipher: message authentication failed"),
             KeyError::Damaged
         );
+        assert!(matches!(
+            error(400, "invalid ciphertext: version is too new"),
+            KeyError::Unavailable(_)
+        ));
         assert_eq!(
             error(502, "key not found"),
             unavailable("502 Bad Gateway: key not found")

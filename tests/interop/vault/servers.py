@@ -54,7 +54,9 @@ def vault(directory: Path) -> Iterator[Vault]:
             )
             server = Vault(process, directory, environment, started[1])
             [setup] = [block for block in MANUAL.read_text().split("```") if "vault secrets enable" in block]
-            server.shell(setup.removeprefix("sh\n"))
+            # The operator's own login ends after the setup.
+            login = "export VAULT_TOKEN=$(vault token create -field=token)"
+            server.shell(f"{login}{setup.removeprefix('sh')}vault token revoke -self")
             yield server
         finally:
             process.kill()

@@ -106,6 +106,16 @@ class Transit(unittest.TestCase):
         self.vault.shell(f"vault write -f {path}")
         self.assert_fails(lambda: self.get("replaced"), 500, "InternalError")
 
+    def test_vault_that_has_not_seen_a_rotation_gives_503(self) -> None:
+        path, save = "transit/keys/lagging", "vault read -field=backup transit/backup/lagging >"
+        self.vault.shell(f"vault write {path} exportable=true allow_plaintext_backup=true; {save} old")
+        self.vault.shell(f"vault write -f {path}/rotate; {save} new")
+        self.put("lagging", "lagging")
+        self.vault.shell("vault write transit/restore/lagging force=true backup=@old")
+        self.assert_fails(lambda: self.get("lagging"), 503, "ServiceUnavailable")
+        self.vault.shell("vault write transit/restore/lagging force=true backup=@new")
+        self.assertEqual(wait_until(lambda: self.get("lagging"), "the key is back", ignored=(ClientError,)), BODY)
+
     def test_bucket_key_saves_calls(self) -> None:
         def calls(is_enabled: bool) -> float:
             before = self.cluster.metric("gateway", "cairn_vault_calls_total")
