@@ -63,6 +63,14 @@ tiers: {}
 #    existingSecret: cold-tier
 #    secretKeyEntry: secret-key
 #    caEntry: ""
+#    # In place of accessKey: an entry with a credentials file of the AWS CLI, or a token from extraVolumes.
+#    credentialsEntry: credentials
+#    webIdentityTokenFile: /var/run/secrets/tier/token
+#    roleArn: arn:aws:iam::123456789012:role/cairn-tier
+#    stsAddress: https://sts.elsewhere.example.com
+#    # HTTP proxy, and an entry with user:password.
+#    proxy: http://proxy.example.com:3128
+#    proxyLoginEntry: proxy-login
 
 events:
   # Receivers of notifications by name, with the settings of docs/use/events.md in camel case. Each setting that
@@ -84,6 +92,7 @@ replication:
 #      existingSecret: site-b
 #      # Users and accounts besides the root user whose buckets may use the remote.
 #      owners: []
+#      sseS3: as-source
 
 # Audit log of all requests and admin calls.
 audit:

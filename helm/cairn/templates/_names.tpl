@@ -82,6 +82,8 @@ app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
 {{- define "cairn.labels" -}}
 {{- $root := first . -}}
 {{ include "cairn.selector" . }}
+{{- /* Argo CD may overwrite app.kubernetes.io/instance, so objects other than pods are selected by this label. */}}
+cairn/release: {{ quote $root.Release.Name }}
 app.kubernetes.io/version: {{ quote $root.Chart.AppVersion }}
 app.kubernetes.io/managed-by: {{ $root.Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_" | trunc 63 }}

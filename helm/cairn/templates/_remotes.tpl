@@ -55,12 +55,23 @@ events_targets_{{ replace "-" "_" $name }}:
 {{- define "cairn.s3Server" -}}
 {{- $volume := first . -}}
 {{- with last . -}}
-url: {{ quote .endpoint }}
+url: {{ ternary (list .endpoint .stsAddress) (list .proxy) (empty .proxy) | compact | toJson }}
 secret: {{ quote .existingSecret }}
 volume: {{ $volume }}
 settings:
+  {{- if .accessKey }}
   access_key: {{ quote .accessKey }}
   secret_key_file: /etc/cairn/{{ $volume }}/{{ .secretKeyEntry | default "secret-key" }}
+  {{- end }}
+  {{- range $key, $value := pick . "roleArn" "stsAddress" "webIdentityTokenFile" "proxy" }}
+  {{ snakecase $key }}: {{ quote $value }}
+  {{- end }}
+  {{- with .sseS3 }}
+  sse_s3: {{ . }}
+  {{- end }}
+  {{- range $key, $entry := pick . "credentialsEntry" "proxyLoginEntry" }}
+  {{ trimSuffix "Entry" $key | snakecase }}_file: /etc/cairn/{{ $volume }}/{{ $entry }}
+  {{- end }}
   {{- range $key, $value := pick . "url" "endpoint" "region" "owners" }}
   {{ $key }}: {{ join "," $value | quote }}
   {{- end }}

@@ -9,7 +9,7 @@ metadata:
 spec:
   selector:
     matchLabels:
-      {{- include "cairn.selector" (list $) | nindent 6 }}
+      cairn/release: {{ quote $.Release.Name }}
     matchExpressions:
       - {key: app.kubernetes.io/component, operator: In, values: [console, meta, storage]}
   endpoints:

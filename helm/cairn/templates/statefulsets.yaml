@@ -5,8 +5,6 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "cairn.metadata" (list $ (list .role .group | compact | join "-") .role .group) | nindent 2 }}
-    {{- /* Argo CD may overwrite app.kubernetes.io/instance, so the checks before an upgrade use this label. */}}
-    cairn/release: {{ quote $.Release.Name }}
   annotations:
     cairn/volumes: {{ quote .volumes }}
 spec:

@@ -329,6 +329,13 @@ class Monitoring(Case):
         dashboard = json.loads(matrix()["production"].get("ConfigMap", "cairn-dashboard")["data"]["cairn.json"])
         return [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
 
+    def test_services_are_monitored_after_argo_cd_has_replaced_their_instance_label(self) -> None:
+        release = matrix()["production"]
+        selector = release.get("ServiceMonitor", "cairn")["spec"]["selector"]["matchLabels"]
+        for name in ("console", "meta", "storage"):
+            labels = release.get("Service", f"cairn-{name}")["metadata"]["labels"]
+            self.assertTrue(selects(selector, labels | {"app.kubernetes.io/instance": "application"}))
+
     def test_promtool_accepts_the_alerts_and_the_queries_of_the_dashboard(self) -> None:
         queries = [{"record": "query", "expr": text.replace("$__rate_interval", "5m")} for text in self.queries()]
         file = self.directory() / "rules.yaml"

@@ -8,6 +8,13 @@ tiers:
     accessKey: cairn-tier
     existingSecret: own-tier
     caEntry: tls.crt
+  by-role:
+    url: s3://archive/role
+    endpoint: https://s3.invalid
+    webIdentityTokenFile: /var/run/secrets/tier/token
+    roleArn: arn:aws:iam::123456789012:role/tier
+    stsAddress: https://sts.invalid
+    proxy: http://proxy.invalid:3128
 storage:
   groups:
     - {name: main, replicas: 4, size: 10Gi}
