@@ -165,15 +165,19 @@ class Trial:
         self.name, self.shape, self.is_read = model.name, model.input_shape, model.http["method"] in ("GET", "HEAD")
         self.payload = self.shape.serialization.get("payload")
         self.is_setting = self.name.startswith("Put") and self.name != "PutObject"
-        self.required = None
+        self.required, self.is_first = None, True
 
     def prepare(self):
-        """Creates the bucket, and returns the members that all requests have."""
-        remove(BUCKET)
+        """Restores the state, and returns the members that all requests have."""
+        is_locked = bool(re.search("Lock|LegalHold|Retention|Replication", self.name))
+        needs_bucket = self.is_first or self.name in ("CreateBucket", "DeleteBucket", "PutBucketVersioning")
+        self.is_first = False
+        if needs_bucket:
+            remove(BUCKET)
         if self.name == "CreateBucket":
             return {"Bucket": BUCKET}
-        is_locked = bool(re.search("Lock|LegalHold|Retention|Replication", self.name))
-        s3.create_bucket(Bucket=BUCKET, ObjectOwnership="ObjectWriter", ObjectLockEnabledForBucket=is_locked)
+        if needs_bucket:
+            s3.create_bucket(Bucket=BUCKET, ObjectOwnership="ObjectWriter", ObjectLockEnabledForBucket=is_locked)
         values = OBJECT | {"Id": "id", "PartNumber": 1, "CopySource": OBJECT, "ObjectAttributes": ["ETag"]}
         if "Bucket" not in self.name:
             s3.put_object(**OBJECT, Body=b"content", **COLD)
