@@ -172,16 +172,16 @@ class Objects(Case):
         release = matrix()["remotes"]
         gateway = {"CAIRN_VAULT_TOKEN_FILE": "/etc/cairn/vault/token", "CAIRN_ENCRYPTION_ENABLED": "false"}
         meta = {"CAIRN_TIERS_FAR_AWAY_SECRET_KEY_FILE": "/etc/cairn/tier-far-away/secret-key"}
-        for kind, name, settings, secrets, port in (
-            ("Deployment", "gateway", gateway, {"own-vault"}, 8200),
-            ("StatefulSet", "meta", meta, {"own-tier"}, 443),
-            ("StatefulSet", "storage-slow", {"CAIRN_STORAGE_DISK_CLASS": "hdd"}, set(), None),
+        for kind, name, settings, secrets, ports in (
+            ("Deployment", "gateway", gateway, {"own-vault"}, [8200]),
+            ("StatefulSet", "meta", meta, {"own-tier"}, [3128, 443]),
+            ("StatefulSet", "storage-slow", {"CAIRN_STORAGE_DISK_CLASS": "hdd"}, set(), []),
         ):
             spec = pod_of(release.get(kind, f"cairn-{name}"))["spec"]
             self.assertLessEqual(settings.items(), variables(spec["containers"][0]).items())
             self.assertEqual(set(re.findall(r"own-\w+", json.dumps(spec))), secrets)
             policy = ("NetworkPolicy", f"cairn-{name.partition('-')[0]}")
-            added = [{"ports": [{"protocol": "TCP", "port": port}]}] if port else []
+            added = [{"ports": [{"protocol": "TCP", "port": port}]} for port in ports]
             usual = matrix()["defaults"].get(*policy)["spec"]["egress"]
             self.assertEqual(release.get(*policy)["spec"]["egress"], usual + added)
 
