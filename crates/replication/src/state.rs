@@ -25,8 +25,10 @@ pub(crate) struct SavedState {
     pub(crate) failed: u64,
     pub(crate) last_failure: Option<String>,
     /// Key and tags of the last object that was copied.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_copy: Option<(String, Vec<(String, String)>)>,
     /// Numbers of omissions since the last resync began.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) skipped: BTreeMap<Omission, u64>,
     /// Unfinished multipart uploads at the destination, by the id of their source version.
     pub(crate) uploads: BTreeMap<String, OpenUpload>,
