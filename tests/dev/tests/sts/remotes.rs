@@ -4,6 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use cairn_dev_tests::checksum::md5_base64;
+use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::wait;
 use serde_json::json;
@@ -24,6 +25,8 @@ fn replication_waits_for_a_valid_web_identity_and_for_a_credentials_file() {
     let issuer = Issuer::start();
     let far = issuer.start_server(&[]);
     let role = far.role("role", &trust(&far.register(&issuer.url), "sts:*", ""));
+    let rights = ["s3:*", "s3:ReplicateObject"].map(|action| statement("Allow", action, "*"));
+    far.root.put_policy("Role", "role", &document(&rights));
     let [token, profile] = [(); 2].map(|()| NamedTempFile::new().unwrap());
     fs::write(&token, issuer.token(&json!({"exp": 1}))).unwrap();
     let endpoint = format!("http://{}", far.server.options().s3);
