@@ -249,7 +249,8 @@ impl HttpClient {
             return Connection::open(stream).await;
         };
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        Connection::open(tls.connect(name, stream).await?).await
+        let secured = tls.connect(name, stream).await;
+        Connection::open(secured.map_err(crate::tls::with_remedy)?).await
     }
 
     fn take_idle(&self) -> Option<Connection> {

@@ -41,6 +41,17 @@ pub fn tls_config(ca_file: &Path) -> io::Result<Arc<ClientConfig>> {
     Ok(Arc::new(config))
 }
 
+/// Adds the remedy to the error of a handshake with a server whose certificate is not trusted.
+pub(crate) fn with_remedy(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => io::Error::new(
+            error.kind(),
+            format!("{error}: put the certificate or its CA into ca_file"),
+        ),
+        _ => error,
+    }
+}
+
 /// Standard verifier that also lets a server present a trusted CA certificate as its own. `openssl req -x509` marks
 /// every self-signed certificate as a CA.
 #[derive(Debug)]

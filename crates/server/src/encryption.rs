@@ -4,11 +4,15 @@ use std::time::Duration;
 
 use cairn_admin::master_key::is_opened_by;
 use cairn_client::Buckets;
+use cairn_config::Config;
 use cairn_keys::{IDENTITY_KEY, KeyError, Keys};
+use cairn_runtime::Tasks;
+use cairn_types::account::CanonicalId;
 use cairn_types::namespace::IDENTITY_VERSION;
 
 use crate::clients::Clients;
 use crate::master_key::Secrets;
+use crate::services::Services;
 
 /// Longest wait for the metadata format. A process of an earlier release may hold it back for any time.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -81,4 +85,23 @@ pub(crate) async fn create_missing_key(keys: &Keys, name: &str) {
         Err(KeyError::Exists(_)) => {}
         Err(error) => tracing::warn!(%error, "failed to create a cluster key"),
     }
+}
+
+/// Warns in the background about each entry of `encryption.key_owners` whose key or owner does not exist. A key
+/// whose name is misspelled there stays open to all accounts.
+pub(crate) fn check_key_owners(services: &Services, config: &Config, tasks: &Tasks) {
+    let (keys, identities) = (services.keys.clone(), services.identities.clone());
+    let entries = config.encryption.owners_by_key();
+    tasks.spawn("check the owners of keys", async move {
+for (key, owner) in entries {
+if let Err(error) = keys.check(&key).await {
+tracing::warn!(key, %error, "encryption.key_owners names a key that cannot be used");
+}
+let directory = identities.last_known();
+let is_user = CanonicalId::parse(&owner).is_ok_and(|id| directory.stored_user(&id).is_some());
+if owner != "*" && !is_user && !directory.has_account(&owner) {
+tracing::warn!(key, owner, "encryption.key_owners names neither an account's number nor a standalone user");
+}
+}
+});
 }

@@ -209,6 +209,7 @@ pub(crate) fn status_text(all: &[BucketDestination]) -> String {
         .finish();
     let mut lines = vec![table];
     lines.extend(all.iter().flat_map(remarks));
+    lines.extend(all.iter().map(actor_line));
     lines.join("\n")
 }
 
@@ -222,6 +223,18 @@ pub(crate) fn difference_line(difference: &Difference) -> String {
     } = difference;
     let line = format!("{kind}  {key:?}  {version}  {detail}");
     printable(line.trim_end()) + "\n"
+}
+
+fn actor_line(one: &BucketDestination) -> String {
+    let actor = match &one.status.acts_as {
+        Some(arn) if arn.contains(":role/") => arn.clone(),
+        Some(arn) => format!("its author {arn}, because its role did not exist"),
+        None => "the bucket's owner until its rules are stored again".to_owned(),
+    };
+    printable(&format!(
+        "{} to {}: acts as {actor}",
+        one.bucket, one.status.destination
+    ))
 }
 
 fn skipped_text(skipped: &BTreeMap<Omission, u64>) -> Option<String> {
@@ -256,10 +269,6 @@ fn remarks(one: &BucketDestination) -> Vec<String> {
             )
         }),
         skipped_text(&status.skipped),
-        status
-            .acts_as
-            .is_none()
-            .then(|| "acts as the bucket's owner until its rules are stored again".to_owned()),
         (!status.is_exact).then(|| {
             format!(
                 "{} changes are pending; the figures of the rules are upper bounds",

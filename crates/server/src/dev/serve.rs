@@ -27,7 +27,7 @@ use super::{Plan, banner, hand_over, reaper};
 use crate::clients::{self, DRAIN_TIMEOUT, ProcessContext};
 use crate::composition::Roles;
 use crate::directories::{Directories, replica_count};
-use crate::encryption::create_missing_key;
+use crate::encryption::{check_key_owners, create_missing_key};
 use crate::gateway::{GatewayParts, trusted_proxies};
 use crate::open_files::{self, ReservedFiles};
 use crate::replicas::Replicas;
@@ -395,6 +395,7 @@ async fn start(
         roles
             .start_watching(&services, &admin, &plan.secrets)
             .await?;
+        check_key_owners(&services, &plan.config, &roles.consumer_tasks);
         roles.start_workers(&plan.config, &plan.secrets, &plan.remotes)?;
         anyhow::Ok((services, admin))
     };

@@ -17,6 +17,7 @@ use super::stopping::Work;
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::certificate;
 use crate::clients::{self, Clients};
+use crate::encryption::check_key_owners;
 use crate::gateway::{GatewayParts, trusted_proxies};
 use crate::master_key::Secrets;
 use crate::open_files::{self, ReservedFiles, TooFewFiles};
@@ -136,6 +137,7 @@ async fn open(
     let replaces_lost = process.config.cluster.replace_lost_master_key;
     check_master_key(&process.secrets, &clients, &identities, replaces_lost)?;
     identities.watch(tasks);
+    check_key_owners(&services, &process.config, tasks);
     cairn_client::outages::watch_metadata_nodes(&clients.meta, &clients.topology, tasks);
     let engine = clients.engine(&process.config, tasks)?;
     let probe = WriteProbe::new(&engine, process.write_health.clone());

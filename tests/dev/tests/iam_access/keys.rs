@@ -195,3 +195,17 @@ fn copy_onto_itself_may_change_nothing_but_the_encryption() {
         .send(copy("bucket/copy"))
         .assert_error(400, "InvalidRequest");
 }
+
+#[test]
+fn misspelled_key_or_owner_is_reported_at_the_start() {
+    let account = Account::start(&[("CAIRN_ENCRYPTION_KEY_OWNERS", "typo=nobody")]);
+    let is_reported = || {
+        ["key_owners names a key", "key_owners names neither"]
+            .iter()
+            .all(|text| account.server.log().contains(text))
+    };
+    assert!(cairn_dev_tests::wait::until(
+        std::time::Duration::from_mins(1),
+        is_reported
+    ));
+}

@@ -35,6 +35,7 @@ fn outages_and_refusals_are_warnings_and_differences_are_exit_codes() {
     );
     east.replicate("");
     let id = east.put("a\nb", "lost");
+    assert_prints(&east, "replication status", 0, "acts as its author");
     east.catch_up();
     west.ok(version("DELETE", "a\nb", &id));
     assert_prints(
