@@ -89,11 +89,18 @@ impl SmallDisk {
             .append(true)
             .open(self.path().join(FILLER));
         let file = file.expect("open the filler");
-        let stats = statvfs(self.path()).expect("measure the disk");
-        let len = (stats.f_bavail * stats.f_frsize).saturating_sub(left_bytes);
-        if len > 0 {
-            let end = file.metadata().expect("measure the filler").len();
-            fallocate(&file, FallocateFlags::empty(), end, len).expect("fill the disk");
+        let end = file.metadata().expect("measure the filler").len();
+        loop {
+            let stats = statvfs(self.path()).expect("measure the disk");
+            let len = (stats.f_bavail * stats.f_frsize).saturating_sub(left_bytes);
+            if len == 0 {
+                return;
+            }
+            match fallocate(&file, FallocateFlags::empty(), end, len) {
+                // The server has taken some of the space since the measurement.
+                Err(rustix::io::Errno::NOSPC) => {}
+                result => return result.expect("fill the disk"),
+            }
         }
     }
 
