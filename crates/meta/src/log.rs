@@ -13,6 +13,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::Stream;
@@ -95,6 +96,26 @@ impl GroupLog {
         self.tail.read_consistently(start, end, |range, recent| {
             self.complete_from_disk(range, recent, limit)
         })
+    }
+
+    /// Like `read`, for Raft's tasks. A read from disk takes the task off its worker, and the runtime can end
+    /// meanwhile. The task's next timer would then panic, so it first returns to the scheduler.
+    async fn read_in_task(
+        &self,
+        start: u64,
+        end: u64,
+        limit: Option<usize>,
+    ) -> io::Result<Vec<Entry>> {
+        let has_blocked = AtomicBool::new(false);
+        let entries = self.tail.read_consistently(start, end, |range, recent| {
+            let split = recent.first().map_or(range.end, |entry| entry.log_id.index);
+            has_blocked.fetch_or(range.start < split, Ordering::Relaxed);
+            self.complete_from_disk(range, recent, limit)
+        });
+        if has_blocked.into_inner() {
+            tokio::task::yield_now().await;
+        }
+        entries
     }
 
     /// Returns the entries in `range`: reads the older ones from disk, then appends `recent` from memory.
@@ -243,7 +264,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = bounds(&range);
-        self.read(start, end, None)
+        self.read_in_task(start, end, None).await
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -255,7 +276,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.read(start, end, Some(READ_LEN))
+        self.read_in_task(start, end, Some(READ_LEN)).await
     }
 }
 
